@@ -1,26 +1,25 @@
 /**
- * Remembers the texts that short byte strings decoded to: topic names, client ids and topic ids come again with
- * every request.
+ * Caches the strings that short byte strings decode to, because topic names, client IDs and topic IDs recur in every request.
  *
- * A direct-mapped table: one slot per hash value, and a newcomer evicts what is there. So memory is fixed whatever
- * peers send, and a flood of colliding or ever new byte strings costs misses, never time or space. A hit also hands
- * out the one string object that was handed out before, whose hash the engine already knows when it serves as a key
- * of a Map. It is a pure function's memo: sharing it between nodes of one process cannot be observed.
+ * The table is direct-mapped: it has one slot per hash value, and a new entry evicts the old one. Memory is therefore fixed
+ * whatever peers send, and a flood of colliding or unique byte strings only causes cache misses. A hit returns the same string
+ * object as before, whose hash V8 has already computed for use as a `Map` key. Only a pure function is cached, so the nodes of
+ * one process can safely share the table.
  *
- * Hot path. A name of 14 bytes that then looks something up in a Map: 49 ns, against 112 ns with TextDecoder (Node 20).
+ * Hot path. Decoding a 14-byte name and looking it up in a `Map` takes 49 ns, against 112 ns with TextDecoder (Node 20).
  */
 import { broken } from '../base/assert.ts'
 
-/** Slots of a memo; 1,024 x 32 bytes is 32 KiB of keys, enough for the names one broker meets in a second. */
+/** The number of cache slots. At 32 bytes each they hold 32 KiB of keys, enough for the names that one broker sees in a second. */
 const SLOT_COUNT = 1024
-/** Longest byte string that is remembered; from here on TextDecoder costs less than hashing and comparing. */
+/** The longest byte string that is cached. For longer ones, TextDecoder costs less than hashing and comparing. */
 export const MEMO_BYTES_MAX = 32
 
 export class ByteMemo {
   readonly #decode: (bytes: Uint8Array, start: number, end: number) => string
   readonly #keys = new Uint8Array(SLOT_COUNT * MEMO_BYTES_MAX)
   readonly #sizes = new Uint8Array(SLOT_COUNT)
-  /** By the first and the last byte: the slot that was found last. It usually spares the hash. */
+  /** The most recently used slot for each combination of first and last byte. Trying that slot first usually avoids hashing. */
   readonly #hints = new Uint16Array(SLOT_COUNT)
   readonly #texts: string[] = new Array<string>(SLOT_COUNT).fill('')
 
@@ -39,7 +38,7 @@ export class ByteMemo {
     return this.#texts[slot]!
   }
 
-  /** @returns The slot of the bytes, which now holds them. */
+  /** Finds the slot for the bytes, and decodes them into it unless it already holds them. @returns The slot. */
   #fill(bytes: Uint8Array, start: number, end: number): number {
     const size = end - start
     let hash = size

@@ -11,7 +11,7 @@ import { UUID_BYTES, uuidToText } from './uuid.ts'
 import { readUvarint, readVarlong, varintEnd, VARLONG_BYTES_MAX } from './varint.ts'
 
 const TWO_32 = 0x1_0000_0000
-/** The upper half of the safe integers' range is 21 bits and a sign. */
+/** The largest upper 32-bit half of a safe integer, which has 21 bits and a sign. */
 const SAFE_HIGH_MAX = 0x1f_ffff
 
 const float = new DataView(new ArrayBuffer(8))
@@ -19,7 +19,7 @@ const float = new DataView(new ArrayBuffer(8))
 export class ByteReader {
   /** Where the next value begins, counted from the start of the byte string. */
   position: number
-  /** Items of arrays that may still be announced: bounds what becomes of bytes that cost their sender little. */
+  /** How many more array items the message may declare. This limits the memory that a few cheap bytes can make the decoder allocate. */
   itemsLeft = Infinity
   /** Bytes of text that may still be read. Unlike byte strings, text is copied to the heap. */
   textBytesLeft = Infinity
@@ -34,7 +34,7 @@ export class ByteReader {
   readonly #end: number
 
   /**
-   * @param bytes - Borrowed: views that the reader hands out stay tied to it.
+   * @param bytes - Not copied: the byte strings that the reader returns are views of it.
    * @param start - First byte to read.
    * @param end - The byte after the last one to read.
    */
@@ -88,7 +88,7 @@ export class ByteReader {
     const position = this.#take(8)
     const high = this.#int32At(position)
     const low = this.#int32At(position + 4)
-    if (high === low >> 31) return low // stays a small integer, which takes no box where it is stored
+    if (high === low >> 31) return low // V8 stores a small integer without a heap allocation.
     const isUnsafe = high > SAFE_HIGH_MAX || high < ~SAFE_HIGH_MAX || (high === ~SAFE_HIGH_MAX && low === 0)
     if (isUnsafe && !this.allowsUnsafeIntegers) {
       this.position = position
@@ -145,10 +145,10 @@ export class ByteReader {
     return decodeUtf8(this.#bytes, start, this.position)
   }
 
-  /** A view of the next `size` bytes, which stays tied to the input. Always a plain Uint8Array. */
+  /** Returns the next `size` bytes as a view of the input. The view is always a plain Uint8Array, never a Buffer. */
   slice(size: number): Uint8Array {
     const bytes = this.#bytes
-    // Not subarray, which would make a Buffer of a Buffer: code behind us should see one kind of array.
+    // Avoid `subarray`, which returns a Buffer for a Buffer input: callers should see only one array type.
     return new Uint8Array(bytes.buffer, bytes.byteOffset + this.#take(size), size)
   }
 
@@ -157,7 +157,7 @@ export class ByteReader {
     this.#take(size)
   }
 
-  /** Throws the error of a value at the current position that is not what it should be. */
+  /** Throws a `DecodeError` for an invalid value at the current position. */
   fail(what: string, why: string): never {
     throw new DecodeError(`Cannot decode ${what} at byte ${this.position}: ${why}`, this.position)
   }
@@ -165,7 +165,7 @@ export class ByteReader {
   /** Moves past the next `size` bytes and returns where they begin. */
   #take(size: number): number {
     const position = this.position
-    // The first test also refuses a negative size, the second one NaN.
+    // The first test rejects a negative size, and the second is written so that it also rejects NaN.
     if (size < 0 || !(size <= this.#end - position)) this.#failToTake(size)
     this.position = position + size
     return position

@@ -1,15 +1,16 @@
 /**
- * Writes big-endian values into pieces that together are one byte string. Hot path: every response passes through it.
+ * Writes big-endian values into a list of buffers ("pieces") that together form one byte string. Hot path: every response passes
+ * through it.
  *
- * Small values gather in an open piece. A large byte string (`chunk`) becomes a piece of its own without being copied,
- * so a message with record batches leaves as a gathered write of a head and the batches as they are.
+ * Small values are appended to the open piece. A large byte string (`chunk`) becomes a piece of its own without being copied, so
+ * a message with record batches is sent as one vectored write of its header fields and the unchanged batches.
  *
- * Space comes from a slab that writers take turns with: a small response costs no allocation of a buffer, only the view
- * that `finish` returns. A writer owns the slab from its first byte to `finish`; one opened meanwhile, or after one that
- * was dropped half-way, starts a new slab. Bytes that were handed out are never written again, so pieces may wait in a
- * socket's queue for as long as they need. The price: a piece keeps its slab alive.
+ * Writers take their memory from a shared slab, so a small response allocates only the view that `finish` returns. A writer owns
+ * the slab from its creation to `finish`. A writer that is created meanwhile, or after another was abandoned, allocates a new
+ * slab. Returned bytes are never overwritten, so pieces may wait in a socket's queue indefinitely. The cost is that a piece keeps
+ * its whole slab alive.
  *
- * Every value is checked against its range, so that a wrong value fails here and never becomes other bytes.
+ * Every value is range-checked, so an invalid value fails here instead of being encoded wrongly.
  */
 import { assert } from '../base/assert.ts'
 import { EncodeError } from './encode-error.ts'
@@ -18,9 +19,12 @@ import { UUID_BYTES, writeUuid } from './uuid.ts'
 import { uvarintSize, VARINT_BYTES_MAX, VARLONG_BYTES_MAX, writeUvarint, writeVarlong } from './varint.ts'
 import { SizeLimitError } from './size-limit-error.ts'
 
-/** Bytes of a slab: about a hundred small responses. More saves little and keeps more alive behind a slow reader. */
+/**
+ * The size of a slab, which holds about a hundred small responses. A larger one would save little, and a slow reader would keep
+ * more memory alive.
+ */
 const SLAB_BYTES = 16 * 1024
-/** Bytes of each further piece of a message with many small chunks. */
+/** The size of each additional piece of a message with many small chunks. */
 const PIECE_BYTES = 64 * 1024
 /** A slab with less free space than this is not worth reusing. */
 const SLAB_ROOM_MIN = 256
@@ -34,7 +38,7 @@ const TWO_32 = 0x1_0000_0000
 const TWO_63 = 2 ** 63
 const float = new DataView(new ArrayBuffer(8))
 
-/** What is left of the slab that the last finished writer used; taken away while a writer is open. */
+/** The slab that the last finished writer used, for the next writer to continue in. Null while a writer is using it. */
 let slab: Uint8Array | null = null
 let slabView = new DataView<ArrayBufferLike>(new ArrayBuffer(0))
 let slabStart = 0
@@ -45,7 +49,7 @@ export class ByteWriter {
   /** Writing beyond this size throws `SizeLimitError`, at the latest in `finish`. */
   sizeMax = Infinity
   #bytes: Uint8Array
-  /** Of `#bytes`. */
+  /** A `DataView` of `#bytes`. */
   #view: DataView
   /** Where the open piece begins in `#bytes`. Invariant: start <= position <= bytes.length. */
   #start: number
@@ -176,9 +180,9 @@ export class ByteWriter {
   }
 
   /**
-   * Bytes that become a piece of their own when they are large, and are copied when they are small.
+   * Appends bytes: a large array becomes a piece of its own, and a small one is copied.
    *
-   * @param bytes - Handed over: must not change until the pieces have left.
+   * @param bytes - Must not be changed until the pieces have been sent.
    */
   chunk(bytes: Uint8Array): void {
     if (bytes.length < CHUNK_BYTES_MIN) {
@@ -192,9 +196,9 @@ export class ByteWriter {
   }
 
   /**
-   * Writes a byte string whose size is known only when it is written, behind its size as an unsigned varint.
+   * Writes a byte string of initially unknown size, prefixed with that size as an unsigned varint.
    *
-   * @param write - Writes the byte string to this writer; large chunks are not possible in it.
+   * @param write - Writes the byte string to this writer; it must not write large chunks.
    */
   sized<T>(write: (writer: this, value: T) => void, value: T): void {
     const sizeAt = this.#reserve(1) - this.#start
@@ -212,7 +216,7 @@ export class ByteWriter {
     const extra = uvarintSize(size) - 1
     if (extra > 0) {
       this.#reserve(extra)
-      const start = this.#start + sizeAt + 1 // reserving may have moved the piece
+      const start = this.#start + sizeAt + 1 // Computed again, because `#reserve` may have moved the piece.
       this.#bytes.copyWithin(start + extra, start, start + size)
     }
     writeUvarint(this.#bytes, this.#start + sizeAt, size)
@@ -226,7 +230,7 @@ export class ByteWriter {
   finish(): Uint8Array[] {
     if (this.size > this.sizeMax) throw new SizeLimitError(this.sizeMax)
     this.#closePiece()
-    // A larger buffer would stay in memory for as long as any small message in it.
+    // Reuse only a small buffer as the slab: a larger one would stay in memory for as long as any small message in it.
     if (
       slab === null &&
       this.#bytes.length <= PIECE_BYTES &&

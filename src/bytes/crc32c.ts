@@ -10,8 +10,8 @@ import ieee from 'crc-32'
 import portable from 'crc-32/crc32c.js'
 
 /**
- * Ranges of at least this many bytes go to the native form. Measured with Node 20 on x86-64: a native call costs
- * 130 ns and 0.09 ns a byte, the portable form 40 ns and 0.55 ns a byte, `subarray` included; they meet at 230 to 260 B.
+ * Ranges of at least this many bytes go to the native form. Measured with Node 20 on x86-64: a native call costs 130 ns plus 0.09
+ * ns per byte, and the portable code 40 ns plus 0.55 ns per byte, including `subarray`. They break even at 230 to 260 B.
  */
 const NATIVE_BYTES_MIN = 256
 

@@ -1,4 +1,4 @@
-/** What every decoder of Millrace throws when bytes are not what they should be: the fault of the sender. */
+/** The error that every decoder throws for malformed bytes, which are the sender's fault. */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
   readonly code = 'DECODE_FAILED'

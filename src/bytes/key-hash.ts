@@ -1,5 +1,6 @@
 /**
- * The hash by which Java's client places a key. Producers and the leader's check of a key's partition share it. Data plane.
+ * The hash with which Kafka's Java client maps a key to a partition. Producers and the leader's check of a key's partition share
+ * it. Data plane.
  *
  *   partition := (murmur2(key) & 0x7fffffff) mod partition count        seed 0x9747b28c, 32-bit MurmurHash2
  */
@@ -12,7 +13,7 @@ export function partitionOfHash(hash: number, partitionCount: number): number {
   return (hash & 0x7fff_ffff) % partitionCount
 }
 
-/** Of `bytes[start, end)`, as a signed 32-bit integer. */
+/** The MurmurHash2 of `bytes[start, end)`, as a signed 32-bit integer. */
 export function keyHash(bytes: Uint8Array, start: number, end: number): number {
   let hash = SEED ^ (end - start)
   let position = start

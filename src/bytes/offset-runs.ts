@@ -1,9 +1,10 @@
 /**
- * A set of offsets as ascending runs, at 16 bytes of memory for each run. It holds the marks of cancelled records, which can outnumber
- * all other state of a share partition by far. Data plane.
+ * A set of offsets as ascending runs, at 16 bytes of memory for each run. It holds the offsets of cancelled records, which can
+ * far outnumber all other state of a share partition. Data plane.
  *
- * Packed, it is the distance from each bound of a run to the next, from -1 on, minus one. A distance has digits of four bits, least
- * significant first: three bits of the number, and the highest bit set if a digit follows. The first digit is the high half of a byte.
+ * The packed form lists the gaps between consecutive run bounds (each start and end), starting from -1 and each reduced by one. A
+ * gap is written in 4-bit digits, least significant first: three bits of the number, and the highest bit set if a digit follows.
+ * The first digit is the high half of a byte.
  * An odd number of digits is padded with 8, which completes no number. The record that holds the bytes has the checksum.
  */
 import { replaceRange } from '../base/arrays.ts'
@@ -22,7 +23,7 @@ export class OffsetRuns {
   #count = 0
   #digitCount = 0
 
-  /** Any bytes are accepted. Runs beyond the safe integers are left out. */
+  /** Decodes the packed form. It accepts any bytes, and omits runs beyond the safe integers. */
   static unpack(bytes: Uint8Array): OffsetRuns {
     const runs = new OffsetRuns()
     let [bound, distance, weight] = [-1, 0, 1]
@@ -41,7 +42,7 @@ export class OffsetRuns {
     return runs
   }
 
-  /** Offsets. */
+  /** The number of offsets in the set. */
   get count(): number {
     return this.#count
   }
@@ -96,7 +97,8 @@ export class OffsetRuns {
     const change = (isMember ? endOffset - startOffset : 0) - this.countWithin(span)
     if (change === 0 || endOffset <= startOffset) return
     const [first, end] = [this.#indexAbove(startOffset - 1), this.#indexAbove(endOffset)]
-    // An even index lies between two runs, so adding needs a bound there, and removing needs one at an odd index.
+    // An even index lies outside all runs, and an odd index inside one. Adding needs a new bound outside a run, and removing
+    // needs one inside.
     const needsBound = (index: number): boolean => (index % 2 === 0) === isMember
     const added = [...(needsBound(first) ? [startOffset] : []), ...(needsBound(end) ? [endOffset] : [])]
     this.#digitCount -= this.#countDigits(first, end + 1)

@@ -8,7 +8,7 @@
  * @see Aumasson and Bernstein, "SipHash: a fast short-input PRF", and the 128-bit variant of its authors.
  */
 
-/** Four words of 32 bits, random. */
+/** A random 128-bit key, as four 32-bit words. */
 export type SipKey = readonly [number, number, number, number]
 
 const INPUT_ROUNDS = 2

@@ -1,4 +1,4 @@
-/** What a `ByteWriter` throws instead of growing beyond its `sizeMax`. */
+/** The error that a `ByteWriter` throws instead of growing beyond its `sizeMax`. */
 export class SizeLimitError extends Error {
   override readonly name = 'SizeLimitError'
   readonly code = 'SIZE_LIMIT_EXCEEDED'

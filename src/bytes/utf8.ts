@@ -1,19 +1,22 @@
 /**
  * UTF-8, fast for the short ASCII names that make up the protocol's text.
  *
- * Bytes that are not UTF-8 decode to U+FFFD and a lone surrogate encodes as U+FFFD, as Kafka's Java code does it: text
- * off the wire is judged by the rules for names, not by the decoder. A byte order mark is kept.
+ * Bytes that are not UTF-8 decode to U+FFFD and a lone surrogate encodes as U+FFFD, as Kafka's Java code does it: received text
+ * is validated by the rules for names, not by the decoder. A byte order mark is kept.
  */
 import { ByteMemo, MEMO_BYTES_MAX } from './byte-memo.ts'
 
 /**
- * Up to this many bytes a loop, eight at a time, beats the fixed cost of the host's TextDecoder, some 85 ns: 8 bytes take
- * 23 ns, 16 take 48, 24 take 96 (Node 20).
+ * Up to this many bytes, a loop over eight bytes at a time is faster than TextDecoder, whose fixed cost is about 85 ns. The loop
+ * takes 23 ns for 8 bytes, 48 ns for 16 and 96 ns for 24 (Node 20).
  */
 const DECODE_LOOP_BYTES_MAX = 16
-/** Up to this many bytes a loop beats the fixed cost of the host's TextEncoder, some 85 ns: 48 take 80 ns, 64 take 92. */
+/**
+ * Up to this many bytes, a loop is faster than TextEncoder, whose fixed cost is about 85 ns. The loop takes 80 ns for 48 bytes
+ * and 92 ns for 64.
+ */
 const ENCODE_LOOP_BYTES_MAX = 48
-/** From this many characters on a regular expression finds that text is ASCII in half the time of a loop: 54 ns for 100. */
+/** From this length on, a regular expression tests for ASCII in half the time of a loop (54 ns for 100 characters). */
 const TEST_CHARACTERS_MIN = 32
 
 const NOT_ASCII = /[\u0080-\uffff]/
@@ -39,7 +42,7 @@ export function utf8Size(text: string): number {
     if (unit < 0x800) size += 1
     else if (unit < 0xd800 || unit > 0xdbff || !isLowSurrogate(text.charCodeAt(index + 1))) size += 2
     else {
-      size += 2 // two units, four bytes
+      size += 2 // A surrogate pair is two code units and four bytes.
       index++
     }
   }
@@ -55,7 +58,10 @@ export function writeUtf8(bytes: Uint8Array, position: number, text: string, siz
   }
 }
 
-/** As `decodeUtf8`, for text that is not likely to come again, such as values: looking for it costs 130 ns at 32 bytes. */
+/**
+ * As `decodeUtf8`, but without the cache, for text that is unlikely to recur, such as record values. A cache miss costs 130 ns at
+ * 32 bytes.
+ */
 export function decodeUtf8Anew(bytes: Uint8Array, start: number, end: number): string {
   if (end - start > DECODE_LOOP_BYTES_MAX) return decoder.decode(bytes.subarray(start, end))
   let text = ''
@@ -80,7 +86,7 @@ export function decodeUtf8Anew(bytes: Uint8Array, start: number, end: number): s
   return text
 }
 
-/** False for NaN, which `charCodeAt` returns past the end. */
+/** Whether a code unit is a low surrogate. False for NaN, which `charCodeAt` returns past the end. */
 function isLowSurrogate(unit: number): boolean {
   return unit >= 0xdc00 && unit <= 0xdfff
 }

@@ -2,7 +2,7 @@
  * UUIDs as text: the 16 bytes in base64 for URLs without padding, 22 characters, as Kafka prints them.
  *
  * In memory a UUID is this text, so that it compares with `===` and serves as a key of a Map.
- * Invariant: a UUID has one text only; the 4 bits that the last character has to spare are zero.
+ * Invariant: each UUID has exactly one text form, because the 4 unused bits of the last character must be zero.
  */
 import { ByteMemo } from './byte-memo.ts'
 import { EncodeError } from './encode-error.ts'
@@ -15,14 +15,14 @@ export const ZERO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 const TEXT_LENGTH = 22
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 const INVALID = 0xff
-/** Value of each ASCII character, `INVALID` where it is none of the alphabet. */
+/** The base64url value of each ASCII character, or `INVALID` if it is not in the alphabet. */
 const VALUES = new Uint8Array(128).fill(INVALID)
 for (let value = 0; value < ALPHABET.length; value++) VALUES[ALPHABET.charCodeAt(value)] = value
 
 const memo = new ByteMemo(encodeText)
-/** UUIDs that were written: requests name the same topics again and again. Emptied when it is full. */
+/** Caches the bytes of UUIDs that were written, because requests name the same topics repeatedly. It is cleared when full. */
 const written = new Map<string, Uint8Array>()
-/** About 250 KiB. */
+/** The size limit of that cache, which then takes about 250 KiB. */
 const WRITTEN_COUNT_MAX = 1024
 
 /** The text of the 16 bytes at `position`, all of which must lie within `bytes`. */
@@ -80,7 +80,7 @@ function encodeText(bytes: Uint8Array, start: number): string {
   }
   const last = bytes[start + 15]!
   values.push(last >> 2, (last & 3) << 4)
-  // One flat string: a concatenation would stay a tree, which every comparison has to unwrap.
+  // Build one flat string: V8 would keep a concatenation as a tree, which slows every comparison.
   return String.fromCharCode.apply(
     null,
     values.map((value) => ALPHABET.charCodeAt(value)),

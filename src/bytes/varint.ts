@@ -55,7 +55,7 @@ export function writeVarint(bytes: Uint8Array, position: number, value: number):
 /** Writes `value`, a safe integer, zig-zag mapped. Returns the position after it. */
 export function writeVarlong(bytes: Uint8Array, position: number, value: number): number {
   if ((value | 0) === value) return writeVarint(bytes, position, value)
-  // Twice the value may not be exact, so the sign joins the lowest six bits and never the whole.
+  // Doubling a large value may lose precision, so combine the sign with only the lowest six bits.
   const magnitude = value < 0 ? -(value + 1) : value
   let group = ((magnitude % 64) << 1) | (value < 0 ? 1 : 0)
   for (let rest = Math.floor(magnitude / 64); rest > 0; rest = Math.floor(rest / 128)) {
@@ -109,7 +109,7 @@ export function readVarlong(bytes: Uint8Array, position: number, end: number): n
   const last = varintEnd(bytes, position, end, VARLONG_BYTES_MAX) - 1
   let magnitude = 0
   for (position = last; position > start; position--) magnitude = magnitude * 128 + (bytes[position]! & 0x7f)
-  // Inexact only past 2^53, where the check below refuses it anyway.
+  // This is inexact only above 2^53, which the check below rejects anyway.
   magnitude = magnitude * 64 + ((first & 0x7f) >>> 1)
   const value = (first & 1) === 0 ? magnitude : -magnitude - 1
   if (!Number.isSafeInteger(value)) {

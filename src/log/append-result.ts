@@ -14,5 +14,5 @@ export interface AppendedOffsets {
   readonly appendTimeMs: number
 }
 
-/** Names of the protocol's error table. */
+/** Why an append was rejected, as the name of a Kafka error code. */
 export type AppendError = SequenceError | 'KAFKA_STORAGE_ERROR' | 'NOT_LEADER_OR_FOLLOWER'

@@ -12,9 +12,12 @@ export function isCheckpointed(core: LogCore): boolean {
   return isDone && !core.areTransactionIndexesStale && !core.snapshots.isDeferred
 }
 
-/** See `PartitionLog.canDeferSnapshot`. The replay must stay within the active segment, which compaction never changes. */
+/**
+ * See `PartitionLog.canDeferSnapshot`. Without a snapshot, recovery replays batches, and that replay must stay within the active
+ * segment, which compaction never changes.
+ */
 export function canDeferSnapshot(core: LogCore): boolean {
-  // The snapshot holds the checksums of the transaction indexes.
+  // The snapshot cannot be deferred if there are transaction indexes, because it stores their checksums.
   if (core.aborted.count > 0 || core.areTransactionIndexesStale) return false
   const { snapshots } = core
   const { baseOffset, sizeBytes } = core.segments.active
@@ -33,7 +36,7 @@ export async function checkpointLog(core: LogCore, mayDeferSnapshot = false): Pr
   const active = core.segments.active
   const position = active.sizeBytes
   await core.writer.flushTo(offset)
-  // Reread: the log may have failed, or been rolled back below `offset`.
+  // Check again after the await: the log may have failed, or been rolled back below `offset`.
   if (core.writer.syncedEndOffset < offset || generation !== core.segments.generation) return
   if (snapshot !== null) {
     if (!(await saveTransactionIndexes(core.ports, core.aborted, core.segments.all, offset))) return
@@ -42,8 +45,8 @@ export async function checkpointLog(core: LogCore, mayDeferSnapshot = false): Pr
     core.snapshots.checkpointed = { offset, position }
   }
   core.snapshots.isDeferred = snapshot === null
-  // Recovery checks no index of a segment below the one that contains the recovery point, so sync those now. The list is
-  // fixed before the loop: segments that are rolled meanwhile start above `offset`.
+  // Sync the indexes of the older segments now, because recovery does not check indexes before the segment with the recovery
+  // point. Segments that are rolled during the loop start above `offset`, and need no sync yet.
   const unwritten = core.segments.all.filter(
     (segment) => segment.baseOffset < active.baseOffset && !segment.areIndexesFlushed,
   )
@@ -64,7 +67,7 @@ export async function closeLog(core: LogCore): Promise<void> {
       await core.segments.active.flushIndexes(true)
     }
     core.assertUsable()
-    // While a truncation waits for disk space, the files are longer than the log.
+    // Do not report a clean close while a truncation waits for disk space: the files are then longer than the log.
     const { state } = core
     const { recoveryPoint, end: logEndOffset } = core.offsets
     if (state.kind === 'truncating' || recoveryPoint !== logEndOffset) {

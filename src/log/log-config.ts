@@ -54,7 +54,7 @@ export interface LogConfig {
   readonly tailCacheBytes: number
   /** Ms without an append after which a producer's state expires. */
   readonly producerIdExpirationMs: number
-  /** Producers whose state is kept; beyond it, the longest idle are evicted (docs/development/faults.md X25). */
+  /** The most producers whose state is kept. Beyond that, the longest idle ones are evicted (docs/development/faults.md X25). */
   readonly producerCountMax: number
 }
 
@@ -81,12 +81,12 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
   fileDeleteDelayMs: 60_000,
   tailCacheBytes: 4 * MIB,
   producerIdExpirationMs: DAY_MS,
-  // Above the count at which a leader rejects new producers: see `producer-budget.ts`.
+  // Higher than the count at which a leader starts to reject new producers (`producer-budget.ts`).
   producerCountMax: 250_000,
 }
 
-/** Positions in a segment are int32 in its index. */
+/** The largest possible segment, because the index stores file positions as int32. */
 export const SEGMENT_BYTES_MAX = 2 ** 31 - 1
 
-/** Offsets in a segment's index are uint31 relative to its base offset. */
+/** The largest offset distance within a segment, because the index stores offsets in 31 bits relative to the base offset. */
 export const RELATIVE_OFFSET_MAX = 2 ** 31 - 1

@@ -47,7 +47,7 @@ const MAINTENANCE_WAITING_MAX = 10_000
 /** From this queue depth on, a roll saves no producer snapshot: recovery can rebuild it (docs/development/faults.md D5). */
 const SNAPSHOT_QUEUE_DEPTH_MAX = 1_000
 
-/** A smaller segment that still has readable records is not worth the files and syncs of a roll. */
+/** The minimum size at which a partly trimmed active segment is rolled. A smaller one is not worth the new files and syncs. */
 const TRIMMED_ROLL_BYTES_MIN = 2 ** 20
 
 export type LogState =
@@ -81,18 +81,21 @@ export class LogCore {
   readonly space: LogSpace | undefined
   /** See `LogExport`. */
   copiedEndOffset = 0
-  /** The leader's log start offset, which a follower learns together with the batches that follow it. @internal */
+  /** On a follower, the leader's log start offset as reported with the latest fetched batches. @internal */
   leaderStartOffset = 0
   #config: LogConfig
   #state: LogState = { kind: 'open' }
   #producers: ProducerState
   #areTransactionIndexesStale: boolean
   #fencedEpoch = -1
-  /** On the monotonic clock; 0 if there is no backoff. */
+  /** The monotonic time until which a leader's appends are rejected after a full disk, or 0. */
   #backoffUntilMs = 0
   /** At most one index flush is queued at a time. */
   #isIndexFlushQueued = false
-  /** Until the first epoch checkpoint is saved, whose directory sync also covers this segment's file. */
+  /**
+   * The first segment of a new log, until its file name is durable. Saving the first epoch checkpoint syncs the directory and
+   * clears this field.
+   */
   #firstSegment: Segment | null
   readonly #events: LogEvents
 
@@ -163,17 +166,17 @@ export class LogCore {
     return this.#state
   }
 
-  /** A truncation replaces the object. */
+  /** The current producer state. Do not keep a reference: a truncation replaces the object. */
   get producers(): ProducerState {
     return this.#producers
   }
 
-  /** The transaction indexes need a checkpoint even if nothing was appended since the last one. */
+  /** Whether the transaction indexes need a checkpoint even if nothing was appended since the last one. */
   get areTransactionIndexesStale(): boolean {
     return this.#areTransactionIndexesStale
   }
 
-  /** Leaders of this epoch or an older one may not append: see `LogTruncation.rollBack`. Never decreases. */
+  /** The highest leader epoch in which appends are rejected (see `LogTruncation.rollBack`). Never decreases. */
   get fencedEpoch(): number {
     return this.#fencedEpoch
   }
@@ -199,7 +202,7 @@ export class LogCore {
     this.#backoffUntilMs = this.ports.clock.monotonicMs() + durationMs
   }
 
-  /** Reads the clock only during a backoff. */
+  /** Whether appends are still rejected after a full disk. Reads the clock only during a backoff. */
   isInBackoff(): boolean {
     if (this.#backoffUntilMs === 0) return false
     if (this.ports.clock.monotonicMs() < this.#backoffUntilMs) return true
@@ -207,12 +210,12 @@ export class LogCore {
     return false
   }
 
-  /** `open` to `truncating`; any other state stays. */
+  /** Changes the state from `open` to `truncating`. Does nothing in other states. */
   suspendAppends(): void {
     if (this.#state.kind === 'open') this.#state = { kind: 'truncating' }
   }
 
-  /** `truncating` to `open`; any other state stays. */
+  /** Changes the state from `truncating` to `open`. Does nothing in other states. */
   resumeAppends(): void {
     if (this.#state.kind !== 'truncating') return
     assert(this.offsets.start <= this.offsets.end, 'The log start offset must not exceed the log end offset')
@@ -233,13 +236,16 @@ export class LogCore {
     this.#areTransactionIndexesStale = false
   }
 
-  /** Any state to `closed`, which is final. */
+  /** Changes any state to `closed`, which is final. */
   markClosed(): void {
     assert(!this.writer.isOpen(), 'A log must stop its writer before it closes')
     this.#state = { kind: 'closed' }
   }
 
-  /** Call in the same turn as the truncation, so that the owner reacts before any reader sees the new offsets. */
+  /**
+   * Notifies the log's owner. Call it in the same event loop turn as the truncation, so that the owner reacts before any reader
+   * sees the new offsets.
+   */
   notifyTruncated(): void {
     this.#events.onCut()
   }
@@ -249,8 +255,8 @@ export class LogCore {
   }
 
   /**
-   * Followers may already have the batches that a new leader inherits, and report them in this epoch, while they are still
-   * unwritten here. They therefore count as exposed.
+   * Starts a leader epoch. All earlier batches count as exposed to followers, even if not yet written here, because followers may
+   * have received them from the previous leader.
    */
   startEpoch(epoch: number, startOffset: number): void {
     this.offsets.expose(startOffset)
@@ -258,7 +264,10 @@ export class LogCore {
     if (this.#state.kind === 'open') this.#saveEpochs()
   }
 
-  /** The next write waits for the save. A device failure is reported here, because no write may follow (D4). */
+  /**
+   * Saves the epoch checkpoint and makes the next write wait for it. A device failure is reported here, because there may be no
+   * next write to report it (D4).
+   */
   #saveEpochs(): void {
     const saved = this.epochs.save().then(() => {
       if (this.#firstSegment !== null) this.#firstSegment.isNameSynced = true
@@ -298,15 +307,16 @@ export class LogCore {
   }
 
   /**
-   * Whether a trim has reached into the active segment. The next batch then starts a new one: otherwise every append would keep the
-   * deleted records on disk, and no trim of a busy partition could free them. Rolls of small segments are rationed: see `SmallRolls`.
+   * Whether the log start offset has moved into the active segment, so that the next batch must start a new segment. Without that
+   * roll, a busy partition could never free its deleted records. Rolls of small segments are rate-limited: see `SmallRolls`.
    * @internal
    */
   isActiveSegmentTrimmed(): boolean {
     const { baseOffset, sizeBytes } = this.segments.active
     const { start, end } = this.offsets
     if (start <= baseOffset && this.leaderStartOffset <= baseOffset) return false
-    // The metadata log has neither policy. A replica that was down can learn of a trim after `delete` has left the policy again.
+    // Exclude the metadata log, which has neither cleanup policy. Include compact-only topics: a replica that was down may learn
+    // of a trim after `delete` was removed from the policy.
     if (sizeBytes === 0 || !(this.#config.deletesOldSegments || this.#config.isCompacted)) return false
     if (start === end || this.leaderStartOffset === end)
       return sizeBytes >= TRIMMED_ROLL_BYTES_MIN || (this.space?.admitsSmallRoll(baseOffset) ?? true)
@@ -339,7 +349,10 @@ export class LogCore {
     })
   }
 
-  /** Advances the durable end offset to the writer's, which is ahead of the log end while a truncation is in progress. */
+  /**
+   * Advances the durable end offset to that of the writer, capped at the log end offset. The writer is ahead while a truncation
+   * is in progress.
+   */
   updateDurableEnd(): void {
     this.advanceDurableEnd(Math.min(this.writer.durableEndOffset, this.offsets.end))
   }
@@ -349,7 +362,10 @@ export class LogCore {
     this.#events.onDurable(endOffset)
   }
 
-  /** @param producers - The state after all batches below `offset`. The default requires that the log ends at `offset`. */
+  /**
+   * Encodes a producer snapshot. @param producers - The state after all batches below `offset`. The default requires that the log
+   * ends at `offset`.
+   */
   snapshotAt(offset: number, producers = this.#producers): Uint8Array {
     const { topicId, partition } = this.ports
     const checksums = indexChecksums(this.aborted, this.segments.all, offset)
@@ -411,13 +427,13 @@ export class LogCore {
       error,
     })
     this.markFailed(error)
-    // An unreadable block also fails the directory: only startup recovery can have it refetched
+    // An unreadable block also takes the data directory offline, because only startup recovery can arrange to refetch the block
     // (docs/development/faults.md ST-10).
     if (isDeviceFailure(cause) || isUnreadable(cause)) this.checkpoints.deviceFailed(cause)
     return error
   }
 
-  /** `open` or `truncating` to `failed`: nothing more is appended or acknowledged. */
+  /** Changes the state from `open` or `truncating` to `failed`. Nothing more is appended or acknowledged. */
   markFailed(error: LogError): void {
     if (this.#state.kind === 'failed' || this.#state.kind === 'closed') return
     this.#state = { kind: 'failed', error }
@@ -425,7 +441,7 @@ export class LogCore {
     this.#events.onFailed(error)
   }
 
-  /** A method, so that the compiler does not assume that the state survives an `await`. */
+  /** A method rather than a getter, so that TypeScript does not keep a narrowed result across an `await`. */
   isOpen(): boolean {
     return this.#state.kind === 'open'
   }

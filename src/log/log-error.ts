@@ -44,7 +44,7 @@ export class LogError extends Error {
 
 /** The oldest segments of a log are missing, and nothing shows that retention removed them. The rest may be valid. */
 export class MissingStartError extends LogError {
-  /** An index was left behind. Otherwise the cause may be retention on a full disk. */
+  /** True if an index of a missing segment was left behind. If false, retention on a full disk may have removed the segments. */
   readonly isCertain: boolean
 
   constructor(message: string, isCertain: boolean) {

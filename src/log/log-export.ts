@@ -1,4 +1,4 @@
-/** What tiered storage needs of a log besides its batches. */
+/** Gives tiered storage the information about a log that it needs in addition to the batches. */
 import type { LogCore } from './log-core.ts'
 import { segmentIndexOf } from './recovery/log-replay.ts'
 import { encodeProducerSnapshot } from './state/producer-snapshot.ts'
@@ -19,7 +19,10 @@ export class LogExport {
     this.#core.copiedEndOffset = this.#isCopyConfirmed ? offset : 0
   }
 
-  /** The copy counts only once the bucket has shown that it is this cluster's. A copied or old disk may point to deleted objects. @internal */
+  /**
+   * Records whether the bucket is confirmed to hold this cluster's copy. Until then retention ignores the copy, because a cloned
+   * or outdated disk may refer to deleted objects. @internal
+   */
   confirmCopy(isConfirmed: boolean): void {
     this.#isCopyConfirmed = isConfirmed
     this.copiedEndOffset = this.#copiedEndOffset

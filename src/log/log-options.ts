@@ -12,26 +12,29 @@ import { UnsyncedBudget } from './write/flush-policy.ts'
 import type { TailCacheBudget } from './write/tail-cache.ts'
 
 /**
- * A log's calls to its data directory. Each save writes a checkpoint file outside the log's own directory, and resolves
- * once the log's current value is durable.
+ * The callbacks through which a log reaches its data directory. Each save writes a checkpoint file outside the log's own
+ * directory, and resolves once the log's current value is durable.
  */
 export interface LogCheckpoints {
-  /** `recoveryPoint` was lowered for a truncation, and must be durable before bytes are removed (D6). */
+  /** Saves a recovery point that was lowered for a truncation. It must be durable before bytes are removed (D6). */
   saveRecoveryPoint(): Promise<void>
-  /** `logStartOffset` has moved, and must be durable before the segments below it are deleted. */
+  /** Saves the new log start offset. It must be durable before the segments below it are deleted. */
   saveLogStart(): Promise<void>
   /** A write, sync, rename or removal failed on the device: the whole data directory must go offline (D4). */
   deviceFailed(cause: FileError): void
 }
 
-/** For a log without a data directory, and therefore without checkpoint files. */
+/** No-op callbacks for a log that has no data directory, and therefore no checkpoint files. */
 export const NO_CHECKPOINTS: LogCheckpoints = {
   saveRecoveryPoint: () => Promise.resolve(),
   saveLogStart: () => Promise.resolve(),
   deviceFailed: () => undefined,
 }
 
-/** A failover starts thousands at once. They would evict the segments' descriptors, and every other sync would wait behind them. */
+/**
+ * The limit on concurrent saves of leader epoch checkpoints. A failover starts thousands at once, which would evict the segments'
+ * file descriptors and delay every other sync.
+ */
 const EPOCH_SAVES_MAX = 64
 
 /** Resources that the logs of one process share. */
@@ -46,7 +49,7 @@ export interface LogShared {
   readonly journal?: Journal
 }
 
-/** @param openFilesMax - Handles of cold segments and indexes kept open. */
+/** @param openFilesMax - How many read handles of segments and indexes are kept open for reuse. */
 export function createLogShared(
   files: FileSystem,
   openFilesMax: number,
@@ -81,33 +84,33 @@ export interface PartitionLogOptions {
   readonly topic: string
   readonly partition: number
   readonly topicId: string
-  /** The caller has just read `topicId` from the directory. Default: false. */
+  /** Whether the caller has just read `topicId` from the directory, so that it need not be checked again. Default: false. */
   readonly isTopicIdChecked?: boolean | undefined
   /** The directory's current listing, if the caller has it. @internal */
   readonly names?: readonly string[] | undefined
-  /** Given if the directory does not exist: syncs its parent. @internal */
+  /** Syncs the parent directory. Set only if the log's directory does not exist yet. @internal */
   readonly syncParent?: (() => Promise<void>) | undefined
   readonly config: LogConfig
   /** From the checkpoint: records below it were synced. 0 if unknown: recovery checks the whole log. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
-  /** Each change of `logStartOffset` was saved in a checkpoint, so the segments from there on must exist. */
+  /** Whether every change of `logStartOffset` was checkpointed. If so, all segments from that offset on must exist. */
   readonly isLogStartSaved?: boolean | undefined
   /** From the checkpoint: records below it are compacted. Default: 0. */
   readonly cleanedEndOffset?: number
-  /** From the checkpoint: see `timestamp-trust.ts`. Default: no header is trusted. */
+  /** From the checkpoint: batch header timestamps are trusted from this offset on (`timestamp-trust.ts`). Default: none are trusted. */
   readonly trustedFromOffset?: number
   readonly wasClosedCleanly: boolean
   /** This log's entries in the data directory's journal. */
   readonly journaled?: JournaledWrites | undefined
-  /** A file of that journal is corrupt or unreadable. */
+  /** Whether a file of the data directory's journal is corrupt or unreadable. */
   readonly isJournalDamaged?: boolean | undefined
   /** The log is known to be corrupt: keep its valid prefix, even if the rest cannot be set aside. */
   readonly isSalvaged?: boolean | undefined
   readonly checkpoints?: LogCheckpoints
   readonly shared?: LogShared
-  /** Absent: the log writes until the disk is full. */
+  /** Tracks and reserves free disk space. If absent, the log writes until the disk is full. */
   readonly space?: LogSpace | undefined
-  /** Absent: only `producerCountMax` applies. */
+  /** Limits the producer state of all logs together. If absent, only `producerCountMax` applies. */
   readonly producerBudget?: ProducerBudget
 }

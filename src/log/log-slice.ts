@@ -2,7 +2,7 @@
 import type { AbortedTransaction } from './transactions/aborted-transactions.ts'
 
 export interface LogSlice {
-  /** In order, each of whole batches. Shared with the log: do not modify. */
+  /** The batches in order. Each chunk holds whole batches, and is shared with the log: do not modify it. */
   readonly chunks: readonly Uint8Array[]
   readonly bytes: number
   /** The base offset of the first batch, which may be below the requested offset. In an empty slice, the requested offset. */

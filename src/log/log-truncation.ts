@@ -22,13 +22,13 @@ import { Segment } from './segment/segment.ts'
 /** How long appends are rejected after the disk was full: each failed attempt costs a truncation and a sync. */
 export const NO_SPACE_PAUSE_MS = 250
 
-/** The warning is repeated, so that it appears among the broker's recent log lines. */
+/** The interval at which the disk-full warning is repeated, so that it stays among the broker's recent log lines. */
 const NO_SPACE_LOG_INTERVAL_MS = 60_000
 
 export interface TruncationOptions {
   /**
-   * Sets the removed bytes aside. Without space for that, the truncation fails with `LOG_NO_SPACE` and the log is unchanged. What
-   * cannot be read is logged as `log.set_aside_failed` and removed all the same.
+   * Whether to save the removed bytes in a set-aside file. Without space for that, the truncation fails with `LOG_NO_SPACE` and
+   * the log is unchanged. Unreadable bytes are logged as `log.set_aside_failed` and still removed.
    */
   readonly preserve?: boolean
   /** For a full truncation: the producer snapshot at the new start offset. */
@@ -40,12 +40,12 @@ export class LogTruncation {
   readonly #truncated: TruncatedBytes
   /** A rollback that is done in memory and not yet on disk. */
   #rollback: { readonly fromOffset: number; readonly error: LogError } | null = null
-  /** On the monotonic clock. */
+  /** The monotonic time of the last disk-full warning. */
   #noSpaceLoggedAtMs = -Infinity
   // The remaining fields carry unfinished steps from one attempt to the next.
   /** The recovery point was lowered in memory, and the checkpoint may not be saved yet. */
   #mustSaveRecoveryPoint = false
-  /** Removed in memory; their files or directory entries may still exist. */
+  /** Segments and snapshots that were removed in memory, and whose files may still exist. */
   #pendingRemoval: { readonly segments: Segment[]; readonly snapshots: number[] } = {
     segments: [],
     snapshots: [],
@@ -105,8 +105,8 @@ export class LogTruncation {
   }
 
   /**
-   * Truncating needs file descriptors too (ST-9), so this retries until it gets them. Until then appends stay suspended and
-   * the rollback is not reported, because it is not yet durable.
+   * Queues the rollback of the files. Truncating needs file descriptors too (ST-9), so the task retries until some are available.
+   * Until then appends stay suspended and the rollback is not reported, because it is not yet durable.
    */
   #scheduleRollback(): void {
     this.#core.maintainInBackground('Cannot roll back a write to', async () => {
@@ -132,7 +132,7 @@ export class LogTruncation {
   }
 
   /**
-   * A failure leaves the files in an unknown state, so it takes the log offline.
+   * Runs `truncate` while appends are rejected. A failure leaves the files in an unknown state, so it takes the log offline.
    *
    * @param mayRetry - Rethrow a lack of disk space or file descriptors instead, and keep appends suspended for the retry.
    */
@@ -144,7 +144,7 @@ export class LogTruncation {
       if (mayRetry && isResourceExhausted(error)) throw error
       throw this.#core.fail('Cannot truncate', error)
     }
-    // Reread: a write may have failed meanwhile, and its rollback is next in the queue.
+    // Do not resume if a write failed during the await: its rollback is next in the queue.
     if (this.#rollback === null && !this.#isRetryPending) this.#core.resumeAppends()
   }
 
@@ -188,7 +188,8 @@ export class LogTruncation {
     if (last.mayBeTorn) await this.#truncateFile(last)
     await this.#core.writer.syncRemaining()
     this.#core.replaceProducers(await this.#core.replayProducers(boundary.offset))
-    // Not earlier: only the replayed state hides the records of a transaction that has lost its marker.
+    // Remove aborted transactions only after the producer state is replayed. If a transaction's marker was truncated, only that
+    // state keeps its records hidden.
     this.#core.removeAborted((markerOffset) => markerOffset >= boundary.offset)
     this.#core.writer.resume(boundary.offset)
     this.#core.advanceDurableEnd(boundary.offset)
@@ -205,7 +206,7 @@ export class LogTruncation {
    * One attempt at a follower's truncation. Appends stay suspended until an attempt succeeds.
    *
    * @param attempt - Counts from 1. Every attempt must pass the same offset.
-   * @param isLast - A lack of disk space or file descriptors takes the log offline.
+   * @param isLast - If true, a lack of disk space or file descriptors takes the log offline.
    * @returns False if the caller must retry.
    */
   async truncate(offset: number, attempt: number, isLast: boolean, preserve: boolean): Promise<boolean> {
@@ -251,7 +252,7 @@ export class LogTruncation {
     }
   }
 
-  /** Idempotent, like `#truncateAt`. A crash between two steps leaves a valid log. */
+  /** Removes all segments and restarts the log at `offset`. Idempotent, and a crash between two steps leaves a valid log. */
   async #restartAt(offset: number, snapshot?: Uint8Array): Promise<void> {
     this.#isRestarting = true
     this.#core.writer.stop()
@@ -260,14 +261,16 @@ export class LogTruncation {
     this.#core.segments.beginTruncation()
     this.#core.offsets.lowerRecoveryPoint(Math.min(this.#core.segments.first.baseOffset, offset))
     await this.#core.checkpoints.saveRecoveryPoint()
-    // Before the log start offset moves: recovery trusts snapshots below it, and these may describe truncated batches.
+    // Remove the snapshots before the log start offset moves: recovery trusts snapshots below that offset, and these may describe
+    // truncated batches.
     const { segments, snapshots } = this.#pendingRemoval
     pushAll(
       snapshots,
       this.#core.snapshots.take(() => true),
     )
     await removeLogFiles(this.#core.ports, [], snapshots)
-    // Also before it: the log must never start at `offset` without the producers of the records below.
+    // Write the new snapshot before the log start offset moves too, so that the log never starts at `offset` without the earlier
+    // producer state.
     if (snapshot !== undefined) await this.#core.snapshots.writeRequired(offset, snapshot)
     this.#core.offsets.restartAt(offset)
     this.#core.notifyTruncated()

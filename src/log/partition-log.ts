@@ -73,8 +73,8 @@ const OWN_OPEN_FILES_MAX = 16
 const OWN_CACHE_BYTES_MAX = 2 ** 26
 
 /**
- * The number of attempts at a follower's truncation while there is no disk space or file descriptor. They
- * take half a minute.
+ * The number of attempts at a follower's truncation while there is no disk space or file descriptor. Together the attempts take
+ * 30 seconds.
  */
 const TRUNCATION_ATTEMPTS_MAX = 120
 
@@ -96,11 +96,11 @@ export class PartitionLog implements LogEvents {
   readonly topicId: string
   /** The truncation that recovery performed when the log was opened, if any. */
   readonly recoveryCut: RecoveryTruncation | null
-  /** For the cleaner. */
+  /** The interface that the log cleaner uses. */
   readonly compaction: LogCompaction
-  /** For the background scrub. */
+  /** The interface that the background check for corruption uses. */
   readonly scrub: LogScrub
-  /** For tiered storage. */
+  /** The interface that tiered storage uses. */
   readonly export: LogExport
   /** @internal */
   readonly trim: LogTrim
@@ -109,7 +109,7 @@ export class PartitionLog implements LogEvents {
   onDurable: (durableEndOffset: number) => void = () => undefined
   /**
    * Called when the records from `fromOffset` on were rolled back for lack of disk space or file descriptors. They can
-   * never reappear. Follows `onDurable` for the records below.
+   * never reappear. `onDurable` is called first for the earlier records.
    */
   onRolledBack: (fromOffset: number, error: LogError) => void = () => undefined
   /** Called synchronously when a truncation lowers the end offsets, or a full truncation moves the start offset. */
@@ -174,7 +174,7 @@ export class PartitionLog implements LogEvents {
       if (recovered.epochFile === 'stale' && log.suspectEpoch === null) await log.#core.epochs.save()
       return log
     } catch (error) {
-      // Pooled handles must not serve a later log that reuses these paths.
+      // Close the pooled handles, so that they cannot serve a later log that reuses these paths.
       await pool.close()
       throw error
     }
@@ -190,17 +190,17 @@ export class PartitionLog implements LogEvents {
     return this.#core.offsets.end
   }
 
-  /** Records below it are as durable as the configuration requires, and may be acknowledged. */
+  /** Records below this offset are as durable as the configuration requires, and may be acknowledged. */
   get durableEndOffset(): number {
     return this.#core.offsets.durableEnd
   }
 
-  /** Records below it are synced, and recovery does not check them. Saved in the recovery point checkpoint. */
+  /** Records below this offset are synced, and recovery does not check them. Saved in the recovery point checkpoint. */
   get recoveryPoint(): number {
     return this.#core.offsets.recoveryPoint
   }
 
-  /** Bytes appended and not yet durable: the broker stops reading producers above a bound. */
+  /** The bytes that are appended but not yet durable. Above a limit, the broker stops reading from producers. */
   get pendingBytes(): number {
     const { unwrittenBytes, unsyncedBytes } = this.#core.writer
     return this.#core.config.durability === 'disk' ? unwrittenBytes + unsyncedBytes : unwrittenBytes
@@ -226,7 +226,7 @@ export class PartitionLog implements LogEvents {
     return Math.max(this.#core.epochs.cache.latestEpoch, this.#core.fencedEpoch + 1)
   }
 
-  /** Bytes in the files beyond this offset belong to a write that is in flight or has failed. */
+  /** The end offset of the completed writes. Any bytes in the files beyond it belong to a write that is in flight or has failed. */
   get writtenEndOffset(): number {
     return this.#core.writtenEndOffset
   }
@@ -270,8 +270,8 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * Recovery has lost, or may have lost, records that were synced. The log is a valid prefix of what it held. This lasts, across
-   * restarts, until `markComplete`. A torn tail does not make a log incomplete.
+   * Whether recovery has lost, or may have lost, synced records, leaving a valid prefix of the log. The flag survives restarts
+   * until `markComplete`. A torn tail does not set it.
    */
   get isIncomplete(): boolean {
     return this.#isIncomplete
@@ -298,7 +298,7 @@ export class PartitionLog implements LogEvents {
     })
   }
 
-  /** Whether the last batch found no disk space, and the disk is still full up to its reserve. */
+  /** Whether the last batch was rejected for lack of disk space, and the disk still has no free space beyond its reserve. */
   get isOutOfSpace(): boolean {
     return this.#space?.isExhausted === true
   }
@@ -312,13 +312,16 @@ export class PartitionLog implements LogEvents {
     return this.#core.aborted
   }
 
-  /** The end of what `read_committed` consumers may read. Retention can delete the start of an open transaction. */
+  /**
+   * The end of what `read_committed` consumers may read. It is raised to the log start offset, because retention can delete the
+   * start of an open transaction.
+   */
   lastStableOffset(highWatermark: number): number {
     const stableOffset = this.#core.producers.transactions.stableOffset(highWatermark)
     return Math.min(highWatermark, Math.max(stableOffset, this.logStartOffset))
   }
 
-  /** The batches in the tail cache, oldest first, borrowed for this turn. They must equal the stored ones (D9). */
+  /** The batches in the tail cache, oldest first, valid only during this event loop turn. They must equal the stored ones (D9). */
   cachedBatches(): Iterable<CachedBatch> {
     return this.#core.cache.batchesFrom(this.logStartOffset)
   }
@@ -331,7 +334,7 @@ export class PartitionLog implements LogEvents {
   /**
    * Appends one batch that the leader has validated, synchronously.
    *
-   * @param batch - Handed over: offsets are assigned in place, and readers share these bytes.
+   * @param batch - The log takes ownership: offsets are assigned in place, and readers share these bytes.
    * @param header - The header of `batch`.
    * @param checksProducer - False for the copy of a batch that another log has accepted.
    */
@@ -377,7 +380,7 @@ export class PartitionLog implements LogEvents {
   /**
    * Appends batches fetched from the leader, synchronously: all of them or, if it throws, none.
    *
-   * @param fetched - Whole, contiguous batches that start at `logEndOffset`. Handed over.
+   * @param fetched - Whole, contiguous batches that start at `logEndOffset`. The log takes ownership of the buffer.
    * @throws {LogError} `LOG_BAD_BATCH`, `LOG_BUSY`, `LOG_FAILED`, `LOG_CLOSED`.
    */
   appendAsFollower(fetched: Uint8Array): void {
@@ -538,7 +541,7 @@ export class PartitionLog implements LogEvents {
     this.#core.leaderStartOffset = leaderStartOffset
   }
 
-  /** The oldest segment. Its times are known only while it is the active one. @internal */
+  /** The oldest segment. `openedMs` and `maxTimestampMs` are reliable only while it is also the active segment. @internal */
   get firstSegment(): Readonly<Pick<Segment, 'sizeBytes' | 'openedMs' | 'maxTimestampMs'>> {
     return this.#core.segments.first
   }
@@ -579,8 +582,8 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * Whether batches stay in the tail cache. A follower caches only once it has a reader. Most followers have
-   * none, and caching would cost each of them a copy of every batch, and the memory for it.
+   * Whether batches stay in the tail cache. A follower caches only once it has a reader. Most followers have no reader, so
+   * copying and holding every batch would be wasted.
    */
   #cachesBatches(): boolean {
     return !this.#isFollowing || this.#hasReader
@@ -604,7 +607,7 @@ export class PartitionLog implements LogEvents {
     this.#resizeCache()
   }
 
-  /** Whether a periodic checkpoint should be deferred: see `flush-policy.ts`. */
+  /** Whether the log is in a burst of writes, during which periodic checkpoints are deferred (`flush-policy.ts`). */
   get isInBurst(): boolean {
     return this.#core.writer.isInBurst
   }
@@ -653,7 +656,7 @@ export class PartitionLog implements LogEvents {
     await this.#core.maintenance.run(() => releaseLog(this.#core))
   }
 
-  /** Why the broker has no disk space or memory for a batch, or null. */
+  /** Describes the disk space or producer limit that the batch would exceed, or returns null if the batch fits. */
   #findExceededLimit({ producerId, baseSequence }: BatchHeader, size: number): string | null {
     if (this.#space?.admits(size) === false) return 'the disk is full'
     const { producers } = this.#core

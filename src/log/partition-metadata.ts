@@ -13,7 +13,7 @@ export async function claimDirectory(files: FileSystem, directory: string, topic
   const found = await readTopicId(files, directory)
   if (found === null) {
     await files.makeDirectory(directory)
-    // Even if the directory existed: the process that created it may have crashed before this sync.
+    // Sync the parent even if the directory existed: the process that created it may have crashed before this sync.
     await files.syncDirectory(directory.slice(0, Math.max(1, directory.lastIndexOf('/'))))
     return writeTopicId(files, directory, topicId)
   }

@@ -11,7 +11,7 @@ import type { Segment } from './segment/segment.ts'
 import { rangesFrom } from './set-aside/segment-ranges.ts'
 import type { ByteRange, SetAsideRequest } from './set-aside/set-aside-store.ts'
 
-/** The truncation waits for its copy, which takes seconds at this size. */
+/** The most bytes that a truncation copies. The truncation waits for the copy, which takes seconds at this size. */
 const COPY_BYTES_MAX = 2 ** 30
 
 export class TruncatedBytes {
@@ -24,9 +24,9 @@ export class TruncatedBytes {
   }
 
   /**
-   * Call before the truncation, with appends suspended.
+   * Sets aside the bytes that a truncation will remove. Call it before the truncation, with appends suspended.
    *
-   * @param offset - The batches from the one that contains it on are kept.
+   * @param offset - The batch that contains this offset and all later ones are set aside.
    * @param isFull - The truncation removes every segment.
    * @returns The error for a truncation that must not happen, because there is no space to keep its bytes.
    */
@@ -39,7 +39,7 @@ export class TruncatedBytes {
     if (offset >= endOffset) return null
     const start = await findBoundary(segments, offset, endOffset).catch((error: unknown) => {
       if (!isCorruptOrUnreadable(error) && !isResourceExhausted(error)) throw error
-      // The copy starts with the whole segment instead.
+      // If the batch cannot be located, copy from the start of its segment.
       const index = segmentIndexOf(segments, offset)
       return { index, position: 0, offset: segments[index]!.baseOffset }
     })
@@ -63,7 +63,10 @@ export class TruncatedBytes {
     return null
   }
 
-  /** Call before the files of the segments are removed, in the same order. Idempotent. @throws {FileError} */
+  /**
+   * Renames the segments that `preserve` chose to set aside. Call it before removing the segments, in the order of their removal.
+   * Idempotent. @throws {FileError}
+   */
   async rename(segments: readonly Segment[]): Promise<void> {
     const { ports } = this.#core
     for (const segment of segments) {

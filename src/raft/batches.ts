@@ -6,8 +6,8 @@
  *   control record value := the message for the type, declared below
  *
  * The types are Kafka's (KIP-595, KIP-630, KIP-853): 2 leader change, 3 snapshot header, 4 snapshot footer, 6 voters.
- * Kafka's tools reject other types, so the founding's identity is a tagged field: of a repeated leader change record in the
- * log, and of the header in a snapshot.
+ * Kafka's tools reject other types, so the quorum's identity (founding.ts) is stored as a tagged field: in the log on an extra
+ * leader change record, and in a snapshot on the header.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
@@ -113,13 +113,13 @@ export function findLeaderChangeVoters(batch: Uint8Array): readonly number[] | n
   return findLeaderChange(batch)?.voters.map(({ voterId }) => voterId) ?? null
 }
 
-/** The identity that a batch of the log introduces, or null. @throws {RecordError | DecodeError} */
+/** The quorum identity that a log batch introduces, or null. @throws {RecordError | DecodeError} */
 export function findFounding(batch: Uint8Array): Founding | null {
   const id = findLeaderChange(batch)?.foundingId ?? ZERO_UUID
   return id === ZERO_UUID ? null : { id, offset: baseOffsetAt(batch, 0) }
 }
 
-/** The identity in a snapshot's header batch, or null. @throws {RecordError | DecodeError} */
+/** The quorum identity in a snapshot's header batch, or null. @throws {RecordError | DecodeError} */
 export function findSnapshotFounding(header: Uint8Array): Founding | null {
   const value = readControlRecord(header)?.value ?? null
   if (value === null) return null

@@ -18,7 +18,10 @@ import type { Envelope, FetchResponse, FetchSnapshotResponse, RaftMessage } from
 import type { SnapshotId } from './snapshot-file.ts'
 import type { Endpoint, Voter, VoterHistory } from './voter-set.ts'
 
-/** A quorum recovery raises the epoch by this much. Half of it is far more than elections can add without writing a record. */
+/**
+ * A quorum recovery raises the epoch by this much. A jump of at least half this size identifies a recovery, because elections
+ * cannot add nearly that much without writing a record.
+ */
 export const RECOVERY_EPOCH_STEP = 2 ** 24
 
 /** A read-only view of this node's log and snapshots. Only the driver changes them, and only by running effects. */
@@ -49,25 +52,28 @@ export interface RaftSettings {
   readonly retryMs: number
   /** The size limit for the records or snapshot chunk in one response. At least one batch is returned. */
   readonly fetchBytesMax: number
-  /** How long an empty voter listens for nodes that hold metadata before it founds a quorum. Default: 0. */
+  /** How long a voter with an empty log listens for nodes that hold metadata before it bootstraps a new quorum. Default: 0. */
   readonly foundingDelayMs?: number
-  /** How long after its first pre-vote a new process needs that of every voter. Default: a majority always suffices. */
+  /** How long after its first pre-vote a newly started node needs the pre-votes of all voters. Default: a majority always suffices. */
   readonly unanimousStartMs?: number
-  /** Found a quorum even though other nodes hold metadata. */
+  /** Whether to bootstrap a new quorum even though other nodes hold metadata. */
   readonly forcesFounding?: boolean
 }
 
 /** The facts that the core needs from the layers above it. */
 export interface ClusterFacts {
-  /** Whether every node can store a founding's identity. */
+  /** Whether every node can store the quorum's identity (founding.ts). */
   allowsFoundingId(): boolean
-  /** The nodes that have no reason to look for a leader on this node. */
+  /** The nodes that would not find this leader by themselves, and so must be sent an announcement. */
   unawareNodeIds(isRecovered: boolean): readonly number[]
-  /** Whether the metadata is applied up to `endOffset`, and holds nothing that a client has made. Default: no. */
+  /** Whether the metadata is applied up to `endOffset`, and holds nothing that a client has created. Default: no. */
   isUnused?(endOffset: number): boolean
 }
 
-/** A committed batch. A leader that lacks it belongs to another quorum, or has lost records. */
+/**
+ * A committed batch with which a follower verifies a leader. A leader that lacks the batch belongs to another quorum, or has lost
+ * records.
+ */
 export interface Anchor {
   readonly offset: number
   /** The epoch of the record before `offset`. */
@@ -80,7 +86,7 @@ export interface SoleVoterEnd extends Anchor {
   readonly voterId: number
 }
 
-/** Bounds the node IDs that are remembered only for messages to the operator. */
+/** The most node IDs to remember in the sets that are kept only for messages to the operator. */
 const NOTED_NODES_MAX = 100
 
 export type RoleKind = 'unattached' | 'follower' | 'prospective' | 'candidate' | 'leader'
@@ -117,7 +123,7 @@ export type RaftEffect =
       readonly voters: readonly Voter[]
       readonly renewal?: Voter
     }
-  /** Appends the founding's identity as the leader. Result: `appended` or `appendRejected`. */
+  /** Appends the quorum's identity as the leader. Result: `appended` or `appendRejected`. */
   | {
       readonly kind: 'appendFounding'
       readonly epoch: number
@@ -126,7 +132,7 @@ export type RaftEffect =
     }
   /** Reads the batch that ends at `endOffset`. Result: `anchorRead`. */
   | { readonly kind: 'readAnchor'; readonly endOffset: number }
-  /** Reports that this node does not follow another. */
+  /** Reports that this node refuses to follow the node `nodeId`. */
   | {
       readonly kind: 'refused'
       readonly nodeId: number
@@ -135,7 +141,7 @@ export type RaftEffect =
     }
   /** Appends as a follower. Result: `appended` or `appendRejected`. */
   | { readonly kind: 'appendRecords'; readonly epoch: number; readonly records: Uint8Array }
-  /** Result: `truncated`. */
+  /** Truncates the log to `offset`. Result: `truncated`. */
   | { readonly kind: 'truncate'; readonly offset: number }
   /** Writes a snapshot chunk to a temporary file. Result: `chunkWritten`. */
   | {
@@ -148,12 +154,12 @@ export type RaftEffect =
   | {
       readonly kind: 'installSnapshot'
       readonly id: SnapshotId
-      /** If given, the snapshot must list one of them. */
+      /** If not null, the snapshot must list at least one of these voters. */
       readonly requiredVoters: readonly Voter[] | null
     }
   /** Reports that the only voter lacks records that it has committed. */
   | { readonly kind: 'leaderStale'; readonly leaderId: number }
-  /** An incomplete log has caught up with the leader. */
+  /** Clears the incomplete marker of a log that has caught up with the leader. */
   | { readonly kind: 'markComplete' }
   | { readonly kind: 'commit'; readonly highWatermark: number }
   | {
@@ -175,7 +181,7 @@ type Unaddressed<M> = M extends RaftMessage ? Omit<M, keyof Envelope> : never
 export type Body = Unaddressed<RaftMessage>
 
 export class CoreState {
-  /** Until then, a pre-vote needs every voter. */
+  /** Until this time, winning a pre-vote requires all voters rather than a majority. */
   unanimousUntilMs = -Infinity
   readonly self: Voter
   readonly log: LogView
@@ -192,31 +198,37 @@ export class CoreState {
   /** The endpoints of that leader, as another node reported them. */
   #reportedEndpoints: { readonly id: number; readonly endpoints: readonly Endpoint[] } | null = null
   nowMs: number
-  /** Null once the leader is known to have this batch, or if there is none to check. */
+  /**
+   * The last batch that a sole voter wrote to this log, which the leader must also have. Null once that is verified, or if there
+   * is no such batch.
+   */
   soleVoterEnd: SoleVoterEnd | null
-  /** The log is being truncated or replaced. The node neither fetches nor becomes a candidate meanwhile. */
+  /** Whether the log is being truncated or replaced. The node neither fetches nor becomes a candidate meanwhile. */
   isTruncating = false
   /** While bootstrapping: the nodes that last reported a different voter list, with that list. */
   readonly voterMismatches = new Map<number, readonly number[]>()
   /**
-   * Recovery lost synced records, which this node may have acknowledged. It neither votes nor becomes a candidate until
-   * it has caught up.
+   * Whether recovery lost synced records, which this node may have acknowledged. The node then neither votes nor becomes a
+   * candidate until it has caught up.
    */
   isIncomplete: boolean
-  /** How long the last durable write took. The other voters probably need as long, and respond only afterwards. */
+  /**
+   * How long the last durable write took. Timeouts are extended by it, because the other voters probably need as long before they
+   * respond.
+   */
   diskDelayMs = 0
-  /** The identity in this log, committed or not. */
+  /** The quorum identity in this log, committed or not. */
   founding: Founding | null
   readonly cluster: ClusterFacts
-  /** The nodes that this one does not follow. */
+  /** The nodes that this node refuses to follow, with the reason for each. */
   readonly refusals = new Map<number, RefusalReason>()
   /** False while the leader's log is not known to continue this one. Such a leader is not reported as the controller. */
   isLeaderTrusted = true
-  /** The only voter, if it has turned out to belong to another founding. Fetches tell it so. */
+  /** The ID of the sole voter, if it has turned out to belong to another quorum. Fetches to it report that it has lost records. */
   staleVoterId: number | null = null
   /** While this log is empty: the nodes whose fetches have shown that they hold metadata. */
   readonly #historyHolders = new Set<number>()
-  /** The log was empty when this process started. */
+  /** Whether the log was empty when this process started. */
   readonly hasStartedEmpty: boolean
   readonly #foundingMs: number
   readonly #storedCommittedOffset: number
@@ -239,7 +251,7 @@ export class CoreState {
     readonly soleVoterEnd?: SoleVoterEnd | null
     readonly isIncomplete?: boolean
     readonly founding?: Founding | null
-    /** What earlier processes knew to be committed. */
+    /** The offset below which records were known to be committed before this restart. */
     readonly committedOffset?: number
     readonly cluster?: ClusterFacts | undefined
   }) {
@@ -262,7 +274,10 @@ export class CoreState {
     this.voted = state.votedId < 0 ? null : { id: state.votedId, directoryId: state.votedDirectoryId }
   }
 
-  /** A log from before a quorum recovery lists former voters (docs/development/faults.md M13). */
+  /**
+   * Whether this node may vote. It may not if its log predates a quorum recovery, because such a log lists former voters
+   * (docs/development/faults.md M13).
+   */
   get isVoter(): boolean {
     return (
       this.voters.latest.has(this.self) &&
@@ -279,7 +294,7 @@ export class CoreState {
     return this.#highWatermark
   }
 
-  /** The records below it are committed. Unlike the high watermark, it survives a restart. */
+  /** The records below this offset are committed. Unlike the high watermark, this offset survives a restart. */
   get committedOffset(): number {
     return Math.max(this.#highWatermark, this.#storedCommittedOffset)
   }
@@ -293,13 +308,19 @@ export class CoreState {
     return this.founding !== null && this.founding.offset < this.committedOffset
   }
 
-  /** The nodes for whose sake this empty node neither founds a quorum nor lets another empty node do so. */
+  /**
+   * The nodes known to hold metadata while this node's log is empty. While there are any, this node neither bootstraps a quorum
+   * nor helps another empty node to do so.
+   */
   get historyHolderIds(): number[] {
     const waits = this.log.endOffset === 0 && this.settings.forcesFounding !== true
     return waits ? [...this.#historyHolders] : []
   }
 
-  /** Whether this node may start an election, as far as the metadata on other nodes is concerned. */
+  /**
+   * Whether this node may start an election. With an empty log, it must first wait `foundingDelayMs` and know of no node that
+   * holds metadata.
+   */
   get mayStand(): boolean {
     return this.log.endOffset > 0 || (this.nowMs >= this.#foundingMs && this.historyHolderIds.length === 0)
   }
@@ -310,20 +331,20 @@ export class CoreState {
       this.#historyHolders.add(nodeId)
   }
 
-  /** Reports each refusal once. */
+  /** Records that this node refuses to follow `nodeId`, and reports it unless the reason is unchanged. */
   refuse(nodeId: number, reason: RefusalReason): void {
     if (this.refusals.get(nodeId) === reason || this.refusals.size >= NOTED_NODES_MAX) return
     this.refusals.set(nodeId, reason)
     this.effect({ kind: 'refused', nodeId, reason, isLeader: this.leaderId === this.self.id })
   }
 
-  /** Discards the identity if its record was truncated. */
+  /** Discards the quorum identity if its record was truncated. */
   truncateFounding(endOffset: number): void {
     if (this.founding !== null && this.founding.offset >= endOffset) this.founding = null
   }
 
   /**
-   * No record lists the voters yet, so they come from the configuration, which may be wrong. A configuration that gives
+   * Whether no record lists the voters yet, so that they come from the configuration, which may be wrong. A configuration that gives
    * every voter's directory ID is taken as verified.
    */
   get isBootstrapping(): boolean {

@@ -137,7 +137,7 @@ export class Candidate extends BaseRole {
   readonly #state: CoreState
   readonly #to: Transitions
   readonly #round: VoteRound
-  /** Set once this node's own vote is durable, because the requests are sent only then. */
+  /** The election deadline. It is set once this node's own vote is durable, because the vote requests are sent only then. */
   deadlineMs = Infinity
 
   /** `state` must already be in the new epoch, with this node's own vote. */
@@ -153,7 +153,7 @@ export class Candidate extends BaseRole {
   }
 
   override onDisk(event: DiskEvent): void {
-    // The vote requests advertised a longer log, and the records that are gone may be committed.
+    // Abandon the election after a rollback: the vote requests advertised a longer log, and the removed records may be committed.
     if (event.kind === 'rolledBack') this.#to.toUnattached(null)
     if (event.kind !== 'persisted') return
     const { leaderEpoch, votedId } = event.state

@@ -16,11 +16,11 @@
  * A sole voter commits whatever it sends, so its observers never truncate for it. They report the loss instead
  * (stale-voter.ts).
  *
- * No leader makes this node drop a record that it knows to be committed, except with the snapshot of a recovery. Without a
- * founding's identity, a leader that is not a voter known here must first show the last committed batch, or a snapshot that
- * lists a known voter.
+ * No leader makes this node drop a record that it knows to be committed, except with the snapshot of a recovery. If the log has
+ * no quorum identity (founding.ts), a leader that is not a voter known here must first show the last committed batch, or a
+ * snapshot that lists a known voter.
  *
- * One request is repeated until it is answered. The first response to any of its attempts counts, because a round trip can take
+ * A request is resent until it gets a response. The first response to any of its attempts counts, because a round trip can take
  * longer than the interval between them. Responses to other requests or from other epochs are dropped.
  */
 import { assert } from '../base/assert.ts'
@@ -52,10 +52,10 @@ export class Follower extends BaseRole {
   #leaderHighWatermark = 0
   #hasLeaderLostRecords = false
   #snapshot: SnapshotFetch | null = null
-  /** What remains before the leader's log is known to continue this one. After a refusal, nothing more is requested. */
+  /** The state of the check that the leader's log continues this node's log. Once it is `refused`, no more requests are sent. */
   #proof: Proof
 
-  /** @param isKnown - Whether the leader is known to belong to this node's founding. */
+  /** @param isKnown - Whether the leader is already known to belong to this node's quorum. */
   constructor(state: CoreState, to: Transitions, leaderId: number, isKnown: boolean) {
     super()
     this.#state = state
@@ -77,7 +77,7 @@ export class Follower extends BaseRole {
   onTick(): void {
     const state = this.#state
     if (state.nowMs >= this.#fetchDeadlineMs) {
-      // This node sends no fetch while it waits for its own disk, so the missing response means nothing.
+      // Do not give up on the leader while waiting for the local disk: no fetch is sent then, so no response is expected.
       if (!state.isTruncating && !this.#isWriting) {
         if (state.isVoter) this.#to.toProspective()
         else this.#to.toUnattached(null)
@@ -118,7 +118,8 @@ export class Follower extends BaseRole {
         return
       }
       const { log, voters } = this.#state
-      // A recovery replaces the voters, possibly by a node that was none.
+      // Require the snapshot to list a known voter, unless it follows a quorum recovery, which may have chosen a node that was
+      // not a voter.
       const needsVoter = this.#proof.kind === 'byVoters' && !isBeforeRecovery(log.lastEpoch, id.epoch)
       this.#snapshot = new SnapshotFetch(id, needsVoter ? voters.latest.voters : null)
     } else if (response.divergingEpoch >= 0) {
@@ -219,7 +220,7 @@ export class Follower extends BaseRole {
     this.#state.refusals.delete(this.leaderId)
   }
 
-  /** The fetch timeout then ends this role, and the next one asks again. */
+  /** Stops fetching from this leader. The fetch timeout then ends this role, and the next role searches for a leader again. */
   #refuse(reason: RefusalReason): void {
     this.#proof = { kind: 'refused' }
     this.#state.isLeaderTrusted = false
@@ -247,7 +248,7 @@ export class Follower extends BaseRole {
   /**
    * Sends the next request, unless a request, a write or a backoff is in progress.
    *
-   * @param earlierIds - Of its unanswered attempts. The fetch timeout bounds their number.
+   * @param earlierIds - The correlation IDs of earlier attempts that have no response yet. The fetch timeout bounds their number.
    */
   #sendNext(earlierIds: readonly number[] = []): void {
     const state = this.#state
@@ -258,7 +259,7 @@ export class Follower extends BaseRole {
     const correlationId =
       this.#snapshot === null ? this.#fetch() : this.#snapshot.request(state, this.leaderId)
     if (correlationId === null) return
-    // A snapshot chunk gets as long as a fetch, so that its repetitions do not fill a slow link.
+    // Wait as long before resending a snapshot request as before resending a fetch, so that duplicate chunks do not saturate a slow link.
     const retryMs = state.nowMs + settings.fetchWaitMs + settings.retryMs
     this.#request = { correlationIds: [...earlierIds, correlationId], retryMs }
   }

@@ -1,5 +1,5 @@
 /**
- * The identity of a founding, which tells two quorums with the same cluster ID apart. Pure.
+ * The identity that a quorum gets when it is bootstrapped ("founded"), which distinguishes two quorums with the same cluster ID. Pure.
  *
  * A leader appends a random identity once (batches.ts). Like any record it can be truncated until it is committed; snapshots
  * and quorum recoveries carry it on. docs/development/decisions/0004-founding-needs-all-voters.md has the safety argument.
@@ -8,11 +8,11 @@ import { ZERO_UUID } from '../bytes/uuid.ts'
 
 export interface Founding {
   readonly id: string
-  /** The offset of the record that introduced it. */
+  /** The offset of the record that introduced the identity. */
   readonly offset: number
 }
 
-/** What every message says about its sender's log. */
+/** The facts about its sender's log that every quorum message carries. */
 export interface HistoryClaim {
   /** All zeros if the log has no identity. */
   readonly foundingId: string
@@ -22,12 +22,15 @@ export interface HistoryClaim {
 }
 
 /**
- * Why a node does not follow another. `foreign`: it belongs to another founding. `lost`: it leads, but lacks committed records.
- * `unproven`: it leads, and nothing shows that its log continues this one.
+ * Why a node refuses to follow another node. `foreign`: the other node belongs to a different quorum. `lost`: it leads, but lacks
+ * committed records. `unproven`: it leads, but nothing shows that its log continues this node's log.
  */
 export type RefusalReason = 'foreign' | 'lost' | 'unproven'
 
-/** Whether both logs are committed past an offset at which only one of them has its identity. */
+/**
+ * Whether two logs provably belong to different quorums: their identities differ, and both are committed past the record that
+ * introduced one of them.
+ */
 export function areForeign(a: HistoryClaim, b: HistoryClaim): boolean {
   if (a.foundingId === b.foundingId) return false
   const sharedOffset = Math.min(a.committedOffset, b.committedOffset)
@@ -46,7 +49,7 @@ const CAUSES: Readonly<Record<RefusalReason, string>> = {
 export const LOST_VOTERS_REMEDY =
   'Start the voters with their original data directories. If those are lost, stop all nodes, move __cluster_metadata-0 out of the new directories, and run "millrace cluster quorum recover" on the node with the newest metadata'
 
-/** The voters may be older copies of this cluster's, and then hold the other replicas. */
+/** The remedy when the voters may have been restored from older copies of this cluster's volumes, and so still hold its other replicas. */
 const OLDER_VOTERS_REMEDY =
   'The voters may have been restored from older snapshots; start them with their latest volumes if those exist. To continue with the metadata of this node, and lose their metadata changes since, stop all nodes and run "millrace cluster quorum recover" here'
 

@@ -7,7 +7,7 @@ import type { CoreState } from './core-state.ts'
 import { RAFT_ERRORS } from './raft-messages.ts'
 import type { FetchResponse } from './raft-messages.ts'
 
-/** How many of the latest queries can still be answered. A round trip can take longer than the interval between two. */
+/** How many recent queries still accept a response. A round trip can take longer than the interval between two queries. */
 const OPEN_QUERIES_MAX = 10
 
 export class LeaderSearch {

@@ -109,7 +109,8 @@ export class Leader extends BaseRole {
       return true
     }
     replica.endOffset = Math.max(replica.endOffset, request.fetchOffset)
-    // Under a steady stream of changes it never reaches the end, so reaching that of the last response counts too.
+    // Under a steady stream of changes a follower never reaches the log end, so reaching the end of the last response also counts
+    // as caught up.
     if (replica.sent !== undefined && request.fetchOffset >= replica.sent.endOffset)
       replica.lastCaughtUpMs = Math.max(replica.lastCaughtUpMs, replica.sent.atMs)
     replica.highWatermark = request.highWatermark
@@ -140,14 +141,14 @@ export class Leader extends BaseRole {
     const state = this.#state
     const preferredSuccessors = this.tracker.successors(state.voters.latest, state.self)
     for (const id of state.peers) state.send(id, { kind: 'EndQuorumEpochRequest', preferredSuccessors })
-    // After sending, because the messages must name this node as the leader.
+    // Change the role only after sending, because the messages must name this node as the leader.
     this.#to.toUnattached(null)
   }
 
   /**
    * Appends a new voter set if that is safe now (Raft dissertation section 4.1, and its correction of 2015). The record
    * includes each voter's reported endpoints, and its directory ID if that was unknown.
-   * @param intent - The record's `VoterSet.renewal`. By default it stays, until its node is a voter.
+   * @param intent - The voter to add next (`VoterSet.renewal`). By default the current one is kept until that node has become a voter.
    */
   changeVoters(
     requested: readonly Voter[],
@@ -193,7 +194,7 @@ export class Leader extends BaseRole {
     this.#identifyFounding()
   }
 
-  /** Appends the founding's identity if the log has none. It shares the turn of voter changes, which also end in `appended`. */
+  /** Appends the quorum's identity if the log has none. It never overlaps a voter change, because both report their result as `appended`. */
   #identifyFounding(): void {
     const state = this.#state
     if (state.founding !== null || this.#isChangingVoters) return
@@ -284,7 +285,7 @@ export class Leader extends BaseRole {
   #needsSnapshot(fetchOffset: number, lastFetchedEpoch: number): boolean {
     const { log } = this.#state
     if (log.startOffset === 0 || this.#isSnapshotEnd(fetchOffset, lastFetchedEpoch)) return false
-    // At the log start offset, only a snapshot that ends there gives the epoch of the preceding record.
+    // A fetch exactly at the log start offset needs a snapshot too, because the log no longer knows the epoch of the preceding record.
     return fetchOffset <= log.startOffset || lastFetchedEpoch < log.firstEpoch
   }
 
@@ -333,7 +334,7 @@ export class Leader extends BaseRole {
     )
   }
 
-  /** Sends BeginQuorumEpoch to the voters that are not fetching, and likewise to nodes that would not look here. */
+  /** Sends BeginQuorumEpoch to the voters that are not fetching, and to the nodes that would not find this leader by themselves. */
   #announce(): void {
     const state = this.#state
     const { fetchTimeoutMs } = state.settings
@@ -350,7 +351,8 @@ export class Leader extends BaseRole {
     for (const id of [state.self.id, ...state.peers]) unawareIds.delete(id)
     for (const { id, lastFetchMs } of this.tracker.replicas())
       if (state.nowMs - lastFetchMs < fetchTimeoutMs / 2) unawareIds.delete(id)
-    // The lost voters return empty, and must learn of this leader within their `foundingDelayMs`.
+    // After a quorum recovery, announce more often: the lost voters return with empty logs, and must learn of this leader within
+    // their `foundingDelayMs`.
     if (isRecovered && state.peers.length === 0 && unawareIds.size > 0)
       this.#announceMs = state.nowMs + state.settings.retryMs
     for (const id of unawareIds)
@@ -360,7 +362,7 @@ export class Leader extends BaseRole {
   #resignMs(): number {
     const { voters, self, nowMs, settings } = this.#state
     const contactMs = Math.max(this.#startMs, this.tracker.majorityContactMs(voters.latest, self, nowMs))
-    // A follower sends no fetch while it writes its epoch and syncs its log.
+    // Allow extra time for disk writes, because a follower sends no fetch while it saves its epoch and syncs its log.
     return contactMs + settings.checkQuorumMs + WRITES_BETWEEN_FETCHES * this.#state.diskDelayMs
   }
 }
@@ -386,7 +388,7 @@ function isSameEntry(known: Voter | null, voter: Voter): boolean {
   )
 }
 
-/** Correlation IDs increase and wrap. */
+/** Whether request `a` was sent before `b`, judging by their correlation IDs, which increase and wrap around. */
 function isOlder(a: FetchRequest, b: FetchRequest): boolean {
   return (
     ((b.correlationId - a.correlationId) & 0x7fffffff) < 0x40000000 && a.correlationId !== b.correlationId

@@ -32,7 +32,7 @@ export class ListenerFeed {
   readonly #log: PartitionLog
   readonly #host: FeedHost
   #listener: QuorumListener | null = null
-  /** Where replay begins; released once the listener has it. */
+  /** The snapshot at which replay begins. It is released once the listener has received it. */
   #snapshot: QuorumSnapshot | null
   /** The offset of the next batch to deliver. Invariant: at most the high watermark. */
   #nextOffset: number
@@ -99,7 +99,7 @@ export class ListenerFeed {
     void this.deliver()
   }
 
-  /** The appends from `fromOffset` on were rolled back, or this node no longer leads and cannot confirm them. */
+  /** Rejects the appends from `fromOffset` on, because they were rolled back, or this node no longer leads and cannot confirm them. */
   rolledBack(fromOffset: number, error: QuorumError): void {
     this.#listener?.onRolledBack(fromOffset)
     this.#reject(fromOffset, error)

@@ -70,7 +70,7 @@ function corrupt(offset: number, problem: string, cause?: unknown): QuorumError 
 /** The log bytes scanned at a time for voter set changes. */
 const SCAN_BYTES = 1024 * 1024
 
-/** What the control records of a range of the log change. */
+/** The voter set changes and the quorum identity found in the control records of a range of the log. */
 export interface QuorumRecords {
   /** In offset order. */
   readonly voters: readonly VotersRecord[]

@@ -29,20 +29,20 @@ export interface OpenedMetadataLog {
   readonly directory: string
   /** The stored epoch and vote. The epoch is at least that of any local record. */
   readonly state: QuorumState
-  /** Where replay begins; null for offset 0. */
+  /** The snapshot at which replay begins, or null to replay from offset 0. */
   readonly snapshot: ReadSnapshot | null
   /** Newest first. */
   readonly snapshots: readonly SnapshotId[]
-  /** The records below it are known to be committed. */
+  /** The records below this offset are known to be committed. */
   readonly committedOffset: number
 }
 
 export interface MetadataLogOptions {
   readonly directory: string
   readonly segmentBytes?: number
-  /** The data directory was part of a quorum with other nodes, so an empty log has lost its records. */
+  /** Whether the data directory was part of a quorum with other nodes, so that an empty log must have lost its records. */
   readonly expectsMetadata?: boolean
-  /** For a quorum recovery: keep the valid prefix of a corrupt log, and do without a valid `quorum-state`. */
+  /** Set for a quorum recovery: keeps the valid prefix of a corrupt log, and does not require a valid `quorum-state`. */
   readonly isSalvaged?: boolean
 }
 
@@ -107,8 +107,8 @@ export async function openMetadataLog(
       const message = `Cannot start from ${directory}: there is metadata but no quorum-state, so its epochs are unknown`
       throw new QuorumError('QUORUM_STATE_CORRUPT', message)
     }
-    // An epoch is durable before any of its records. A later one in the log is corruption, and would win every election
-    // (ST-3).
+    // Reject a log with a later epoch than `quorum-state`. An epoch is saved before any of its records, so this is corruption,
+    // and such a log would win every election (ST-3).
     if (state !== null && !isSalvaged && log.latestEpoch > state.leaderEpoch) {
       const message = `Cannot start from ${directory}: the log has the epoch ${log.latestEpoch}, but the latest epoch in quorum-state is ${state.leaderEpoch}`
       throw new QuorumError('QUORUM_LOG_CORRUPT', message)
@@ -137,7 +137,10 @@ export async function openMetadataLog(
   }
 }
 
-/** A leader appends a second record only after its first is committed. This holds even without a recovery point. */
+/**
+ * An offset below which the log's records must be committed, even without a recovery point: a leader appends its second record
+ * only after its first is committed.
+ */
 function provenOffset(log: PartitionLog): number {
   const { logEndOffset } = log
   const starts = log.epochEntries().map(({ startOffset }) => startOffset)

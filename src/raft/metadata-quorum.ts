@@ -60,7 +60,7 @@ export interface MetadataQuorum {
 
 /** Consumes the metadata log. Calls never overlap, and an exception stops the quorum. */
 export interface QuorumListener {
-  /** Replaces all records below `snapshot.endOffset`. */
+  /** Delivers a snapshot, which replaces all records below `snapshot.endOffset`. */
   onSnapshot(snapshot: QuorumSnapshot): void
   /** The next committed batch. A control batch has no records and only advances the offset. */
   onCommit(batch: CommittedBatch): void
@@ -71,7 +71,7 @@ export interface QuorumListener {
    * longer leads. Any that do commit arrive through `onCommit`.
    */
   onRolledBack(fromOffset: number): void
-  /** The quorum has stopped permanently on this node. Pending appends are rejected after this call. */
+  /** Called when the quorum has stopped permanently on this node. Pending appends are rejected after this call. */
   onFailed(error: QuorumError): void
 }
 

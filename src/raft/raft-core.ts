@@ -8,8 +8,8 @@
  * KRaft (KIP-595), followers fetch from the leader.
  *
  * Invariants (docs/development/raft.md): an epoch and a vote are durable before any message reveals them; a message
- * from a later epoch ends the current role; a message from an earlier epoch changes nothing, and neither does one from
- * another founding.
+ * from a later epoch ends the current role; a message from an earlier epoch changes nothing, and neither does one from another
+ * quorum (founding.ts).
  */
 import { assert, broken } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -35,7 +35,7 @@ import { foreignLeaderError, staleVoterError } from './stale-voter.ts'
 import { Unattached } from './unattached.ts'
 import type { Voter } from './voter-set.ts'
 
-/** How long the first voter waits after its leader has exited, as a share of `retryMs`. */
+/** How long the first voter in ID order waits before it starts an election after its leader has exited, as a fraction of `retryMs`. */
 const FIRST_CANDIDATE_DELAY = 0.25
 
 export type RaftEvent =
@@ -43,7 +43,7 @@ export type RaftEvent =
   | { readonly kind: 'tick' }
   /** This node must stop leading: it is shutting down, or its log rejects appends. */
   | { readonly kind: 'resign' }
-  /** A node has evidently exited. This may be wrong, so it only ends the wait for a timeout. */
+  /** A node appears to have exited. That may be wrong, so the event only skips the wait for a timeout. */
   | { readonly kind: 'exited'; readonly nodeId: number }
   | DiskEvent
 
@@ -51,7 +51,7 @@ export class RaftCore {
   readonly state: CoreState
   readonly #to: Transitions
   #role: Role
-  /** The sender of the message being handled. Only a leader's own message makes this node its follower. */
+  /** The directory ID of the sender of the message being handled. Only a leader's own message makes this node its follower. */
   #senderDirectoryId = ZERO_UUID
 
   constructor(state: CoreState) {
@@ -66,7 +66,7 @@ export class RaftCore {
     // A node that has just started waits briefly for an existing leader, but not so long that it delays a new cluster.
     const firstMs =
       state.nowMs + state.random.below(Math.max(1, Math.floor(state.settings.electionTimeoutMs)))
-    // From a random time, so that voters which started together do not split the vote.
+    // End the unanimous period at a random time, so that voters which started together do not split the vote.
     state.unanimousUntilMs = firstMs + (state.settings.unanimousStartMs ?? -Infinity)
     this.#role = new Unattached(state, this.#to, null, firstMs)
     if (state.isVoter && state.peers.length === 0) this.#toCandidate()
@@ -192,8 +192,8 @@ export class RaftCore {
       case 'BeginQuorumEpochRequest':
         if (isCurrent) state.recordLeaderEndpoints(message.fromId, message.leaderEndpoints)
         if (isCurrent && this.#role.kind !== 'follower') this.#toFollower(message.fromId)
-        // A leader of an earlier epoch resigns when its followers leave. Former voters can still form a majority of their
-        // own after a recovery, so they are sent the epoch.
+        // Reply with the current epoch to a leader from before a quorum recovery, whose former voters could still form a majority
+        // of their own. Any other outdated leader needs no reply: it resigns when its followers leave.
         else if (isBeforeRecovery(message.epoch, state.epoch))
           state.send(
             message.fromId,
@@ -217,8 +217,9 @@ export class RaftCore {
   }
 
   /**
-   * Empty voters that a recovered leader reaches too late have founded a cluster. While that is unused, a node takes the leader's
-   * identity and then its snapshot. It is foreign to its former peers from here on, so each of them decides by its own log.
+   * Whether this node abandons its new cluster for a recovered leader. Voters with empty logs bootstrap a cluster if that leader
+   * reaches them too late. While their cluster is unused, a node adopts the leader's identity and then its snapshot. Its former
+   * peers then ignore it, and each of them decides by its own log.
    */
   #yieldsTo({ kind, epoch }: RaftMessage): boolean {
     const { state } = this
@@ -232,7 +233,10 @@ export class RaftCore {
     )
   }
 
-  /** A current leader of an epoch after this log's last one has every committed record, and so the identity. */
+  /**
+   * Whether the sender belongs to another quorum. A current leader of an epoch after this log's last one has every committed
+   * record, so it must also have this log's committed identity.
+   */
   #isOfAnotherFounding(message: RaftMessage): boolean {
     const { state } = this
     if (areForeign(state.claim, message)) return true
@@ -244,7 +248,8 @@ export class RaftCore {
   }
 
   /**
-   * Changes nothing that is stored. A fetch is answered, so that its sender finds out too.
+   * Handles a message from another quorum, without changing any stored state. A fetch gets a response, so that its sender detects
+   * the mismatch too.
    * @throws {QuorumError} `QUORUM_FOREIGN_LOG`, `QUORUM_LEADER_LOST_LOG` if one of the logs is a sole voter's (stale-voter.ts).
    */
   #onForeignMessage(message: RaftMessage): void {
@@ -265,8 +270,9 @@ export class RaftCore {
   }
 
   /**
-   * A vote request or a leader's message for another directory ID relies on state that this node has lost (KIP-853). A
-   * fetcher relies on nothing, and may know only the old ID until it has fetched the newer voter set.
+   * Whether the message may be handled with this node's directory ID. A vote request or a leader's message for another ID relies
+   * on state that this node has lost (KIP-853). Fetches are always accepted, because a fetcher may know only the old ID until it
+   * has fetched the newer voter set.
    */
   #isForThisDirectory({ kind, toDirectoryId }: RaftMessage): boolean {
     if (kind === 'FetchRequest' || kind === 'FetchSnapshotRequest') return true
@@ -274,8 +280,9 @@ export class RaftCore {
   }
 
   /**
-   * A bootstrapping leader has no voters record. This node got one from a leader, and every later leader has it too.
-   * The sender has therefore lost its disk and restarted alone, and its epochs do not belong to this quorum.
+   * Whether the sender is a bootstrapping leader although this node already has a voters record. Every later leader of this
+   * quorum has that record, so the sender must have lost its disk and restarted alone, and its epochs do not belong to this
+   * quorum.
    */
   #isFromAnotherQuorum(message: RaftMessage): boolean {
     return (
@@ -306,16 +313,19 @@ export class RaftCore {
     state.send(request.fromId, { kind: 'VoteResponse', ...response }, request)
   }
 
-  /** Raft section 5.4.1: a candidate that lacks a committed record cannot get a majority. */
+  /**
+   * Whether the candidate's log is at least as up to date as this one, so that a candidate that lacks a committed record cannot
+   * get a majority (Raft section 5.4.1).
+   */
   #isLogUpToDate({ lastEpoch, logEndOffset }: VoteRequest): boolean {
     const { log } = this.state
     return lastEpoch > log.lastEpoch || (lastEpoch === log.lastEpoch && logEndOffset >= log.endOffset)
   }
 
   /**
-   * A bootstrapping candidate must have the same configured voter list, because majorities of different lists need not
-   * intersect. A candidate whose log lists the voters may know a later set, in which either node is new. It must then
-   * address this node's directory ID, or be a voter known here.
+   * Whether the candidate's voter set is compatible with this node's. A bootstrapping candidate must have the same configured
+   * voter list, because majorities of different lists need not intersect. A candidate whose log lists the voters may know a later
+   * set, in which either node is new. It must then address this node's directory ID, or be a voter known here.
    */
   #sharesVoters({ fromId, toDirectoryId, voterIds }: VoteRequest): boolean {
     const { state } = this
@@ -419,7 +429,8 @@ export class RaftCore {
     )
     state.leaderId = leaderId
     const { latest, latestOffset } = state.voters
-    // Without a voters record there is nothing committed, or a sole voter's log, which the follower checks anyway.
+    // The leader needs no verification if this log has no voters record: then either nothing is committed, or a sole voter wrote
+    // the log, which the follower checks anyway.
     const isKnown =
       state.isFoundingCommitted ||
       state.committedOffset === 0 ||

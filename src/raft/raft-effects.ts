@@ -38,7 +38,7 @@ export interface EffectParts {
   readonly recoveryPoint: RecoveryPoint
 }
 
-/** The driver, as effects see it. */
+/** The callbacks through which effects reach the driver, `RaftQuorum`. */
 export interface EffectHost {
   isStopped(): boolean
   votersLayout(): VotersLayout
@@ -200,7 +200,8 @@ export class RaftEffects {
   }
 
   #send(toId: number, message: RaftMessage, chunks: readonly Uint8Array[] | null = null): void {
-    // Empty voters listen only briefly for a recovered leader before they found a cluster.
+    // Send a recovered leader's announcement without a reconnect backoff: voters with empty logs listen only briefly before they
+    // bootstrap a new cluster.
     const skipsBackoff = message.kind === 'BeginQuorumEpochRequest' && isBeforeRecovery(0, message.epoch)
     this.#transport?.send(toId, encodeRaftMessage(message, chunks), skipsBackoff)
   }
@@ -233,7 +234,10 @@ export class RaftEffects {
     )
   }
 
-  /** Appends a leader's control record. If the log rejects it, by default another node must lead. */
+  /**
+   * Appends a leader's control record. If the log rejects it, the core gets the `rejection` event, which by default makes this
+   * leader resign.
+   */
   #appendControl(epoch: number, batch: Uint8Array, rejection: RaftEvent = { kind: 'resign' }): void {
     const result = this.#log.appendAsLeader(batch, readBatchHeader(batch), epoch)
     if (result.kind !== 'appended') {

@@ -41,9 +41,9 @@ const envelope = {
   epoch: int32(),
   /** The leader of `epoch` known to the sender, or -1. */
   leaderId: int32(),
-  /** A response repeats its request's. */
+  /** Matches a response to its request: the response repeats the request's value. */
   correlationId: int32(),
-  /** The sender's `HistoryClaim`. Earlier releases send none, and skip it. */
+  /** These three fields are the sender's `HistoryClaim`. Earlier releases neither send nor read them. */
   foundingId: uuid({ tag: OWN_TAG_FIRST }),
   foundingOffset: int64({ tag: OWN_TAG_FIRST + 1 }),
   committedOffset: int64({ tag: OWN_TAG_FIRST + 2 }),
@@ -83,19 +83,19 @@ const EndQuorumEpochRequest = message('EndQuorumEpochRequest', FIRST, {
 })
 const FetchRequest = message('FetchRequest', FIRST, {
   ...envelope,
-  /** Acknowledges that all records below it are durable on the sender. */
+  /** Acknowledges that all records below this offset are durable on the sender. */
   fetchOffset: int64(),
   /** The epoch of the record before `fetchOffset`; 0 at offset 0. */
   lastFetchedEpoch: int32(),
-  /** The sender's. The leader responds at once if its own is higher (KIP-1166). */
+  /** The sender's high watermark. The leader responds at once if its own is higher (KIP-1166). */
   highWatermark: int64(),
   maxWaitMs: int32(),
   maxBytes: int32(),
-  /** The sender's. The `Leader` stores voters' endpoints in the log. */
+  /** The sender's endpoints. The leader stores the endpoints of voters in the log. */
   endpoints: endpoints(0),
-  /** The leader is the only voter, and lacks records that it has committed and the sender holds. */
+  /** Tells a sole voter that it has lost committed records, which the sender still holds. */
   hasLostRecords: bool({ tag: 1, fallback: false }),
-  /** The sender does not follow the receiver, which lacks committed records. For diagnosis. */
+  /** Set if the sender refuses to follow the receiver because the receiver lacks committed records. For diagnosis only. */
   refusesLeader: bool({ tag: 2, fallback: false }),
 })
 const FetchResponse = message('FetchResponse', FIRST, {

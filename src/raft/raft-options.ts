@@ -1,4 +1,4 @@
-/** The options of the metadata quorum, and its description of itself. */
+/** The options of the metadata quorum, and the description of its state that it reports. */
 import type { FileError, Random } from '../env/index.ts'
 import type { LogPorts } from '../log/log-config.ts'
 import type { ClusterFacts, RaftSettings } from './core-state.ts'
@@ -31,16 +31,19 @@ export interface RaftQuorumOptions extends SnapshotLimits {
    * @param isNewLog - Whether the metadata log was empty when it was opened.
    */
   readonly allowsKafkaVoters?: (isNewLog: boolean) => boolean
-  /** The data directory was part of a quorum with other nodes, so an empty metadata log has lost its records. */
+  /** Whether the data directory was part of a quorum with other nodes, so that an empty metadata log must have lost its records. */
   readonly expectsMetadata?: boolean
   readonly segmentBytes?: number
-  /** Default: the founding gets no identity, and a leader announces itself only to voters. */
+  /** Facts from the layers above. By default the quorum gets no identity, and a leader announces itself only to voters. */
   readonly cluster?: ClusterFacts
   /** Called with the stored metadata before any message is sent or handled. If it rejects, so does `open`. @internal */
   readonly beforeStart?: (opened: OpenedMetadataLog, voters: readonly Voter[]) => Promise<void>
 }
 
-/** For brokers on one site. An unresponsive leader is replaced in 2 to 3 s; one that resigns or exits, at once. */
+/**
+ * The default settings, for brokers on one site. An unresponsive leader is replaced in 2 to 3 s, and a leader that resigns or
+ * exits is replaced at once.
+ */
 export const RAFT_SETTINGS: RaftSettings = {
   electionTimeoutMs: 300,
   fetchTimeoutMs: 2000,
@@ -55,26 +58,26 @@ export interface QuorumDescription {
   readonly leaderId: number | null
   readonly leaderEpoch: number
   readonly highWatermark: number
-  /** This node's. */
+  /** The durable end offset of this node's log. */
   readonly durableEndOffset: number
   readonly voters: readonly Voter[]
-  /** This node's. The log of a sole voter does not have them. @internal */
+  /** This node's endpoints, which the log of a sole voter does not record. @internal */
   readonly ownEndpoints?: readonly Endpoint[]
   /** See `VoterSet.renewal`. @internal */
   readonly renewal?: Voter | null
   /** The voter set at the high watermark. It differs from `voters` while a change is uncommitted. */
   readonly committedVoters: readonly Voter[]
-  /** The voters come from the configuration, because no record lists them yet. */
+  /** Whether the quorum is bootstrapping: the voters come from the configuration, because no record lists them yet. */
   readonly isFounding: boolean
   /** The leader according to any message, even if this node has not reached it. */
   readonly namedLeaderId: number | null
   /** While bootstrapping: the nodes that report a different voter list, with that list. */
   readonly strangers: ReadonlyMap<number, readonly number[]>
-  /** Null until the log has a committed identity. */
+  /** The quorum's identity, or null until the log has a committed one. */
   readonly foundingId: string | null
-  /** The nodes that this one does not follow, and why. */
+  /** The nodes that this node refuses to follow, and why. */
   readonly refusals: ReadonlyMap<number, RefusalReason>
-  /** The nodes whose metadata keeps this empty voter from founding a quorum. */
+  /** The nodes that hold metadata, and so keep this voter with its empty log from bootstrapping a new quorum. */
   readonly historyHolderIds: readonly number[]
   /** The voters and observers that fetch from this node; empty unless it leads. */
   readonly replicas: readonly {

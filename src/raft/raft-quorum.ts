@@ -53,10 +53,10 @@ const DISK_FULL_RETRY_MS = 250
  */
 const CLOSE_WAIT_MS = 500
 
-/** Timeouts grow with the duration of this node's writes, up to this. */
+/** The most by which timeouts are extended for each slow disk write of this node. */
 const DISK_DELAY_MS_MAX = 10_000
 
-/** Effects that may wait for a stalled write of the epoch. Further messages are dropped, and their senders repeat them. */
+/** The most effects that may queue behind a stalled write of `quorum-state`. Further messages are dropped, and their senders resend them. */
 const EFFECTS_WAITING_MAX = 1000
 
 export class RaftQuorum implements MetadataQuorum {
@@ -102,7 +102,7 @@ export class RaftQuorum implements MetadataQuorum {
       failed('its recovery point could not be written', error),
     )
     const isNewLog = log.logEndOffset === 0
-    // After a restart, a stored record shows that the layout is allowed before the feature level has been replayed.
+    // A stored record in Kafka's layout proves that the layout is allowed, even before a restart has replayed the feature level.
     const hasKafkaVoters = voters.latest.layout === 'kafka'
     const votersLayout = (): VotersLayout =>
       hasKafkaVoters || options.allowsKafkaVoters?.(isNewLog) === true ? 'kafka' : 'legacy'
@@ -227,8 +227,8 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   /**
-   * This node is reported only once all earlier epochs are committed and delivered to the listener. Another node is
-   * reported only once it is known to belong to this quorum.
+   * The current leader. This node is reported only once all earlier epochs are committed and delivered to the listener. Another
+   * node is reported only once it is known to belong to this quorum.
    */
   get leaderId(): number | null {
     if (this.#failure !== null || this.#isClosing) return null
@@ -357,7 +357,7 @@ export class RaftQuorum implements MetadataQuorum {
     if (this.#isClosing) return
     this.#isClosing = true
     await this.#drainAppends()
-    // The voter with the longest log then takes over at once, without waiting for a timeout.
+    // Resign, so that the voter with the longest log takes over at once instead of after a timeout.
     this.#step({ kind: 'resign' })
     this.#isStopped = true
     this.#timer?.cancel()
@@ -414,7 +414,7 @@ export class RaftQuorum implements MetadataQuorum {
       })
       return
     }
-    // The transport has authenticated `fromId`.
+    // Drop a message whose claimed sender differs from `fromId`, which the transport has authenticated.
     if (message.fromId === fromId) this.#step({ kind: 'message', message })
   }
 
@@ -472,7 +472,7 @@ export class RaftQuorum implements MetadataQuorum {
     )
   }
 
-  /** Never rejects. */
+  /** Saves `state`, and then runs the effects that depend on it. Never rejects. */
   async #persist(state: QuorumState, effects: readonly RaftEffect[]): Promise<void> {
     const startMs = this.#ports.clock.monotonicMs()
     const isDurable = await this.#write(state)
@@ -491,7 +491,7 @@ export class RaftQuorum implements MetadataQuorum {
     this.#pump()
   }
 
-  /** @returns False if the quorum has stopped instead. */
+  /** Writes `quorum-state`, retrying while the disk is full. @returns False if the quorum has stopped instead. */
   async #write(state: QuorumState): Promise<boolean> {
     for (;;) {
       try {
@@ -548,7 +548,10 @@ export class RaftQuorum implements MetadataQuorum {
     this.#step({ kind: 'rolledBack', fromOffset })
   }
 
-  /** No timeout runs while the epoch is being written: nothing is sent meanwhile, so no response can be expected. */
+  /**
+   * Arms the timer for the core's next deadline. No timeout runs while the epoch is being saved: nothing is sent meanwhile, so no
+   * response can be expected.
+   */
   #setTimer(): void {
     if (this.#isStopped || this.#persisting !== null) return
     const { deadlineMs } = this.#core

@@ -8,6 +8,6 @@
 export interface RaftTransport {
   /** Sends or drops a message, given in chunks. Never throws, and never calls `onMessage` synchronously. */
   send(toId: number, message: readonly Uint8Array[], skipsBackoff?: boolean): void
-  /** Set by the quorum, which owns each received message. */
+  /** The handler for received messages. The quorum sets it, and takes ownership of each message's bytes. */
   onMessage: (fromId: number, message: Uint8Array) => void
 }

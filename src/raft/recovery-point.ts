@@ -12,7 +12,7 @@ import { METADATA_TOPIC, RECOVERY_POINT_CHECKPOINT } from '../log/fs/file-names.
 
 const KEY = partitionKey(METADATA_TOPIC, 0)
 
-/** Delays the write, so that many commits share it. */
+/** How long a save is delayed, so that many commits share one write. */
 const SAVE_DELAY_MS = 1000
 
 export async function readRecoveryPoint(files: FileSystem, directory: string): Promise<number> {

@@ -1,7 +1,7 @@
 /**
- * Fetches a snapshot from the leader one chunk at a time (KIP-630), writes each to a temporary file, and then has it
- * installed in place of the log. After a failure at any step the follower fetches records again, and the leader names
- * its current snapshot (MQ-8).
+ * Fetches a snapshot from the leader one chunk at a time (KIP-630), writes each to a temporary file, and then has the snapshot
+ * installed in place of the log. After a failure at any step the follower fetches records again, and the leader names its current
+ * snapshot (MQ-8).
  */
 import type { CoreState } from './core-state.ts'
 import { RAFT_ERRORS } from './raft-messages.ts'

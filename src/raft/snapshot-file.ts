@@ -43,7 +43,7 @@ export interface SnapshotId {
 }
 
 export interface SnapshotContent extends QuorumSnapshot {
-  /** Null or absent if the covered log has no identity. */
+  /** The quorum's identity (founding.ts). Null or absent if the covered log has none. */
   readonly founding?: Founding | null
 }
 

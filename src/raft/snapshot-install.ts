@@ -50,7 +50,7 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Runs steps 1 to 5.
+   * Validates the received snapshot and installs it (steps 1 to 5 above).
    * @param accepts - Whether the valid snapshot may replace the log.
    * @returns The snapshot, from which the log now continues; null if nothing has changed and it must be refetched.
    * @throws {FileError | LogError} The node must stop. The next start completes or discards the installation.
@@ -113,14 +113,14 @@ export async function findInstall(files: FileSystem, directory: string): Promise
   return found
 }
 
-/** Steps 4 and 5. */
+/** Restarts the log at the snapshot's end and removes the marker (steps 4 and 5 above). */
 export async function finishInstall(
   files: FileSystem,
   directory: string,
   id: SnapshotId,
   log: PartitionLog,
 ): Promise<void> {
-  // The marker reappears if step 5 was not durable. The log may have grown since, and must be kept.
+  // Skip the restart if it has already happened. The marker reappears if its removal was not durable, and the log may have grown since.
   const hasHappened = log.logStartOffset >= id.endOffset
   if (!hasHappened) {
     await log.truncateFullyAndStartAt(id.endOffset)

@@ -14,7 +14,7 @@ import { listSnapshots, snapshotFileName, writeSnapshot } from './snapshot-file.
 import type { SnapshotId } from './snapshot-file.ts'
 import type { VoterHistory, VotersLayout } from './voter-set.ts'
 
-/** Bounds the replay time at startup. */
+/** The default number of records between snapshots, which bounds the replay time at startup. */
 const SNAPSHOT_RECORD_COUNT = 20_000
 const SNAPSHOT_BYTES = 8 * 1024 * 1024
 
@@ -84,7 +84,7 @@ export class SnapshotTaker {
     })
   }
 
-  /** Call after taking or installing a snapshot. */
+  /** Resets the record and byte counts. Call it after taking or installing a snapshot. */
   restartCount(): void {
     this.#recordCount = 0
     this.#bytes = 0
@@ -100,7 +100,10 @@ export class SnapshotTaker {
     await this.#work
   }
 
-  /** Never rejects. A full disk only postpones the snapshot; a disk failure stops the quorum. */
+  /**
+   * Writes the snapshot and deletes what it makes obsolete. Never rejects. A full disk only postpones the snapshot; a disk
+   * failure stops the quorum.
+   */
   async #take(snapshot: QuorumSnapshot, timestampMs: number): Promise<void> {
     const { files, logger } = this.#ports
     const { endOffset } = snapshot

@@ -1,13 +1,14 @@
 /**
- * A sole voter that was restored from an old copy, or lost its disk, elects itself, because it needs no other vote. An observer
- * that holds more reports this in its fetch. The voter then stops, and a file keeps it from starting with that log again: each
- * start would add records, until the observers could no longer tell the two logs apart (docs/development/faults.md M10).
+ * Detects a sole voter that has lost committed records (docs/development/faults.md M10). A sole voter that was restored from an
+ * old copy, or lost its disk, still elects itself. An observer that holds more records reports this in its fetch. The voter then
+ * stops, and a marker file keeps it from starting with that log again: each start would add records, until the observers could no
+ * longer tell the two logs apart.
  */
 import type { FileSystem } from '../env/index.ts'
 import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
 import { QuorumError } from './metadata-quorum.ts'
 
-/** In the metadata log's directory. It holds the error message. */
+/** The name of the marker file in the metadata log's directory. The file holds the error message. */
 export const STALE_MARKER = 'stale-metadata'
 
 export function staleVoterError(observerId: number): QuorumError {
@@ -17,7 +18,7 @@ export function staleVoterError(observerId: number): QuorumError {
   )
 }
 
-/** @param isOwn - Whether this node was that only voter. */
+/** The error for a leader whose log lacks what a sole voter wrote here. @param isOwn - Whether this node was that sole voter. */
 export function foreignLeaderError(leaderId: number, voterId: number, isOwn: boolean): QuorumError {
   const message = `Cannot follow node ${leaderId}: the local metadata belongs to a cluster whose only voter was node ${voterId}, and the leader's log does not contain it`
   return new QuorumError(isOwn ? 'QUORUM_FOREIGN_LOG' : 'QUORUM_LEADER_LOST_LOG', message)

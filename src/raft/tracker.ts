@@ -18,15 +18,15 @@ export interface Replica {
   endOffset: number
   /** The monotonic time of its last request; -Infinity until it fetches in this epoch. */
   lastFetchMs: number
-  /** The last monotonic time at which the leader had no record that it lacks now. */
+  /** The last monotonic time at which the leader's log held only records that the replica has by now. */
   lastCaughtUpMs: number
   /** The leader's durable end offset when it last sent records, and that time. */
   sent?: { readonly endOffset: number; readonly atMs: number }
-  /** The high watermark that it knows. */
+  /** The high watermark that the replica knows. */
   highWatermark: number
   /** The endpoints that it last reported; may be empty. */
   endpoints: readonly Endpoint[]
-  /** By its last fetch, it holds committed records that this leader lacks. */
+  /** Whether the replica's last fetch reported that it holds committed records that this leader lacks. */
   refusesLeader?: boolean
   waiting: { readonly request: FetchRequest; readonly untilMs: number } | null
 }

@@ -44,7 +44,7 @@ export class Unattached extends BaseRole {
     this.#electionMs = this.#state.randomDeadline(this.#state.settings.electionTimeoutMs)
   }
 
-  /** The vote is sent only now, so the candidate's time starts again. */
+  /** Extends the election deadline once the vote is durable, because the vote is sent only then. */
   override onDisk(event: DiskEvent): void {
     if (event.kind !== 'persisted' || event.state.votedId < 0) return
     const { nowMs, settings, diskDelayMs } = this.#state

@@ -28,11 +28,11 @@ export interface Voter {
   readonly directoryId: string
   /** The endpoints that it last reported, if any. */
   readonly endpoints?: readonly Endpoint[]
-  /** The directory from which the controller moved this vote. @internal */
+  /** The voter's previous directory ID, if the controller has moved its vote to a new directory. @internal */
   readonly formerDirectoryId?: string
 }
 
-/** Clusters usually have three or five voters; more only slow down each change. */
+/** The most voters in a quorum. Clusters usually have three or five; more only slow down each change. */
 export const VOTERS_MAX = 15
 
 /** The encodings of a voters record; see voters-record.ts. */
@@ -43,7 +43,10 @@ export class VoterSet {
   readonly voters: readonly Voter[]
   /** The layout of the record that this set was decoded from, if any. */
   readonly layout: VotersLayout | null
-  /** The voter that is to be added, because its old directory was removed for it. It has no vote yet. @internal */
+  /**
+   * A node that is to be added again with a new directory, after its old directory was removed from the set. It has no vote yet.
+   * @internal
+   */
   readonly renewal: Voter | null
 
   /** @param voters - At most `VOTERS_MAX`, with distinct IDs. */

@@ -45,10 +45,13 @@ const KafkaVotersRecord = message(
   { version: int16(), voters: array(kafkaVoter), renewals: array(kafkaVoter, { tag: OWN_TAG_FIRST }) },
 )
 
-/** Static and dynamic quorums. `layoutOf` depends on a minimum of 0. */
+/** The supported `kraft.version` range, which covers static and dynamic quorums. `layoutOf` relies on the minimum being 0. */
 const KRAFT_VERSIONS = { minSupportedVersion: 0, maxSupportedVersion: 1 }
 
-/** Version, voter count (one byte up to `VOTERS_MAX`), first id and first directory id. */
+/**
+ * The size of the prefix that both layouts share: the version, the voter count (one byte up to `VOTERS_MAX`), and the first
+ * voter's ID and directory ID.
+ */
 const COMMON_PREFIX_BYTES = 2 + 1 + 4 + 16
 
 export function encodeVotersRecord(

@@ -1,5 +1,5 @@
 /**
- * The record headers that make an append conditional, and the messages of its refusals. Both are a contract with every Kafka
+ * The record headers that make an append conditional, and the error messages for failed conditions. Both are a contract with every Kafka
  * client (docs/applications/conditional-append.md). A header's value is a decimal number in ASCII. Data plane.
  */
 import { keyHash, partitionOfHash } from '../bytes/key-hash.ts'
@@ -17,56 +17,62 @@ import type { BatchIds } from './record-ids.ts'
 export const EXPECTED_OFFSET_HEADER = 'millrace-expected-offset'
 /** The header with the token of the lock's holder, which every record needs on a topic with `fencing.lock`. */
 export const FENCING_TOKEN_HEADER = 'millrace-fencing-token'
-/** The header with the offset from which the partition must have no record with its record's key, on a topic with `key.condition.enable`. */
+/** The header with an offset since which the partition must have no record with the same key, on a topic with `key.condition.enable`. */
 export const KEY_CONDITION_HEADER = 'millrace-key-unchanged-since'
 
 export const NO_CONDITION = -1
-/** A leader lists the keys of a batch in memory, and a small compressed batch can hold millions. */
+/** The most records of one batch whose keys or IDs the leader lists in memory. A small compressed batch can hold millions. */
 export const KEYED_RECORDS_MAX = 65_536
 /** The hash of a null key. */
 export const NO_KEY = -1
 
-/** Bits for the headers that a topic enforces, or that a producer requires it to. */
+/** The `CHECKS_*` bits select the condition headers to check, because the topic enforces them or the producer requests it. */
 export const CHECKS_OFFSET = 1
 export const CHECKS_TOKEN = 2
 export const CHECKS_KEY = 4
 export const CHECKS_ID = 8
-/** A record is refused for its name only if its producer requires this check. */
+/** Checks job names. A record is rejected because of its name only if its producer requests this check. */
 export const CHECKS_NAME = 16
 
 export interface AppendConditions {
   /** The offset that the batch's first record must get, or `NO_CONDITION`. */
   readonly expectedOffset: number
   readonly token: number
-  /** Null without `CHECKS_KEY`, and above `KEYED_RECORDS_MAX`: the leader then assumes that the batch has every key. */
+  /**
+   * The batch's keys. Null without `CHECKS_KEY`. Also null for more than `KEYED_RECORDS_MAX` records, in which case the leader
+   * assumes that the batch has every key.
+   */
   readonly keys: BatchKeys | null
   /** Set with `CHECKS_ID` if a record has an ID. @internal */
   readonly ids?: BatchIds | undefined
   /** Set with `CHECKS_NAME` if a record has a name. @internal */
   readonly named?: readonly NamedRecord[] | undefined
-  /** The first record that the job's `placement` does not allow. @internal */
+  /** The first record whose key belongs to another partition according to the `Placement`. @internal */
   readonly misplaced?: MisplacedKey | undefined
 }
 
-/** Where a batch goes, for the check of its keys. @internal */
+/** The partition that a batch is written to, for checking that its keys hash to that partition. @internal */
 export interface Placement {
   readonly partition: number
   readonly partitionCount: number
-  /** False checks only the records with an ID. */
+  /** Whether every keyed record is checked. If false, only records with a deduplication ID are. */
   readonly coversAllKeys: boolean
 }
 
 /** @internal */
 export interface MisplacedKey {
   readonly index: number
-  /** Where its key belongs. */
+  /** The partition that the record's key hashes to. */
   readonly partition: number
 }
 
-/** By record. */
+/** The keys of a batch and their conditions, as parallel arrays with one element per record. */
 export interface BatchKeys {
   readonly hashes: number[]
-  /** `NO_CONDITION`, or Infinity if an earlier record of the batch has the key. Empty if no record has a key condition. */
+  /**
+   * The offset in each record's key condition: `NO_CONDITION` if it has none, or Infinity if an earlier record of the batch has
+   * the same key. Empty if no record has a key condition.
+   */
   readonly unchangedSince: number[]
 }
 
@@ -85,7 +91,7 @@ const OFFSET_CONDITIONS: ReadonlySet<string> = new Set([
   JOB_REPLACES_HEADER,
 ])
 const DIGIT_0 = 0x30
-/** As many as 2^53 - 1 has. */
+/** The number of decimal digits in 2^53 - 1. */
 const DIGITS_MAX = 16
 
 export function isConditionHeader(name: string): boolean {
@@ -93,14 +99,18 @@ export function isConditionHeader(name: string): boolean {
 }
 
 /**
- * Whether a header was a condition on the place of its record, or on being the first with its ID or the newest with its name. It is false for any later write, so
- * every path that appends a copy of a record leaves it out.
+ * Whether a header is a condition that applies only to the record's original append: its offset, its key being unchanged, its
+ * deduplication ID or its job name. The condition would fail for a later write, so every path that appends a copy of a record
+ * omits the header.
  */
 export function isOffsetCondition(name: string): boolean {
   return OFFSET_CONDITIONS.has(name)
 }
 
-/** @param bytes - Uncompressed records from `start` on, which `walkRecords` has accepted. @internal */
+/**
+ * Reads the condition headers of a batch. @param bytes - Uncompressed records from `start` on, which `walkRecords` has accepted.
+ * @internal
+ */
 export function readConditions(
   bytes: Uint8Array,
   start: number,
@@ -174,7 +184,7 @@ export function readConditions(
     const record = hasName ? readNamed(new VarintCursor(bytes, headersStart), index, timestampDelta) : null
     if (record !== null && (named ??= []).push(record) > KEYED_RECORDS_MAX)
       return invalid(`more than ${KEYED_RECORDS_MAX} of its records have the header ${JOB_NAME_HEADER}`)
-    // Clients disagree on whether an empty key is hashed.
+    // Skip empty keys, because clients disagree on whether those are hashed.
     if (
       placement &&
       !misplaced &&
@@ -223,7 +233,10 @@ function addId({ indexes, texts }: BatchIds, index: number, id: Uint8Array): str
   return null
 }
 
-/** Sorts, because the writer chooses the keys and could make a hash table slow. */
+/**
+ * Makes the condition of a record fail if an earlier record of the batch has its key. It sorts rather than hashes, because the
+ * producer chooses the keys and could make a hash table slow.
+ */
 function markRepeatedKeys({ hashes, unchangedSince }: BatchKeys): void {
   const indexes = Array.from(unchangedSince.keys()).sort((a, b) => hashes[a]! - hashes[b]! || a - b)
   for (let place = 1; place < indexes.length; place++) {
@@ -233,7 +246,7 @@ function markRepeatedKeys({ hashes, unchangedSince }: BatchKeys): void {
   }
 }
 
-/** @returns 53 bits: the key's xxHash32, and above it a part of its FNV-1a. */
+/** Hashes a key to 53 bits: its xxHash32 in the low 32 bits, and part of its FNV-1a hash above. */
 function hashKey(bytes: Uint8Array, start: number, end: number): number {
   let fnv = 0x811c9dc5
   for (let at = start; at < end; at++) fnv = Math.imul(fnv ^ bytes[at]!, 0x01000193)
@@ -258,7 +271,7 @@ export function keyConflictMessage(index: number, retryOffset: number, isCertain
   return `Cannot append the batch: ${isCertain ? '' : 'possible '}key conflict: record ${index}, retry from offset ${retryOffset}`
 }
 
-/** Ends the `keyConflictMessage` of a batch that was placed by an outdated partition count. */
+/** The suffix of a `keyConflictMessage` for a batch whose partition was chosen with an outdated partition count. */
 export const PARTITIONS_ADDED = '; partitions were added'
 
 /** The arguments of a `keyConflictMessage`; null for any other text. */

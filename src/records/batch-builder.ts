@@ -3,7 +3,7 @@
  * after space reserved for the header, so that sealing an uncompressed batch copies nothing and the CRC is
  * computed once, over all of it.
  *
- *   buffer := room for the header: 61 | record | record | …          (record-walk.ts draws a record)
+ *   buffer := room for the header: 61 | record | record | …          (record-walk.ts has the record layout)
  *
  * The producer checks the size before it adds a record: `sizeBytes + sizeOf(record)` is exactly what the
  * batch would take uncompressed. The base timestamp is the first record's; the largest is tracked. Offsets
@@ -35,13 +35,19 @@ import { RecordError } from './record-error.ts'
 /** The initial capacity of a builder, in bytes: Kafka's default `batch.size`, so that most batches never grow. */
 const INITIAL_BYTES = 16_384
 
-/** A batch's length is a signed 32-bit integer; a quarter of that keeps doubling within it. In bytes. */
+/**
+ * The largest batch that the builder makes, in bytes. It is a quarter of the int32 range, so that doubling the buffer cannot
+ * overflow a batch's length.
+ */
 export const BATCH_BYTES_MAX = 0x2000_0000
 
-/** Up to here a loop copies faster than `Uint8Array.set`, whose call costs 13 to 15 ns. In bytes. */
+/** Up to this many bytes, a loop copies faster than `Uint8Array.set`, whose call costs 13 to 15 ns. */
 const LOOP_COPY_BYTES_MAX = 8
 
-/** Latest timestamp in ms, in the year 287 396: one less than the largest safe integer, so that its delta to -1 is safe. */
+/**
+ * The largest allowed timestamp in ms (in the year 287,396). It is one less than the largest safe integer, so that its delta to
+ * -1 is also safe.
+ */
 export const TIMESTAMP_MS_MAX = Number.MAX_SAFE_INTEGER - 1
 
 export interface RecordHeader {
@@ -49,7 +55,7 @@ export interface RecordHeader {
   readonly value: Uint8Array | null
 }
 
-/** A record as a producer has it. Its bytes are borrowed until `append` returns. */
+/** A record to append. Its bytes are borrowed until `append` returns. */
 export interface RecordInput {
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
@@ -59,7 +65,7 @@ export interface RecordInput {
 }
 
 export interface SealOptions {
-  /** Compresses the records; left out when that does not make them smaller. */
+  /** The codec that compresses the records. It is not applied if it would not make them smaller. */
   readonly codec?: Codec | null
   readonly producerId?: number | undefined
   readonly producerEpoch?: number | undefined
@@ -85,7 +91,7 @@ export class BatchBuilder {
     this.#initialBytes = initialBytes
   }
 
-  /** Bytes of the batch were it sealed now without a codec; `BATCH_HEADER_BYTES` when empty. */
+  /** The size that the batch would have if it were sealed now without compression; `BATCH_HEADER_BYTES` when empty. */
   get sizeBytes(): number {
     return this.#position
   }
@@ -146,8 +152,8 @@ export class BatchBuilder {
   /**
    * Makes the batch and empties the builder.
    *
-   * @returns The batch, which belongs to the caller. Uncompressed it is a view of the builder's buffer,
-   *   handed over; pass it to `recycle` once the batch is acknowledged, so that the builder need not allocate
+   * @returns The batch, which belongs to the caller. An uncompressed batch takes over the builder's buffer; pass it to `recycle`
+   * once the batch is acknowledged, so that the builder need not allocate
    *   a new one.
    * @throws {RecordError} `RECORDS_BATCH_MALFORMED` when there are no records.
    */
@@ -228,7 +234,7 @@ export class BatchBuilder {
     )
   }
 
-  /** Doubles, so that a batch of n bytes copies at most 2n while it grows. */
+  /** Grows the buffer by doubling, so that building a batch of n bytes copies at most 2n. */
   #grow(sizeMin: number): void {
     if (sizeMin > BATCH_BYTES_MAX) {
       throw new RecordError(

@@ -1,20 +1,19 @@
 /**
- * Removes records from a batch that is in a log. This is the only place where the broker rewrites the batches
- * of clients.
+ * Removes records from a stored batch. This is the only place where the broker rewrites the batches of clients.
  *
- * What stays of a batch: base offset, last offset, leader epoch, producer id, epoch and base sequence, codec, and of each
- * record that stays its offset, timestamp, key, value and headers. What changes: the count, the largest timestamp and the
- * CRC; and when a delete horizon is set, the base timestamp, which then is that horizon, and all deltas to it (KIP-534).
+ * The batch keeps its base offset, last offset, leader epoch, producer ID, epoch, base sequence and codec. Each retained record
+ * keeps its offset, timestamp, key, value and headers. The record count, the largest timestamp and the CRC change. Setting a
+ * delete horizon replaces the base timestamp with that horizon, and so changes all timestamp deltas (KIP-534).
  *
- * A batch without records keeps its header alone:
+ * A batch without records keeps only its header. There are two kinds:
  *
- *   emptied   has a producer: it keeps that producer's sequence numbers known
- *   filler    has no producer: it records that the offsets from base to last hold no record any more. The
+ *   emptied   has a producer, and preserves that producer's sequence numbers
+ *   filler    has no producer, and records that the offsets from base to last no longer hold records. The
  *             offsets of a log thus stay contiguous after compaction, so a gap always means a loss.
  *
  * A batch of any kind from which an expired tombstone was removed has a delete horizon of 0: see `hadTombstone`.
  *
- * Kafka's readers know empty batches: its own compaction leaves the first kind.
+ * Kafka clients can read empty batches, because Kafka's own compaction leaves the first kind.
  */
 import { varintSize, varlongSize, writeVarint, writeVarlong } from '../bytes/varint.ts'
 import { sealCrc } from './batch-builder.ts'
@@ -41,7 +40,7 @@ import { RecordSpans } from './record-span.ts'
 import { RecordError } from './record-error.ts'
 
 export type FilteredBatch =
-  /** Nothing is to change. */
+  /** The batch needs no change. */
   | { readonly kind: 'whole' }
   | { readonly kind: 'rewritten'; readonly batch: Uint8Array }
   /** No record is left. */
@@ -50,7 +49,10 @@ export type FilteredBatch =
 /** The producer epoch of a filler that replaces a transaction marker. Readers ignore the epoch of a batch without a producer. */
 const REPLACED_MARKER_EPOCH = 0
 
-/** A horizon that has passed on every clock, so that readers which do not know its meaning treat the batch as before. */
+/**
+ * The delete horizon that marks a batch from which a tombstone was removed. It lies in the past on every clock, so readers that
+ * do not know this meaning treat the batch normally.
+ */
 const REMOVED_TOMBSTONE_HORIZON_MS = 0
 
 const WHOLE: FilteredBatch = { kind: 'whole' }
@@ -60,7 +62,7 @@ const EMPTY: FilteredBatch = { kind: 'empty' }
  * Keeps the records for which `keeps` holds.
  *
  * @param batch - A whole batch, header and CRC checked; not changed.
- * @param horizonMs - Set if a tombstone or a marker stays and the batch has no horizon; null: set none.
+ * @param horizonMs - The delete horizon to set if a tombstone or a marker stays and the batch has none yet. Null sets none.
  * @param removedTombstone - Called after the last `keeps`: whether to mark the batch for `hadTombstone`.
  * @throws {RecordError} If the records cannot be read: then nothing is known of them.
  */
@@ -73,7 +75,7 @@ export function filterBatch(
 ): FilteredBatch {
   const stored = readBatchHeader(batch)
   const spans = new RecordSpans(batch, codecs)
-  /** Of each record that stays: attributes, timestamp, start and end of its rest. */
+  /** Four numbers for each retained record: its attributes, its timestamp, and the start and end of the bytes that are copied unchanged. */
   const kept: number[] = []
   let hasTombstone = false
   while (spans.next()) {
@@ -87,7 +89,8 @@ export function filterBatch(
       kind: 'rewritten',
       batch: rebuild(stored, spans.bytes, kept, codecs, REMOVED_TOMBSTONE_HORIZON_MS),
     }
-  // The first release wrote such horizons for delete.retention.ms=2^63-1, and its clients cannot read the deltas to them.
+  // Drop a horizon beyond the safe integers. The first release wrote those for delete.retention.ms=2^63-1, and its clients cannot
+  // read timestamp deltas to them.
   const dropsHorizon = hasDeleteHorizon(stored.attributes) && !Number.isSafeInteger(stored.baseTimestamp)
   const header = dropsHorizon
     ? { ...stored, attributes: stored.attributes & ~withDeleteHorizon(0), baseTimestamp: kept[1]! }
@@ -155,7 +158,10 @@ function withRecords(records: Uint8Array): Uint8Array {
   return batch
 }
 
-/** The header of a batch that has lost all its records. Its producer, sequences and transaction stay known. */
+/**
+ * Builds the header-only form of a batch that has lost all its records. It keeps the producer, the sequence numbers and the
+ * transactional flag.
+ */
 export function emptiedBatch(header: BatchHeader, removedTombstone = false): Uint8Array {
   return sealed({
     ...header,
@@ -167,7 +173,10 @@ export function emptiedBatch(header: BatchHeader, removedTombstone = false): Uin
   })
 }
 
-/** Stands for the offsets `[baseOffset, endOffset)`, at most 2^31 of them, all written in one epoch, none there any more. */
+/**
+ * Builds a filler: an empty batch that stands for the removed offsets `[baseOffset, endOffset)`. They must belong to one leader
+ * epoch, and number at most 2^31.
+ */
 export function fillerBatch(
   baseOffset: number,
   endOffset: number,
@@ -197,7 +206,10 @@ export function isFiller({ attributes, producerId, recordCount }: BatchHeader): 
   return recordCount === 0 && producerId < 0 && !isControl(attributes)
 }
 
-/** A filler whose offsets held a transaction marker. No transaction of the compacted log is open across it. */
+/**
+ * Whether the batch is a filler whose offsets held a transaction marker. No transaction of the compacted log is open across such
+ * a filler.
+ */
 export function replacesMarker(header: BatchHeader): boolean {
   return isFiller(header) && header.producerEpoch === REPLACED_MARKER_EPOCH
 }

@@ -22,11 +22,11 @@
  * All integers are big-endian. With a codec other than 0 the records are compressed as one block; the header never is.
  *
  * The CRC starts at the attributes, so the leader puts offset and epoch into a batch that it got from a producer
- * without touching the rest. The price: a flip in the first 17 bytes is not found by the CRC. Readers of a log check
- * those against the neighbours: offsets join up, epochs never go down (docs/development/faults.md, ST-3).
+ * without touching the rest. As a result, the CRC does not detect a bit flip in the first 17 bytes. Readers of a log check those
+ * fields against the neighbouring batches: offsets are contiguous, and epochs never decrease (docs/development/faults.md, ST-3).
  *
  * A torn write leaves a batch whose length reaches past the end of the file, or whose CRC fails, or a zero-filled
- * tail; a zero length is below the least one, so zeros never pass for a batch.
+ * tail; a length of zero is below the minimum, so zeros are never mistaken for a batch.
  *
  * Functions named `...At` take the position of the batch, allocate nothing and check nothing: the caller has made
  * sure that the header's bytes are there. Data plane.
@@ -35,27 +35,27 @@
  */
 import { int16At, int32At, int64At, setInt16At, setInt32At, setInt64At, uint32At } from './integers.ts'
 
-/** Bytes of the fixed part. */
+/** The size of the batch header in bytes. */
 export const BATCH_HEADER_BYTES = 61
 
 /** Bytes that `batchLength` does not count: base offset and the length itself. */
 export const LOG_OVERHEAD_BYTES = 12
 
-/** The only format there is: Kafka dropped 0 and 1 in its release 4.0. */
+/** The only supported batch format. Kafka 4.0 dropped formats 0 and 1. */
 export const MAGIC = 2
 
 /** Where the CRC's range begins, from the start of the batch. It ends with the batch. */
 export const CRC_RANGE_START = 21
 
-/** In `producerId`, `producerEpoch` and `baseSequence`: the batch has none. */
+/** The values of `producerId`, `producerEpoch` and `baseSequence` in a batch without a producer. */
 export const NO_PRODUCER_ID = -1
 export const NO_PRODUCER_EPOCH = -1
 export const NO_SEQUENCE = -1
 
-/** In `baseTimestamp` and `maxTimestamp`: the batch has none. */
+/** The value of `baseTimestamp` and `maxTimestamp` in a batch without timestamps. */
 export const NO_TIMESTAMP = -1
 
-/** In `leaderEpoch`: not assigned yet. */
+/** The value of `leaderEpoch` before a leader has assigned one. */
 export const NO_LEADER_EPOCH = -1
 
 const BATCH_LENGTH_POSITION = 8
@@ -98,7 +98,10 @@ export function baseOffsetAt(bytes: Uint8Array, position: number): number {
   return int64At(bytes, position)
 }
 
-/** Size of the whole batch in bytes, as the batch claims; below `BATCH_HEADER_BYTES`, even negative, when forged. */
+/**
+ * The size of the whole batch in bytes, according to its header. In a corrupt or forged batch it can be below
+ * `BATCH_HEADER_BYTES`, or negative.
+ */
 export function batchSizeAt(bytes: Uint8Array, position: number): number {
   return int32At(bytes, position + BATCH_LENGTH_POSITION) + LOG_OVERHEAD_BYTES
 }
@@ -152,7 +155,7 @@ export function recordCountAt(bytes: Uint8Array, position: number): number {
   return int32At(bytes, position + RECORD_COUNT_POSITION)
 }
 
-/** Reads all fields. The bytes `[position, position + BATCH_HEADER_BYTES)` must be there; no value is judged. */
+/** Reads all fields. The bytes `[position, position + BATCH_HEADER_BYTES)` must be present; the values are not validated. */
 export function readBatchHeader(bytes: Uint8Array, position = 0): BatchHeader {
   return {
     baseOffset: baseOffsetAt(bytes, position),
@@ -220,22 +223,22 @@ export function codecId(attributes: number): number {
   return attributes & CODEC_MASK
 }
 
-/** All records have the header's largest timestamp, which is the time when the leader appended the batch. */
+/** Whether the batch uses log append time: every record then has the header's `maxTimestamp`, which the leader set. */
 export function isLogAppendTime(attributes: number): boolean {
   return (attributes & LOG_APPEND_TIME_BIT) !== 0
 }
 
-/** The batch is part of a transaction: a marker for its producer decides whether it counts. */
+/** Whether the batch is part of a transaction, which a later marker of its producer commits or aborts. */
 export function isTransactional(attributes: number): boolean {
   return (attributes & TRANSACTIONAL_BIT) !== 0
 }
 
-/** The batch holds one control record, for brokers and clients, never for an application. */
+/** Whether the batch holds a control record, which brokers and clients read but applications never see. */
 export function isControl(attributes: number): boolean {
   return (attributes & CONTROL_BIT) !== 0
 }
 
-/** Set by compaction only: `baseTimestamp` is the time from which tombstones and markers may go (KIP-534). */
+/** Whether `baseTimestamp` is a delete horizon: the time from which compaction may remove the batch's tombstones or marker (KIP-534). */
 export function hasDeleteHorizon(attributes: number): boolean {
   return (attributes & DELETE_HORIZON_BIT) !== 0
 }

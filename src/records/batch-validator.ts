@@ -1,6 +1,6 @@
 /**
- * Checks that bytes are a batch as some leader wrote it, for recovery, followers and consumers: the header and one pass of
- * CRC-32C. Data plane. What a producer may send is checked by produced-header.ts and produced-records.ts.
+ * Validates stored or fetched batches for recovery, followers and consumers, by checking the header and the CRC-32C. Data plane.
+ * What a producer may send is checked by produced-header.ts and produced-records.ts.
  *
  * @see KIP-98 (format), docs/development/faults.md ST-1, ST-3.
  */
@@ -53,10 +53,10 @@ export function findHeaderFault(bytes: Uint8Array, position: number, available: 
 /**
  * Checks a batch in a log or in a fetch response: structure, then CRC.
  *
- * The first 17 bytes are outside the CRC. A caller that knows the neighbours must check that the base offset joins up
- * with the batch before and that the leader epoch has not gone down (docs/development/faults.md, ST-3).
+ * The first 17 bytes are outside the CRC. A caller that knows the neighbours must check that the base offset continues the
+ * previous batch and that the leader epoch has not decreased (docs/development/faults.md, ST-3).
  *
- * @param available - Bytes from `position` that are there, all of them in `bytes`.
+ * @param available - How many bytes from `position` on are present in `bytes`.
  * @returns What is wrong, with the value found and the one expected, or null for a valid batch.
  */
 export function findBatchFault(bytes: Uint8Array, position: number, available: number): string | null {

@@ -42,7 +42,7 @@ const KEY_VERSION = 0
 const END_TRANSACTION_BYTES = 6
 const END_TRANSACTION_VERSION = 0
 
-/** A batch that fits a header, a key, an end of a transaction and their framing. */
+/** Enough bytes for a batch that holds one transaction marker. */
 const MARKER_BYTES = BATCH_HEADER_BYTES + 32
 
 /** Control batches are never compressed. */
@@ -52,7 +52,7 @@ export interface ControlBatchFields {
   readonly type: number
   readonly value: Uint8Array
   readonly timestampMs: number
-  /** Default: none. */
+  /** The producer of the control batch. Default: none. */
   readonly producerId?: number
   readonly producerEpoch?: number
   readonly isTransactional?: boolean

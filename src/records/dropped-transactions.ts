@@ -1,4 +1,7 @@
-/** The transactions that a consistent cut leaves out of one partition, and the test for their batches. */
+/**
+ * The transactions that a consistent cut (a transactionally consistent point across partitions) excludes from one partition, and
+ * a test for their batches.
+ */
 import { groupBy } from '../base/group-by.ts'
 import { attributesAt, baseOffsetAt, isTransactional, producerIdAt } from './batch-header.ts'
 
@@ -6,7 +9,7 @@ import { attributesAt, baseOffsetAt, isTransactional, producerIdAt } from './bat
 export interface DroppedTransaction {
   readonly producerId: number
   readonly firstOffset: number
-  /** Its abort marker, or the last offset of the cut. */
+  /** The offset of the transaction's abort marker, or the last offset of the cut if it was still open. */
   readonly lastOffset: number
 }
 

@@ -28,7 +28,7 @@ export function uint32At(bytes: Uint8Array, position: number): number {
 export function int64At(bytes: Uint8Array, position: number): number {
   const high = int32At(bytes, position)
   const low = int32At(bytes, position + 4)
-  // What fits into 32 bits stays a small integer, which takes no box where it is stored.
+  // Return a value that fits 32 bits as a small integer, which V8 stores without a heap allocation.
   return high === low >> 31 ? low : high * TWO_TO_32 + (low >>> 0)
 }
 

@@ -4,14 +4,14 @@ import { idText } from './record-ids.ts'
 
 /** The header with a job's name. In a queue, the newest record of a name replaces the older ones. */
 export const JOB_NAME_HEADER = 'millrace-job-name'
-/** The header of a named record that is written even while an earlier job of that name is unfinished. */
+/** The header that makes a named record replace an unfinished job of the same name, instead of being rejected. */
 export const JOB_REPLACES_HEADER = 'millrace-job-replaces'
 export const NAME_BYTES_MAX = 256
 
 /** A record with a name, in a batch that is being appended. */
 export interface NamedRecord {
   readonly index: number
-  /** As `nameText` returns it. */
+  /** The job name, in the form that `nameText` returns. */
   readonly name: string
   readonly isReplacement: boolean
   /** The not-before time, or 0. */
@@ -19,7 +19,7 @@ export interface NamedRecord {
   readonly timestampDelta: number
 }
 
-/** The last such header counts. @returns Null if the record has no valid name. */
+/** Returns the value of the record's last job name header, or null if there is none or it is invalid. */
 export function jobNameOf(headers: readonly RecordHeader[]): Uint8Array | null {
   const name = headers.findLast(({ key }) => key === JOB_NAME_HEADER)?.value ?? null
   return name !== null && isValidName(name) ? name : null
@@ -33,7 +33,7 @@ export function isValidName(name: Uint8Array): boolean {
   return name.length > 0 && name.length <= NAME_BYTES_MAX
 }
 
-/** A valid name as the key of a map. */
+/** Converts a valid name to a string for use as a map key. */
 export function nameText(name: Uint8Array): string {
   return idText(name)
 }

@@ -9,9 +9,9 @@ import { isReplacement } from './job-names.ts'
 
 /** The header that marks a record of progress, so that a broker can index the topic without parsing values. */
 export const PROGRESS_HEADER = 'millrace-job-progress'
-/** All outcomes are in one partition, so that adding partitions moves no key. */
+/** The partition that holds all outcomes. Using only one means that adding partitions moves no key. */
 export const OUTCOME_PARTITION = 0
-/** A job's timestamp is followed at most this far into the future, in ms. A topic refuses timestamps that are far ahead. */
+/** How far into the future an outcome's timestamp may be raised to match its job's, in ms. A topic rejects timestamps that are far ahead. */
 const CLOCK_SKEW_MS_MAX = 600_000
 
 /** Identifies a job. The timestamp tells it from a job that had the same offset before a restore or a truncation. */
@@ -21,11 +21,11 @@ export interface JobIdentity {
   readonly offset: number
   readonly timestamp: number
   readonly name: string | null
-  /** Those of the job's record. */
+  /** The headers of the job's record. */
   readonly headers?: readonly RecordHeader[]
 }
 
-/** The value of a record, as JSON. */
+/** The JSON value of an outcome record. */
 export type StoredOutcome = JobOutcome &
   Pick<JobIdentity, 'partition' | 'offset' | 'timestamp'> & {
     readonly deliveryCount: number
@@ -34,13 +34,17 @@ export type StoredOutcome = JobOutcome &
 
 const encoder = new TextEncoder()
 
-/** All jobs of one name share a key, so that a reader follows a replacement. A topic's name has neither separator. */
+/**
+ * The key of a job's outcome records. All jobs of one name share a key, so that a reader also sees the outcome of a replacement.
+ * The separators `#` and `/` cannot occur in a topic name.
+ */
 export function outcomeKey({ topic, partition, offset, timestamp, name }: JobIdentity): string {
   return name === null ? `${topic}#${partition}-${offset}-${timestamp}` : `${topic}/${name}`
 }
 
 /**
- * The record is never older than its job, so a reader can start at the job's timestamp whatever the writer's clock shows.
+ * Builds an outcome record. Its timestamp is raised to the job's (within `CLOCK_SKEW_MS_MAX`), so that a reader can start at the
+ * job's timestamp even if the writer's clock is behind.
  *
  * @param nowMs - Wall clock.
  */
@@ -67,7 +71,7 @@ export function outcomeRecord(
   }
 }
 
-/** @returns Null if there is no value, or another writer has left one that is no outcome. */
+/** @returns Null if the value is null, or is not an outcome because another program wrote it. */
 export function parseOutcome(value: Uint8Array | null): StoredOutcome | null {
   if (value === null) return null
   try {

@@ -1,11 +1,11 @@
 /**
- * The batches of a mirror. Their records, offsets, timestamps and codec are the source's. Of the header:
+ * The batches of a mirror. Their records, offsets, timestamps and codec are the source's. Two header fields are changed:
  *
- *   base sequence   the source's leader epoch + 1, so that the copy itself says which history it belongs to
+ *   base sequence   the source's leader epoch + 1, so that the copy records which source history it came from
  *   producer        none. In consistent mode, a transaction keeps its epoch, and its producer ID is raised by 2^52.
  *
- * Sequences mean nothing here, because no producer writes to these IDs. Markers, and the fillers that replace aborted records, have the
- * same stamp, because a source may lose just those and give their offsets to other records.
+ * The sequence field is free for this, because no producer writes with these IDs. Markers, and the fillers that replace aborted
+ * records, carry the source epoch too, because a source may lose just those batches and give their offsets to other records.
  */
 import { crc32c } from '../bytes/crc32c.ts'
 import { sealCrc } from './batch-builder.ts'
@@ -26,7 +26,7 @@ import { detachedHeader, MIRRORED_PRODUCER_ID_MIN } from './restored-batches.ts'
 const SEQUENCE_MAX = 2 ** 31 - 1
 const ZSTD = 4
 
-/** @param batch - From the source. Changed in place. */
+/** Rewrites the header of a source batch for the mirror, as described above. @param batch - Changed in place. */
 export function stampBatch(batch: Uint8Array, keepsTransaction: boolean): void {
   const header = readBatchHeader(batch)
   const { attributes, producerId, leaderEpoch } = header
@@ -42,7 +42,7 @@ export function stampBatch(batch: Uint8Array, keepsTransaction: boolean): void {
 export interface BatchSummary {
   readonly recordCount: number
   readonly lastOffset: number
-  /** Of the records and their first timestamp, so it is equal for a batch and an unchanged copy. */
+  /** A checksum of the records and their first timestamp, which is equal for a batch and an unchanged copy. */
   readonly checksum: number
   /** As `checksum`, but without the windows of zstd frames, which a leader may correct. 0 unless the batch has such frames. */
   readonly windowlessChecksum: number
@@ -50,7 +50,7 @@ export interface BatchSummary {
   readonly isOriginal: boolean
   /** Whether a mirror wrote the batch. */
   readonly isMirrored: boolean
-  /** -1 if unknown. */
+  /** The source's leader epoch of the batch, or -1 if unknown. */
   readonly sourceEpoch: number
 }
 

@@ -4,13 +4,13 @@ import type { RecordHeader } from './batch-builder.ts'
 /** The header that delays a record's first delivery in a queue with `delays`: ms since the Unix epoch, as decimal text. */
 export const NOT_BEFORE_HEADER = 'millrace-not-before'
 
-/** In 1973. A smaller number is a duration or counts seconds, and its job would run at once. */
+/** The smallest plausible not-before time, in 1973. A smaller number is probably a duration or in seconds, and its job would run at once. */
 export const TIME_MS_MIN = 1e11
 /** A Unix time in ms has at most this many digits as a safe integer. */
 const TIME_DIGITS_MAX = 15
 const DIGIT_ZERO = 0x30
 
-/** The last such header counts. @returns 0 if there is none, and null if it is malformed. */
+/** Reads the time in the record's last not-before header. @returns 0 if there is none, and null if it is malformed. */
 export function notBeforeOf(headers: readonly RecordHeader[]): number | null {
   const value = headers.findLast(({ key }) => key === NOT_BEFORE_HEADER)?.value
   return value === undefined ? 0 : parseNotBefore(value)

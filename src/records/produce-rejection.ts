@@ -8,7 +8,7 @@ export type ProduceFault =
   | 'UNSUPPORTED_COMPRESSION_TYPE'
   | 'NOT_ENOUGH_REPLICAS'
 
-/** Record errors per batch and per response. A small compressed batch can hold millions of invalid records. */
+/** The most record errors per batch and per response. A small compressed batch can hold millions of invalid records. */
 export const RECORD_ERRORS_MAX = 10_000
 
 /** An entry of `record_errors` (KIP-467). */
@@ -23,7 +23,7 @@ export interface Rejection {
   readonly message: string
   /** Empty when the batch is invalid as a whole. */
   readonly recordErrors: readonly InvalidRecord[]
-  /** A record has a schema ID that the rules do not list, so newer rules may accept the batch. */
+  /** Whether a record has a schema ID that the rules do not list, so that newer rules may accept the batch. */
   readonly hasUnknownSchemaId?: boolean
 }
 

@@ -45,7 +45,7 @@ export function checkFraming(bytes: Uint8Array, batchBytesMax: number): Rejectio
     return reject('INVALID_RECORD', `it is truncated to ${bytes.length} of ${size} bytes`)
   const magic = magicAt(bytes, 0)
   if (magic !== MAGIC) {
-    // Formats 0 and 1 are a client's choice; any other number is corruption.
+    // Formats 0 and 1 come from old clients; any other number is corruption.
     const error = magic < MAGIC ? 'INVALID_RECORD' : 'CORRUPT_MESSAGE'
     return reject(error, `its format (magic) is ${magic}, expected ${MAGIC}`)
   }
@@ -82,7 +82,7 @@ export function checkHeader(header: BatchHeader, acceptsZstd: boolean): Rejectio
   if (producerId < NO_PRODUCER_ID || !Number.isSafeInteger(producerId)) {
     return reject('INVALID_RECORD', `its producer id is ${producerId}, expected -1 to 2^53 - 1`)
   }
-  // kafkajs sends epoch 0 and sequence 0 without a producer id.
+  // Check the epoch and sequence only if there is a producer ID: kafkajs sends 0 for both without one.
   if (producerId >= 0 && (producerEpoch < 0 || baseSequence < 0)) {
     return reject(
       'INVALID_RECORD',
@@ -93,8 +93,8 @@ export function checkHeader(header: BatchHeader, acceptsZstd: boolean): Rejectio
 }
 
 /**
- * The batch as the log stores it. Retention and lookups by time rely on `maxTimestamp`, which Sarama leaves unset and
- * kafka-go takes from the last record. A batch that needs no change, the usual case, costs no second CRC pass.
+ * Returns the batch as the log stores it, with its header corrected. Retention and lookups by time rely on `maxTimestamp`, which
+ * Sarama leaves unset and kafka-go takes from the last record. A batch that needs no change, the usual case, costs no second CRC pass.
  *
  * @param batch - Changed in place unless its records were recompressed.
  * @param appendTimeMs - Null unless the topic has `message.timestamp.type=LogAppendTime`.
@@ -120,7 +120,8 @@ export function finishBatch(
     stored.set(recompressed.block, BATCH_HEADER_BYTES)
     attributes += recompressed.codecId - codecId(attributes)
   }
-  // With LogAppendTime the base is unchecked and readers ignore it, but compaction computes deltas from it.
+  // Replace an unusable base timestamp. With LogAppendTime it is not validated and readers ignore it, but compaction computes
+  // deltas from it.
   const baseTimestamp = isStorableTimestamp(header.baseTimestamp) ? header.baseTimestamp : maxTimestamp
   writeBatchHeader(stored, 0, {
     ...header,

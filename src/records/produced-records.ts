@@ -17,11 +17,11 @@ import { walkRecords } from './record-walk.ts'
 import type { RecordRules } from './record-walk.ts'
 
 export interface RecordsJob {
-  /** Has passed `checkFraming` and `checkHeader`. Not modified. */
+  /** The batch, which has passed `checkFraming` and `checkHeader`. It is not modified. */
   readonly batch: Uint8Array
   readonly header: BatchHeader
   readonly rules: RecordRules
-  /** Null: the batch keeps its codec. */
+  /** How to recompress the records, or null if the batch keeps its codec. */
   readonly recompression: Recompression | null
   /** The condition headers to read, as `CHECKS_*` bits. Default: none. */
   readonly checks?: number
@@ -39,11 +39,11 @@ export interface Recompression {
 
 export interface ValidRecords {
   readonly kind: 'valid'
-  /** At least -1. */
+  /** The largest record timestamp, at least -1. */
   readonly maxTimestamp: number
   readonly uncompressedBytes: number
   readonly recompressed: { readonly codecId: number; readonly block: Uint8Array } | null
-  /** Set if the batch keeps its zstd frames, and those must declare another window. @internal */
+  /** The window size that the batch's zstd frames must declare instead of their own. Unset if no correction is needed. @internal */
   readonly zstdWindowBytes?: number | undefined
   /** Set if the job has `checks` or a `placement`. */
   readonly conditions?: AppendConditions | undefined
@@ -91,14 +91,15 @@ export class RecordsValidator {
     if (decoder !== null) {
       try {
         const block = batch.subarray(BATCH_HEADER_BYTES)
-        // The result holds no view of these bytes.
+        // Borrowed memory is safe here, because the result keeps no view of these bytes.
         bytes = decoder.decompressBorrowed?.(block, bytesMax) ?? decoder.decompress(block, bytesMax)
         start = 0
         assertInteroperable(decoder.name, block)
         if (decoder.name === 'zstd') zstdWindowBytes = findInteroperableWindow(block, bytes.length)
       } catch (error) {
         if (!(error instanceof RecordError)) throw error
-        // Not CORRUPT_MESSAGE: clients retry that, and the CRC shows that these are the bytes the producer meant to send.
+        // Return INVALID_RECORD rather than CORRUPT_MESSAGE, which clients retry: the valid CRC shows that the producer meant to
+        // send these bytes.
         return error.code === 'RECORDS_TOO_LARGE' ? null : reject('INVALID_RECORD', error.message)
       }
     }
@@ -131,7 +132,7 @@ export class RecordsValidator {
         `it has ${size} bytes with the topic's compression.type, and max.message.bytes is ${recompression.batchBytesMax}`,
       )
     }
-    // A copy: the block can be a view of a far larger buffer, all of which would be cloned between threads.
+    // Copy the block: it can be a view of a far larger buffer, all of which would be cloned between threads.
     const recompressed = { codecId: recompression.codecId, block: new Uint8Array(block) }
     return { kind: 'valid', maxTimestamp, uncompressedBytes, recompressed, conditions }
   }

@@ -1,6 +1,6 @@
 /**
- * What reading or building record batches fails with. The fault lies in the bytes (or in what an application gave),
- * never in Millrace, so callers handle it: a consumer reports the partition and offset, a producer the record.
+ * The error for reading or building record batches. The cause is always invalid bytes or invalid application input, never a bug
+ * in Millrace, so callers handle it: a consumer reports the partition and offset, and a producer reports the record.
  */
 
 export type RecordErrorCode =
@@ -14,13 +14,13 @@ export type RecordErrorCode =
   | 'RECORDS_CODEC_UNKNOWN'
   /** The codec exists but is not in the set that was given: load it first. */
   | 'RECORDS_CODEC_NOT_LOADED'
-  /** The codec cannot be loaded here, whatever is done: the host forbids it, or a file of it is missing. */
+  /** The codec cannot be loaded in this environment: the host forbids it, or one of its files is missing. */
   | 'RECORDS_CODEC_UNAVAILABLE'
-  /** The compressed block is not what its codec can read. */
+  /** The codec cannot decode the compressed block. */
   | 'RECORDS_COMPRESSED_MALFORMED'
-  /** More bytes than the bound: when inflating, or when adding to a batch. */
+  /** A size limit was exceeded, when decompressing or when adding a record to a batch. */
   | 'RECORDS_TOO_LARGE'
-  /** A timestamp that is no whole number of ms from -1 (none) to 2^53 - 2. */
+  /** A timestamp is not an integer number of ms from -1 (none) to 2^53 - 2. */
   | 'RECORDS_TIMESTAMP_INVALID'
 
 export class RecordError extends Error {

@@ -1,22 +1,22 @@
 /**
- * The header by which a topic deduplicates records, and the messages that name duplicates. Both are a contract with every Kafka client
- * (docs/applications/queues/ids-and-order.md). Data plane.
+ * The header by which a topic deduplicates records, and the error messages that report duplicates. Both are a contract with every
+ * Kafka client (docs/applications/queues/ids-and-order.md). Data plane.
  */
 
 /** The header with a record's ID, on a topic with `deduplication.window.ms`. */
 export const DEDUPLICATION_ID_HEADER = 'millrace-deduplication-id'
-/** A leader compares whole IDs, so that no hash collision can drop a record. */
+/** The longest deduplication ID. A leader stores and compares whole IDs, so that no hash collision can drop a record. */
 export const ID_BYTES_MAX = 256
 
 /** The records of a batch that have an ID. */
 export interface BatchIds {
   readonly indexes: number[]
-  /** As `idText` returns them. */
+  /** The IDs, in the form that `idText` returns. */
   readonly texts: string[]
   lacksKey: boolean
 }
 
-/** The first record with an ID. */
+/** The record that first used a deduplication ID. */
 export interface Original {
   readonly offset: number
   readonly timestamp: number
@@ -27,12 +27,15 @@ interface Refusal {
   readonly recordErrors: readonly { readonly batchIndexErrorMessage: string | null }[]
 }
 
-/** V8 hashes a string of digits without its random seed, so a writer could choose IDs that collide. */
+/**
+ * A non-digit that is prepended to every ID. V8 hashes a string of digits without its random seed, so a producer could otherwise
+ * choose IDs that collide.
+ */
 const PREFIX = 0x23
 const DUPLICATE =
   /^Cannot append the batch: duplicate ID: record (\d+)(?:, first written at offset (\d+), timestamp (\d+)| repeats)/
 
-/** An ID as the key of a map: one character for each byte. */
+/** Converts an ID to a string for use as a map key, with one character for each byte. */
 export function idText(id: Uint8Array): string {
   // eslint-disable-next-line millrace/no-unbounded-spread -- An ID has at most `ID_BYTES_MAX`, and one call gives a flat string.
   return String.fromCharCode(PREFIX, ...id)

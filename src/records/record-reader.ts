@@ -1,15 +1,15 @@
 /**
- * Reads the records of a batch: the consumer's side. Keys, values and header values are views of the batch (of the inflated
- * block, when it was compressed). `readRecords` gives a cursor that holds one record at a time and allocates nothing but these
- * views; `decodeRecords` an iterator of records. Data plane.
+ * Reads the records of a batch: the consumer's side. Keys, values and header values are views of the batch (or of the
+ * decompressed block). `readRecords` gives a cursor that holds one record at a time and allocates nothing but these views;
+ * `decodeRecords` an iterator of records. Data plane.
  *
- * Nothing of the input is trusted. Every length is checked against the record's end, that against the batch's, the count
- * against the bytes there are, the block against `sizeMax` while it inflates.
+ * The input is not trusted. Every length is checked against the record's end, each record against the batch's end, the record
+ * count against the available bytes, and the decompressed size against `sizeMax`.
  *
- * After compaction a batch has gaps: offsets ascend within `[baseOffset, lastOffset]`, the count is what is left, even 0. So
- * the next offset to fetch is `lastOffsetAt + 1`, never a matter of counting.
+ * After compaction a batch has gaps: offsets ascend within `[baseOffset, lastOffset]`, and the record count may be lower, even 0.
+ * The next offset to fetch is therefore `lastOffsetAt + 1`, and must not be derived from the count.
  *
- * The format of a record is drawn in record-walk.ts.
+ * The format of a record is described in record-walk.ts.
  */
 import { crc32c } from '../bytes/crc32c.ts'
 import { decodeUtf8 } from '../bytes/utf8.ts'
@@ -35,7 +35,7 @@ import type { RecordHeader } from './batch-builder.ts'
 
 /**
  * The default limit on the decompressed size of a batch, in bytes: a hundred times the largest batch that
- * brokers take by default (1 MiB), far above what honest data reaches, far below what hurts.
+ * brokers take by default (1 MiB), which is far above real compression ratios and still safe to allocate.
  */
 export const INFLATED_BYTES_MAX = 104_857_600
 
@@ -54,7 +54,7 @@ export type BytesView = new (buffer: ArrayBufferLike, byteOffset: number, length
 export interface DecodeOptions {
   /** The class of keys, values and header values. Default `Uint8Array`. */
   readonly Bytes?: BytesView
-  /** Bytes that the batch may inflate to. */
+  /** The limit on the batch's decompressed size, in bytes. */
   readonly sizeMax?: number
   /** Verify the CRC-32C first. Default true: TCP's checksum is weak, and a disk's may be absent. */
   readonly checksCrc?: boolean
@@ -66,7 +66,7 @@ const NO_HEADERS: readonly RecordHeader[] = []
  * Reads one batch.
  *
  * @param batch - Begins with the batch; what follows its end is ignored. The views last as long as these bytes.
- * @param codecs - Has the batch's codec loaded (`CodecSet.findMissing` tells).
+ * @param codecs - Must have the batch's codec loaded (see `CodecSet.findMissing`).
  * @returns An iterator that reads as it goes; its `next` throws as this function does, at the first bad record.
  * @throws {RecordError} `RECORDS_CRC_MISMATCH`, `RECORDS_BATCH_MALFORMED`, `RECORDS_RECORD_MALFORMED`,
  *   `RECORDS_CODEC_UNKNOWN`, `RECORDS_CODEC_NOT_LOADED`, `RECORDS_COMPRESSED_MALFORMED`, `RECORDS_TOO_LARGE`.
@@ -103,7 +103,7 @@ export function readRecords(batch: Uint8Array, codecs: CodecSet, options: Decode
   return new RecordCursor(batch, records, 0, records.length, options.Bytes)
 }
 
-/** The records one after the other, as objects. */
+/** Iterates over the records of a batch, as objects. */
 export class RecordIterator implements IterableIterator<RecordView> {
   readonly #cursor: RecordCursor
 
@@ -138,19 +138,19 @@ export class RecordCursor {
   value: Uint8Array | null = null
   headers: readonly RecordHeader[] = NO_HEADERS
   readonly #cursor: VarintCursor
-  /** Of the cursor's bytes. A view is made of these in half the time that `subarray` takes, which looks them up each time. */
+  /** The buffer and byte offset of the cursor's bytes, cached because creating a view from them takes half the time of `subarray`. */
   readonly #buffer: ArrayBufferLike
   readonly #byteOffset: number
   readonly #Bytes: BytesView
   readonly #baseOffset: number
   readonly #lastOffsetDelta: number
   readonly #baseTimestamp: number
-  /** All records have one time: the leader stamped them. */
+  /** Whether the batch uses log append time, so that all records have the same timestamp. */
   readonly #isStamped: boolean
   #remaining: number
   #offsetDelta = -1
 
-  /** Use `readRecords`. @param batch - Header. @param records - Holds the records in `[start, end)`, inflated. */
+  /** Use `readRecords`. @param batch - Holds the header. @param records - Holds the decompressed records in `[start, end)`. */
   constructor(
     batch: Uint8Array,
     records: Uint8Array,
@@ -165,7 +165,7 @@ export class RecordCursor {
     this.#byteOffset = records.byteOffset
     this.#baseOffset = baseOffsetAt(batch, 0)
     this.#lastOffsetDelta = lastOffsetDeltaAt(batch, 0)
-    // With a delete horizon the base is a time, and still what the deltas count from.
+    // The deltas count from `baseTimestamp` even if that field holds a delete horizon.
     this.#baseTimestamp = this.#isStamped ? maxTimestampAt(batch, 0) : baseTimestampAt(batch, 0)
     this.#remaining = recordCountAt(batch, 0)
     if (this.#remaining * RECORD_BYTES_MIN > end - start) {
@@ -191,12 +191,12 @@ export class RecordCursor {
     return this.#cursor.end - this.#cursor.position
   }
 
-  /** @internal Copies those records. */
+  /** @internal Copies the bytes of the unread records to `target`. */
   copyUnread(target: Uint8Array): void {
     target.set(new Uint8Array(this.#buffer, this.#byteOffset + this.#cursor.position, this.unreadBytes))
   }
 
-  /** Moves to the next record; false behind the last one. @throws {RecordError} `RECORDS_RECORD_MALFORMED`. */
+  /** Moves to the next record; returns false after the last one. @throws {RecordError} `RECORDS_RECORD_MALFORMED`. */
   next(): boolean {
     if (this.#remaining === 0) {
       this.#finish()

@@ -1,12 +1,12 @@
 /**
- * Walks the records of a batch by where they lie, for compaction: the key, whether there is a value, and the bytes that
- * another batch of the same base offset can take over as they are. Nothing else is decoded.
+ * Locates the records of a batch for compaction. For each record it finds the key, whether there is a value, and the bytes (the
+ * "rest") that can be copied unchanged into a batch with the same base offset. Nothing else is decoded.
  *
  *   record := length | attributes | timestampDelta | offsetDelta | key | value | headers
  *                                                    └─────────── rest: counts from the base offset only ──┘
  *
- * Checks what `record-reader.ts` checks, but for the inside of headers, which go along unseen. The record format is
- * drawn in record-walk.ts.
+ * It makes the same checks as `record-reader.ts`, except that record headers are copied without being parsed. The record format
+ * is described in record-walk.ts.
  */
 import {
   attributesAt,
@@ -34,10 +34,10 @@ export class RecordSpans {
   timestamp = -1
   /** A view of `bytes`. */
   key: Uint8Array | null = null
-  /** It has no value: it deletes its key. */
+  /** Whether the record has a null value, and so deletes its key. */
   isTombstone = false
   attributes = 0
-  /** Where the rest begins, and where the record ends. */
+  /** The position of the record's offset delta, from which its bytes can be copied unchanged. `end` is the record's end. */
   restStart = 0
   end = 0
   readonly #cursor: VarintCursor
@@ -73,7 +73,7 @@ export class RecordSpans {
     }
   }
 
-  /** Moves to the next record; false behind the last one. @throws {RecordError} `RECORDS_RECORD_MALFORMED`. */
+  /** Moves to the next record; returns false after the last one. @throws {RecordError} `RECORDS_RECORD_MALFORMED`. */
   next(): boolean {
     const cursor = this.#cursor
     if (this.#remaining === 0) {

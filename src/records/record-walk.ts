@@ -19,13 +19,16 @@ import { SchemaIdCheck } from './schema-id.ts'
 import type { SchemaIdRules } from './schema-id.ts'
 import { VarintCursor } from './varint-cursor.ts'
 
-/** Every varint of a record takes a byte at least: length, timestamp, offset, key, value, headers; and attributes. */
+/** The smallest possible record: one byte each for the length, attributes, timestamp, offset, key, value and header count. */
 export const RECORD_BYTES_MIN = 7
 
-/** Two lengths of one byte. */
+/** The smallest possible record header: two lengths of one byte each. */
 export const RECORD_HEADER_BYTES_MIN = 2
 
-/** The earliest `Date`. Its distance to a delete horizon, which compaction stores, is still a safe integer. */
+/**
+ * The smallest allowed timestamp, which is the earliest `Date`. Its delta to a delete horizon, which compaction stores, is still
+ * a safe integer.
+ */
 const TIMESTAMP_MS_MIN = -8.64e15
 
 /** What a topic requires of each record. */
@@ -34,11 +37,11 @@ export interface RecordRules {
   readonly usesAppendTime: boolean
   readonly timestampMsMin: number
   readonly timestampMsMax: number
-  /** The topic is compacted. */
+  /** Whether every record needs a key, because the topic is compacted. */
   readonly requiresKeys: boolean
   /** The batch comes from a log, where compaction may have removed some of its records. */
   readonly allowsGaps?: boolean
-  /** What keys and values that are not null must start with. Null or absent: anything. */
+  /** The schema IDs with which non-null keys and values must start. If absent, nothing is checked. */
   readonly schemaIds?: SchemaIdRules
 }
 
@@ -47,7 +50,8 @@ export function isStorableTimestamp(timestampMs: number): boolean {
 }
 
 /**
- * As in Kafka, a record reports its first violation only, and INVALID_TIMESTAMP takes precedence for the batch.
+ * Validates the records of a batch. As in Kafka, a record reports its first violation only, and INVALID_TIMESTAMP takes
+ * precedence for the batch.
  *
  * @param bytes - Holds the uncompressed records from `start` to its end.
  * @returns The largest timestamp, at least -1, or why the batch is invalid.
@@ -63,7 +67,7 @@ export function walkRecords(
   const recordErrors: InvalidRecord[] = []
   let batchError: ProduceFault = 'INVALID_RECORD'
   let maxTimestamp = NO_TIMESTAMP
-  // Neighbours usually share a timestamp, which is then checked once.
+  // The last timestamp delta that was checked. Adjacent records usually share a timestamp, which is then checked only once.
   let checkedDelta = NaN
   const schemas = rules.schemaIds === undefined ? null : new SchemaIdCheck(bytes, rules.schemaIds)
   let timestampFault: string | null = null
@@ -158,7 +162,10 @@ function findTimestampFault(delta: number, header: BatchHeader, rules: RecordRul
   return null
 }
 
-/** A function of its own: V8 would hoist the conversion that three branches share, and run it for valid timestamps too. */
+/**
+ * Formats a timestamp fault. It is a separate function because V8 would hoist the string conversion that three branches share,
+ * and run it for valid timestamps too.
+ */
 function hasTimestamp(timestamp: number, expectation: string): string {
   return `has timestamp ${timestamp}, ${expectation}`
 }

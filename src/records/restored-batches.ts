@@ -1,4 +1,4 @@
-/** The batches of a backup: how a stored batch becomes one, and how a list of them becomes a contiguous part of a log. */
+/** Converts stored batches to backup batches, and checks that restored batches form a contiguous part of a log. */
 import { sealCrc } from './batch-builder.ts'
 import { fillerBatch, isFiller } from './batch-filter.ts'
 import {
@@ -23,7 +23,7 @@ import { RecordError } from './record-error.ts'
 
 const TRANSACTIONAL = attributesOf({ isTransactional: true })
 export const FILLER_OFFSETS_MAX = 2 ** 31 - 1
-/** Above what fits into 1 MiB. */
+/** The most batches in one restore request, which is about as many as fit into 1 MiB. */
 export const BATCHES_MAX = 16_384
 
 /** The producer IDs of mirrored transactions begin here. No cluster issues one that high. */

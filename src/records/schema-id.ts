@@ -34,7 +34,7 @@ export class SchemaIdCheck {
   hasUnknownId = false
   readonly #bytes: Uint8Array
   readonly #rules: SchemaIdRules
-  /** Neighbours usually share an ID, which is then looked up once. */
+  /** The last valid key and value IDs. Adjacent records usually share an ID, which is then looked up only once. */
   #validKeyId = -1
   #validValueId = -1
 
@@ -43,7 +43,7 @@ export class SchemaIdCheck {
     this.#rules = rules
   }
 
-  /** A length of -1 stands for null, which passes. */
+  /** Describes a record's schema ID violation, or returns null. A null key or value (length -1) is always accepted. */
   findFault(keyEnd: number, keyLength: number, valueEnd: number, valueLength: number): string | null {
     const { key, value } = this.#rules
     if (key !== null && keyLength >= 0) {

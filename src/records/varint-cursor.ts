@@ -1,6 +1,6 @@
 /**
  * Reads the zig-zag varints of records: a cursor that keeps its position in a field, so that a read returns a number and
- * allocates nothing. `bytes/varint.ts` writes them and draws the encoding. At most 5 bytes for 32 bits, 10 for 64.
+ * allocates nothing. `bytes/varint.ts` writes them and describes the encoding. At most 5 bytes for 32 bits, 10 for 64.
  *
  * Not the unsigned varints of flexible protocol messages. Data plane. 64-bit values are held in two 32-bit halves while
  * they are shifted; no bigint.
@@ -13,7 +13,7 @@ const TWO_TO_32 = 0x1_0000_0000
 export class VarintCursor {
   readonly bytes: Uint8Array
   position: number
-  /** Reads never pass it. At most `bytes.length`. */
+  /** The position that reads never pass. At most `bytes.length`. */
   readonly end: number
 
   constructor(bytes: Uint8Array, position = 0, end = bytes.length) {
@@ -28,7 +28,7 @@ export class VarintCursor {
    * @throws {RecordError} `RECORDS_RECORD_MALFORMED` when it runs past the end or has more than 32 bits.
    */
   varint(): number {
-    // Lengths and offsets within a batch: short enough a function to be compiled into its callers.
+    // Fast path for one or two bytes, which covers most lengths and offset deltas. It is kept short so that V8 inlines it.
     const { bytes, position } = this
     if (position + 1 >= this.end) return this.#anyVarint()
     let zigZag = bytes[position]!

@@ -1,7 +1,7 @@
 /** A batch travels to a follower in one message, so the limit on messages between nodes also limits replicated batches. */
 import type { Rejection } from '../records/produce-rejection.ts'
 
-/** `PEER_LIMITS.messageBytesMax`, less room for the rest of a fetch response. */
+/** The largest batch that can be replicated: `PEER_LIMITS.messageBytesMax`, minus space for the rest of a fetch response. */
 export const REPLICATED_BATCH_BYTES_MAX = 128 * 2 ** 20 - 4096
 
 /** @returns Why a leader must not append a batch of that size, or null. */

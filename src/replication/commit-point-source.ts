@@ -67,12 +67,12 @@ export class CommitPointSource {
     if (this.#state === null) return false
     const { leader, leaderEpoch, commitPoint } = this.#state
     const hasStopped = leader === null ? this.#ledEpoch === leaderEpoch - 1 : this.#replica.isUnderMinIsr
-    // A lower point replaces a recorded one, because an earlier leader's point can include uncommitted
-    // records that only that leader had.
+    // Also report if this point is lower than the recorded one: an earlier leader's point can include uncommitted records that
+    // only that leader had.
     return hasStopped && this.#canReport && this.#endOffset < (commitPoint?.endOffset ?? Infinity)
   }
 
-  /** Stops commits, and returns what to report; null unless `isDue`. */
+  /** Stops commits and returns the commit point to report. Returns null unless `isDue`. */
   take(): (CommitPoint & { readonly partitionEpoch: number }) | null {
     if (!this.isDue) return null
     const { partitionEpoch } = this.#state!

@@ -2,7 +2,7 @@
  * The two fetch sessions with one leader, each on its own connection, so that small writes do not wait behind bulk data.
  *
  *   main lane ── a topic has `bulkBytes` in one response ──> bulk lane
- *             <── it has had no quarter of that in any response for `QUIET_MS`
+ *             <── its responses stay below a quarter of that for `QUIET_MS`
  *
  * Invariants:
  * - A partition is in one lane. All partitions are in the main lane while the bulk lane's connection is not
@@ -22,7 +22,7 @@ import type { FetchLink, ReplicaFetcherOptions, ReplicaFetcherPorts } from './re
 
 /** The connection of the bulk lane. */
 export interface BulkLink extends FetchLink {
-  /** How many bytes of a topic in one response are bulk data. */
+  /** A topic with at least this many bytes in one response moves to the bulk lane. */
   readonly bulkBytes: number
   /** Whether the leader serves a bulk lane. */
   isSupported(): boolean
@@ -34,14 +34,14 @@ type TopicResponse = ResponseOf<'Fetch'>['responses'][number]
 
 const QUIET_MS = 10_000
 /**
- * The size limit of the main lane's responses starts at this multiple of `bulkBytes` and then doubles. A
+ * The size limit of the main lane's responses starts at this multiple of `bulkBytes`, and can double with each response. A
  * topic with a burst thus moves to the bulk lane before much of the burst is in flight.
  */
 const FIRST_RESPONSE_FACTOR = 4
 
 /**
- * While small writes are being replicated, a bulk response is limited to what 128 MB/s transfer in one round
- * trip. A larger response would hold up the event loop.
+ * While small writes are being replicated, a bulk response is limited to the bytes that this rate (128 MB/s) transfers in one
+ * round trip. A larger response would hold up the event loop.
  */
 const CONTENDED_BYTES_PER_MS = 128 * 1024
 const CONTENDED_BYTES_MIN = 256 * 1024
@@ -51,10 +51,10 @@ export class FetchLanes {
   readonly #main: ReplicaFetcher
   readonly #bulk: ReplicaFetcher | null = null
   #mainBytesMax = 0
-  /** The topics that have had bulk data since the last review. */
+  /** The IDs of the topics that have had bulk data since the last check for quiet topics. */
   readonly #busyIds = new Set<string>()
   #reviewAtMs = 0
-  /** The shortest time to a bulk response since the last review. */
+  /** The shortest round trip of a bulk fetch since the last check for quiet topics. */
   #roundTripMs = Infinity
 
   constructor(ports: ReplicaFetcherPorts, options: ReplicaFetcherOptions, link?: BulkLink) {
@@ -99,7 +99,7 @@ export class FetchLanes {
     this.#laneOf(partition).remove(partition)
   }
 
-  /** Why the partition is not being replicated, or null. The main lane has the failures of both. */
+  /** Why the partition is not being replicated, or null. A session failure in either lane is recorded in the main lane. */
   failureOf(partition: Partition): string | null {
     return this.#main.failure ?? this.#laneOf(partition).failureOf(partition)
   }
@@ -145,8 +145,8 @@ export class FetchLanes {
     if (bytes < link.bulkBytes || !link.isSupported()) return
     const topicIds = findLarge(response.responses, link.bulkBytes)
     if (topicIds.length === 0) return
-    // The limit now grows only linearly. That suffices for topics that are about to move, and still helps if
-    // the bulk connection cannot be opened.
+    // Grow the limit only linearly now. That is enough for topics that are about to move, and still helps if the bulk connection
+    // cannot be opened.
     this.#mainBytesMax = bytes + link.bulkBytes
     if (!link.connect()) return
     for (const id of topicIds) this.#busyIds.add(id)

@@ -14,9 +14,9 @@
  */
 import type { Clock, Random } from '../env/index.ts'
 
-/** Requests a full fetch that creates a session. It is never a session's next epoch. */
+/** The session epoch that requests a full fetch and creates a session. It is never the next epoch of an existing session. */
 export const INITIAL_EPOCH = 0
-/** Requests a full fetch without a session. */
+/** The session epoch that requests a full fetch without a session. */
 export const FINAL_EPOCH = -1
 export const NO_SESSION = 0
 

@@ -35,7 +35,7 @@ export interface FetchedPartitionHost {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** The partition's position or session membership may need reporting to the leader. */
+  /** Called when the partition's position or session membership may need to be reported to the leader. */
   changed(entry: FetchedPartition): void
 }
 
@@ -103,7 +103,7 @@ export class FetchedPartition implements FollowerWatcher {
     this.#reportedBytesMax = bytesMax
   }
 
-  /** The next session starts with a full fetch. */
+  /** Resets the session state, so that the next session starts with a full fetch. */
   sessionLost(): void {
     this.isInSession = false
     this.needsReset = false

@@ -160,8 +160,7 @@ export class FollowerState {
     const isNews = offset > this.#followedLogStart
     if (isNews) this.#followedLogStart = offset
     if (offset <= this.#log.logStartOffset) {
-      // This replica's own retention has already passed the offset, but the leader has not been notified of
-      // that.
+      // This replica's own retention has already passed the offset. Call `saved` anyway, so that the leader learns of it.
       if (isNews) saved()
       return
     }
@@ -176,7 +175,7 @@ export class FollowerState {
 
   /**
    * Decides whether the log may be truncated to match the leader's, and updates `isDisputing`.
-   * @param committed - The end of the records that this replica must keep, unless `isOverruled`.
+   * @param committed - The end of the committed records, which this replica must keep unless `isOverruled`.
    * @param isOverruled - Two other replicas are in the ISR, and this one is not.
    * @internal
    */
@@ -216,7 +215,7 @@ export class FollowerState {
     const offset = findTruncationOffset(this.#log, leaderEnd)
     const firstEpoch =
       this.#log.epochEntries().findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
-    // A suspect epoch also preserves the records, because the high watermark excludes that batch even if it
+    // Also preserve the records if the last batch has a suspect epoch, because the high watermark excludes that batch even if it
     // is committed.
     const preserve = offset < highWatermark || firstEpoch < recoveryEpoch || this.#log.suspectEpoch !== null
     const { logStartOffset, logEndOffset, directory, compaction } = this.#log

@@ -35,7 +35,7 @@ import { assert } from '../base/assert.ts'
 /** A replica in a proposal, with its broker epoch (KIP-903). */
 export interface IsrMember {
   readonly brokerId: number
-  /** -1 if unknown; the controller then does not check it. */
+  /** The replica's broker epoch, or -1 if unknown, in which case the controller does not check it. */
   readonly brokerEpoch: number
 }
 
@@ -52,7 +52,7 @@ export type AlterOutcome =
 
 /** An ISR change that the leader requests from the controller. */
 export interface Proposal {
-  /** The only partition epoch in which it can be applied. */
+  /** The only partition epoch in which the proposal can be applied. */
   readonly partitionEpoch: number
   readonly members: readonly IsrMember[]
 }
@@ -68,7 +68,7 @@ export class IsrState {
   #inDoubt: readonly number[] = []
   /** Replicas that a response has removed from the ISR, until an image confirms it. */
   #leaving: readonly number[] = []
-  /** The controller rejected a proposal as stale. No other is made before the next partition epoch is known. */
+  /** Whether the controller rejected a proposal as stale. No new proposal is made until the next partition epoch is known. */
   #isStale = false
   #maximal: readonly number[]
 
@@ -136,7 +136,8 @@ export class IsrState {
       this.#isInDoubt = true
       return true
     }
-    // Only this attempt is dead. Earlier ones with an unknown outcome count until the partition epoch advances.
+    // Only this attempt has failed. Replicas proposed by earlier attempts with an unknown outcome stay in the maximal ISR until
+    // the partition epoch advances.
     if (this.#isInDoubt) this.#inDoubt = union(this.#inDoubt, idsOf(proposal))
     if (outcome.kind === 'stale') {
       this.#isStale = true
@@ -147,7 +148,8 @@ export class IsrState {
   }
 
   /**
-   * Applies the ISR of an image whose `min.insync.replicas` is in effect too. Ignores an older partition epoch.
+   * Applies the ISR from a metadata image. That image's `min.insync.replicas` must already be in effect. Ignores an older
+   * partition epoch.
    * @returns Whether anything changed.
    */
   update(isr: readonly number[], partitionEpoch: number): boolean {

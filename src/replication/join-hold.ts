@@ -9,16 +9,19 @@
  *   late ──> timely ── for `2 * limitMs` ──> held ── joins, or `limitMs` passes ──> no hold for the lag time
  */
 
-/** The longest hold. It exceeds the lag of a follower with a round trip of 250 ms and syncs of 400 ms. */
+/**
+ * The longest time that commits wait for a joining follower. It exceeds the lag of a follower with a round trip of 250 ms and
+ * syncs of 400 ms.
+ */
 const HOLD_MS_MAX = 2500
 
 export class JoinHold {
-  /** The longest hold, and also the largest lag at which a follower counts as timely. */
+  /** The longest time that commits wait for a follower, and also the largest lag at which a follower qualifies for that wait. */
   readonly limitMs: number
   /** The follower that commits wait for, or null. */
   brokerId: number | null = null
   readonly #lagMsMax: number
-  /** By broker ID, the monotonic time from which a follower that stays timely gets a hold. */
+  /** For each broker ID, the monotonic time at which commits start to wait for that follower, if it keeps up until then. */
   readonly #dueMs = new Map<number, number>()
   #pausedUntilMs = -Infinity
 
@@ -28,7 +31,8 @@ export class JoinHold {
   }
 
   /**
-   * Call for each fetch of a follower that only the high watermark keeps out of the ISR.
+   * Decides whether to hold back commits. Call it for each fetch of a follower that meets every condition for the ISR except
+   * reaching the high watermark.
    * @returns Whether a hold has started; the caller must end it after `limitMs`.
    */
   consider(brokerId: number, lateMs: number, nowMs: number): boolean {
@@ -42,7 +46,7 @@ export class JoinHold {
     return this.brokerId !== null
   }
 
-  /** The follower has been proposed for the ISR. @returns Whether that ended a hold. */
+  /** Records that the follower has been proposed for the ISR. @returns Whether that ended a hold. */
   joined(brokerId: number): boolean {
     this.#dueMs.delete(brokerId)
     if (this.brokerId !== brokerId) return false
@@ -50,7 +54,7 @@ export class JoinHold {
     return true
   }
 
-  /** The follower did not reach the high watermark in time. */
+  /** Ends a hold whose follower did not reach the high watermark in time, and suspends holds for the lag time. */
   expire(nowMs: number): void {
     this.brokerId = null
     this.#dueMs.clear()

@@ -7,9 +7,9 @@
  *   caught up within the lag time; one that merely reached a stalled high watermark would be removed at once (RP-15).
  *   Brokers that are fenced or in controlled shutdown do not join (KIP-841). Commits wait briefly for a follower that
  *   keeps up and cannot reach the high watermark otherwise (join-hold.ts).
- * - A member leaves when it is `replicaLagMsMax` late (replica-position.ts). It leaves sooner if its disk is full and the other
+ * - A member leaves when it lags by more than `replicaLagMsMax` (replica-position.ts). It leaves sooner if its disk is full and the other
  *   members satisfy `min.insync.replicas`. While they do, it rejoins only after `replicaLagMsMax` without a full disk.
- * - A member without a connection to this broker leaves when it is a session timeout late, if the others satisfy
+ * - A member without a connection to this broker leaves when it lags by a session timeout, if the others satisfy
  *   `min.insync.replicas`. If they do not, the controller looks for a better leader (R23).
  * - A member whose disk is far slower than the others leaves, and stays out, while at least two replicas and
  *   `min.insync.replicas` remain without it.
@@ -17,7 +17,8 @@
  * Invariants:
  * - Nothing is committed while the last known ELR has members, because an election may rely on them (R20). If the ISR
  *   is large enough, the leader proposes it unchanged, which clears that set.
- * - The same holds for a commit point, from its report until an image of a later partition epoch has none (R25).
+ * - Nothing is committed after a commit point (commit-point-source.ts) is reported, until an image of a later partition epoch
+ *   shows no commit point (R25).
  * - Every position was reported in this leader epoch. The controller bumps the epoch whenever it removes a replica. A
  *   replica that was removed and added again with an empty log therefore does not inherit its old position, and one
  *   that has not seen its removal cannot join with a log that it is about to delete (RP-10).
@@ -83,7 +84,7 @@ const NOT_A_REPLICA: FetchVerdict = { kind: 'refused', error: 'NOT_LEADER_OR_FOL
 const STALE_INCARNATION: FetchVerdict = { kind: 'refused', error: 'STALE_BROKER_EPOCH' }
 const OUT_OF_RANGE: FetchVerdict = { kind: 'refused', error: 'OFFSET_OUT_OF_RANGE' }
 
-/** The partition, as its leader state sees it. */
+/** The callbacks through which `LeaderState` reaches its partition. */
 export interface LeaderHost {
   highWatermark(): number
   minInsyncReplicas(): number
@@ -107,7 +108,7 @@ export class LeaderState {
   /** By broker ID; excludes the leader. */
   readonly #positions = new Map<number, ReplicaPosition>()
   #isRecovering: boolean
-  /** As of the newest image. */
+  /** Whether the newest image has a last known ELR (eligible leader replicas) that an election may rely on. */
   #hasLastKnown: boolean
   #hasCommitPoint: boolean
   /** The partition epoch of a reported commit point, until an image shows a later one. The controller may still record it. */
@@ -125,13 +126,16 @@ export class LeaderState {
   #syncedCheck = 0
   #isSyncing = false
   #isRetired = false
-  /** The batches appended in this epoch, without transaction markers, and one more for each rollback. @internal */
+  /**
+   * A counter of the data batches appended in this epoch, which also advances on each rollback. State derived from the log
+   * compares it to detect changes. @internal
+   */
   dataBatchCount = 0
   /** @internal */
   onRetired: (() => void) | null = null
   #pausedUntilMs = 0
   #cancelTimer: Cancel = () => undefined
-  /** Null until a follower has needed it. */
+  /** Holds back commits for a follower that is about to join the ISR. Created on first use. */
   #hold: JoinHold | null = null
   #cancelHold: Cancel = () => undefined
 
@@ -163,7 +167,7 @@ export class LeaderState {
     return this.#isr.committed
   }
 
-  /** Also those that are out of sync, or are being added. @internal */
+  /** Whether the partition has other replicas, including any that are out of sync or being added. @internal */
   get hasFollowers(): boolean {
     return this.#positions.size > 0
   }
@@ -173,7 +177,10 @@ export class LeaderState {
     return this.#isr.maximal
   }
 
-  /** Whether a response has enlarged the ISR, and no image has shown that yet. Unused here, but part of the released types. */
+  /**
+   * Whether an AlterPartition response has enlarged the ISR before any image shows it. Unused here, but kept because it is part
+   * of the released types.
+   */
   get isAheadOfImage(): boolean {
     return this.#isr.appliedCount < this.#isr.committed.length
   }
@@ -187,7 +194,7 @@ export class LeaderState {
     return this.#reportedEpoch !== null
   }
 
-  /** Must precede the report of a commit point in this partition epoch. @internal */
+  /** Stops advancing the high watermark. Must be called before a commit point is reported in this partition epoch. @internal */
   stopCommitting(partitionEpoch: number): void {
     this.#reportedEpoch = partitionEpoch
   }
@@ -261,7 +268,7 @@ export class LeaderState {
       this.#isSyncing = false
       if (this.#isRetired) return
       if (isSynced) this.#syncedCheck = started
-      // This wakes the waiting reads, and calls `askController` again for later checks.
+      // Wake the waiting reads. `isrChanged` also calls `askController` again for checks that started later.
       this.#host.isrChanged()
     })
   }
@@ -318,7 +325,10 @@ export class LeaderState {
     this.review()
   }
 
-  /** @returns Whether a commit point was recorded or voided, or a report has become obsolete. */
+  /**
+   * Applies the commit point of a new image. @returns Whether a commit point was recorded or cleared, or this leader's report has
+   * become obsolete.
+   */
   #updateCommitPoint({ commitPoint, partitionEpoch }: PartitionState): boolean {
     const hadPoint = this.#hasCommitPoint
     this.#hasCommitPoint = commitPoint !== undefined
@@ -330,7 +340,7 @@ export class LeaderState {
     return true
   }
 
-  /** Whether the controller must change the partition before a sufficient ISR can commit. */
+  /** Whether the controller must clear the last known ELR or the commit point before this leader can commit, even with a large enough ISR. */
   get #needsClearance(): boolean {
     return this.#hasLastKnown || this.#hasCommitPoint
   }
@@ -355,7 +365,8 @@ export class LeaderState {
     const replica = this.#positions.get(from.nodeId)
     if (replica === undefined) return NOT_A_REPLICA
     const registeredEpoch = this.#options.findBroker(from.nodeId)?.epoch ?? -1
-    // A broker epoch newer than the image's is accepted: its position is valid, but it cannot join the ISR yet.
+    // Reject only older broker epochs. A follower with a newer epoch than the image shows has a valid position, but cannot join
+    // the ISR yet.
     if (from.brokerEpoch < replica.brokerEpoch || from.brokerEpoch < registeredEpoch) return STALE_INCARNATION
     const { fetchOffset } = position
     const end = this.#findDivergence(position)
@@ -510,7 +521,7 @@ export class LeaderState {
     return isLate === true && disconnected.has(id)
   }
 
-  /** Removes the members with a full disk, unless too few would remain. */
+  /** Returns `members` without those whose disk is full, unless fewer than `min.insync.replicas` would remain. */
   #withoutFullDisks(members: readonly number[], nowMs: number): readonly number[] {
     const isFull = (id: number): boolean => {
       const position = this.#positions.get(id)
@@ -546,7 +557,7 @@ export class LeaderState {
     return count >= effectiveMinIsr(this.#host.minInsyncReplicas(), this.#positions.size + 1)
   }
 
-  /** Every condition for joining the ISR, except that of the high watermark. */
+  /** Whether the follower meets every condition for joining the ISR other than having reached the high watermark. */
   #mayJoin(position: ReplicaPosition, nowMs: number): boolean {
     const { durableEndOffset, brokerEpoch, brokerId } = position
     if (durableEndOffset === NO_POSITION) return false

@@ -1,7 +1,7 @@
 /**
  * Tracks when a log that recovery found incomplete may lead again (docs/development/faults.md R21).
  *
- * Invariant: it counts as complete only after the controller has seen the loss. Either the replica has left the ISR and the
+ * Invariant: the log counts as complete only after the controller has seen the loss. Either the replica has left the ISR and the
  * ELR and was added again, or it was elected from outside both.
  */
 import type { Logger } from '../env/index.ts'

@@ -23,10 +23,9 @@ export function needsMirrorTruncation(log: PartitionLog, rules: MirrorRules | nu
 }
 
 /**
- * Truncates a mirrored log as its rules require. A former primary keeps no transaction whose marker is
- * truncated, because the marker's offset now belongs to the new primary. It also discards a compacted log
- * entirely, because compaction may have removed values in favour of the truncated records. The mirror then
- * copies the missing records.
+ * Truncates a mirrored log as its rules require. A former primary also removes every transaction whose marker is truncated,
+ * because the marker's offset now belongs to the new primary. It also discards a compacted log entirely, because compaction may
+ * have removed values in favour of the truncated records. The mirror then copies the missing records.
  *
  * @throws {LogError} As `PartitionLog.truncateTo`.
  */

@@ -5,9 +5,9 @@
  * an older record of that key, so it fetches the log again from its start. The refetch meets the same marked
  * batches. These rules let the follower accept them instead of starting again:
  *
- * - A follower *copies* from a moment at which its log is empty until it reaches the high watermark, within one leader epoch.
- * - The leader removes no tombstone that a copying follower has yet to fetch. A marked batch that the follower meets was
- *   therefore free of older records when the copy began.
+ * - A follower counts as *copying* from a moment at which its log is empty until it reaches the high watermark, within one leader epoch.
+ * - The leader removes no tombstone that a copying follower has yet to fetch. Any tombstone that a copying follower misses was
+ *   therefore removed, along with its key's older records, before the copy began.
  * - The follower stops relying on this guarantee no later than the leader stops providing it, because high
  *   watermarks only rise within an epoch.
  *
@@ -21,7 +21,7 @@ import { findBatchFault } from '../records/batch-validator.ts'
 
 type LogRange = Pick<PartitionLog, 'logStartOffset' | 'logEndOffset'>
 
-/** The follower's side, for one leader epoch. */
+/** Detects, on a follower and for one leader epoch, that compaction removed a tombstone before it was fetched. */
 export class MissedTombstones {
   readonly #log: LogRange
   readonly #leaderEpoch: number
@@ -64,7 +64,7 @@ export class MissedTombstones {
   }
 }
 
-/** The leader's side, for one leader epoch. */
+/** Tracks, on the leader and for one leader epoch, the followers that are copying the log from its start. */
 export class CopyingFollowers {
   /**
    * The durable end offset of each copying follower, by broker ID. Fetch offsets would not do, because they
@@ -83,7 +83,7 @@ export class CopyingFollowers {
     else this.#durableOffsets.delete(brokerId)
   }
 
-  /** Tombstones from this offset on must stay; Infinity if no follower copies. */
+  /** The offset from which compaction must keep tombstones, or Infinity if no follower is copying. */
   get endOffset(): number {
     return minOf(this.#durableOffsets.values())
   }

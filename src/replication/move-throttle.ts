@@ -1,6 +1,6 @@
 /**
- * Paces the copy of one partition for the balancer. Only the backlog counts toward the broker's rate: if new records did
- * too, the copy of a partition that is written faster than the rate would never end.
+ * Throttles the copy of a partition that the balancer is moving. Only the backlog counts toward the broker's rate limit. If new
+ * records counted too, a partition that is written faster than the limit could never be copied.
  */
 import type { RateLimiter } from './rate-limiter.ts'
 

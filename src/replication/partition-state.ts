@@ -20,7 +20,7 @@ export interface PartitionState {
   readonly lastKnownEligibleLeaders?: readonly number[]
   /** The last leader epoch that began with a leader from outside the ISR and the ELR. */
   readonly recoveryEpoch?: number
-  /** The leader epoch of the last accepted loss. */
+  /** The leader epoch in which a loss of committed records was last accepted. */
   readonly lossEpoch?: number
   /** @internal */
   readonly commitPoint?: CommitPoint
@@ -35,7 +35,7 @@ export interface ReplicaBroker {
   readonly rack: string | null
   readonly isFenced: boolean
   readonly isInControlledShutdown: boolean
-  /** Its disk is far slower than those of the other brokers. */
+  /** Whether the broker's disk is far slower than those of the other brokers. */
   readonly isDiskSlow?: boolean
 }
 

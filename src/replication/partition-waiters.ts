@@ -11,7 +11,10 @@ import { WaitingAcks } from './waiting-acks.ts'
 import type { AckFailure } from './waiting-acks.ts'
 
 export class PartitionWaiters {
-  /** Waiters for an offset to be durable locally (acks=1), committed (acks=all), or deleted on the whole ISR. */
+  /**
+   * The requests that wait for an offset: `durable` until it is durable locally (acks=1), `commit` until it is committed
+   * (acks=all), and `deletion` until the whole ISR has deleted up to it.
+   */
   readonly durable: WaitingAcks
   readonly commit: WaitingAcks
   readonly deletion: WaitingAcks

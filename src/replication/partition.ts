@@ -90,7 +90,7 @@ export class Partition {
   #isr: readonly number[] = []
   /** The newest committed state. */
   #state: PartitionState | null = null
-  /** From the same image as the role. */
+  /** `min.insync.replicas`, taken from the same metadata image as the role. */
   #minInsyncReplicas = Infinity
   #highWatermark: number
   /** Set when this broker permanently stops serving the partition; requests then get this error. */
@@ -160,7 +160,7 @@ export class Partition {
     this.log.export.copiedEndOffset = remoteLog?.isTiered === true ? remoteLog.endOffset : 0
   }
 
-  /** Null if clients may write. Set it before the `update` of the same image. @internal */
+  /** The topic's mirror rules, or null if clients may write. Set it before calling `update` for the same image. @internal */
   get mirror(): MirrorRules | null {
     return this.#mirror
   }
@@ -223,7 +223,7 @@ export class Partition {
     return this.#role.kind === 'leader' ? this.#role.state : null
   }
 
-  /** Too few replicas are in sync for acks=all. */
+  /** Whether too few replicas are in sync for acks=all. */
   get isUnderMinIsr(): boolean {
     return this.#role.kind === 'leader' && this.#role.state.isUnderMinIsr(this.#minInsyncReplicas)
   }
@@ -236,7 +236,7 @@ export class Partition {
     return this.#role.kind === 'leader' && this.#highWatermark < this.#role.state.epochStartOffset
   }
 
-  /** The log rolled back batches that a follower may have, so it accepts no more appends in this leader epoch. */
+  /** Whether this leader needs a new leader epoch before it can append, as after rolling back batches that a follower may have. */
   get isEpochSpent(): boolean {
     return this.#stopped === null && this.isLeader && this.log.leaderEpochMin > this.#leaderEpoch
   }
@@ -251,7 +251,7 @@ export class Partition {
     return this.#stopped
   }
 
-  /** Recovery lost synced records, and they have not been refetched nor their loss accepted. */
+  /** Whether recovery lost synced records that have not been refetched, and whose loss has not been accepted. */
   get isIncomplete(): boolean {
     return this.#completeness.isIncomplete
   }
@@ -264,7 +264,7 @@ export class Partition {
     return 'its log has lost synced records, and no other replica leads. Start the other replicas, or accept the loss with "millrace topic elect --unclean"'
   }
 
-  /** No truncation or write is in progress, so the log end offset is stable. */
+  /** Whether no truncation or write is in progress, so that the log end offset is stable. */
   get isQuiescent(): boolean {
     return this.#truncation === null && this.log.durableEndOffset === this.log.logEndOffset
   }
@@ -362,7 +362,7 @@ export class Partition {
 
   // Leader role.
 
-  /** Why the topic's mirror state rejects a writer's appends and deletions, or null. @internal */
+  /** Returns why the topic's mirror state forbids appends and deletions by this writer, or null if it allows them. @internal */
   findRefusal(writer: Writer): WriteRefusal | null {
     return findWriteRefusal(this.#mirror, writer)
   }
@@ -496,7 +496,7 @@ export class Partition {
     return this.#role.state.findStalledEnd(this.#predecessorId)
   }
 
-  /** Records that a follower was in this leader epoch after the check started. */
+  /** Records a follower's confirmation of a leadership check: the follower was still in this leader epoch after the check started. */
   confirmLeadership(nodeId: number, check: number): void {
     if (this.#role.kind !== 'leader') return
     this.#role.state.check.confirm(nodeId, check)
@@ -518,7 +518,7 @@ export class Partition {
     return this.#oversized?.offset === offset && this.#oversized.leaderEpoch === this.#leaderEpoch
   }
 
-  /** Remembers such a batch, so that the followers' retries do not read it again. @internal */
+  /** Remembers a batch that is too large to replicate, so that the followers' retries do not read it again. @internal */
   noteOversized(offset: number, sizeBytes: number): void {
     if (this.isOversizedAt(offset)) return
     this.#oversized = { offset, leaderEpoch: this.#leaderEpoch }
@@ -606,10 +606,7 @@ export class Partition {
     return needsRestart ? this.#runTruncation(() => state.restartWith(batches)) : undefined
   }
 
-  /**
-   * The end of the committed records that every leader must have. Null if there are none to protect.
-   * @internal
-   */
+  /** The end of the committed records, which any leader must have. Null if this replica has none to protect from truncation. @internal */
   get committedEnd(): EpochEnd | null {
     if (this.log.config.durability === 'memory' || this.#options.guardsCommitted?.() !== true) return null
     return findCommittedEnd(this.log, this.#highWatermark, this.#state?.lossEpoch)
@@ -804,7 +801,8 @@ export class Partition {
     if (hasRisen) this.#raiseHighWatermark(offset)
     this.log.producers().transactions.release(this.#highWatermark)
     const { logStartOffset } = this.log
-    // Before waking consumers: the leader could not validate records below its log start, so they must not be served.
+    // Advance the log start offset before waking consumers: the leader could not validate records below its own log start, so
+    // they must not be served.
     state.followLogStart(this.#highWatermark, () => this.#followerWatcher?.moved())
     if (hasRisen || this.log.logStartOffset !== logStartOffset) this.#waiters.wakeConsumers()
   }
@@ -827,7 +825,7 @@ export class Partition {
     if (this.#role.kind !== 'leader') return
     this.#waiters.deletion.reached(this.#role.state.commonLogStart(this.#minInsyncReplicas))
     this.#role.state.askController()
-    // A leadership check may have waited only for a replica that has left.
+    // Wake the waiting reads, because a leadership check may have been waiting only for a replica that has now left the ISR.
     if (this.#role.state.check.started > 0) this.#waiters.wakeConsumers()
   }
 

@@ -5,7 +5,10 @@
 import type { Cancel, Clock } from '../env/index.ts'
 
 const SECOND_MS = 1000
-/** In-sync traffic is never delayed, so its debt is capped at this many seconds, about Kafka's quota window. */
+/**
+ * Traffic of in-sync replicas is never delayed, so the debt that it causes is capped at this many seconds of the rate, about
+ * Kafka's quota window.
+ */
 const EXEMPT_DEBT_SECONDS_MAX = 10
 /** Waiters check again at least this often, which keeps the timer finite at a rate of 0. */
 const WAIT_MS_MAX = 60_000

@@ -4,7 +4,7 @@
  *   remote.startOffset ─────── in the bucket ─────── remote.endOffset
  *                      log.logStartOffset ─────── on disk ─────────────── log.logEndOffset
  *
- * The log and replication know only the disk. Consumers see both parts, and the disk wins where they overlap. One slice never
+ * The log and replication know only the disk. Consumers see both parts, and read from disk where the two overlap. One slice never
  * spans the boundary, so its aborted transactions come from one source (docs/development/faults.md O3).
  */
 import { LogError } from '../log/log-error.ts'
@@ -34,9 +34,12 @@ export interface RemotePort {
   ): LogSlice | Promise<LogSlice>
   /** Starts to load what a read at `offset` needs. @returns Null if that is cached. */
   load(replica: TieredReplica, offset: number): Promise<void> | null
-  /** @param timestampMs - Null: the largest timestamp. */
+  /** Searches the bucket for the first record at or after a time. @param timestampMs - Null to find the record with the largest timestamp. */
   findTimestamp(remote: RemoteLogImage, timestampMs: number | null): Promise<TimestampedOffset | null>
-  /** Appends the restored copy to the log while `isWanted`. Never rejects; after a failure it pauses and resolves. */
+  /**
+   * Appends the bucket's restored records to the log while `isWanted` returns true. Never rejects: after a failure it backs off
+   * and resolves.
+   */
   download(replica: TieredReplica, isWanted: () => boolean): Promise<void>
   /** Asks the leader for the producer state at its first local offset. After a failure it pauses and resolves with null. */
   readProducerState(
@@ -49,7 +52,8 @@ type LocalRead = (offset: number) => LogSlice | Promise<LogSlice>
 /** The first offset that consumers can read. */
 export function startOffsetOf({ log, remoteLog: remote, isLeader }: TieredReplica): number {
   if (remote?.isTiered !== true) return log.logStartOffset
-  // A follower's metadata of the bucket may be older than its leader's local start offset.
+  // Only the leader may conclude that the bucket is empty: a follower's metadata about the bucket may be older than its leader's
+  // local start offset.
   const isEmpty = isLeader && remote.startOffset === remote.endOffset
   return isEmpty ? Math.max(remote.startOffset, log.logStartOffset) : remote.startOffset
 }
@@ -72,7 +76,8 @@ export function readTiered(
     if (offset < startOffsetOf(replica))
       throw new LogError('LOG_OFFSET_OUT_OF_RANGE', `Cannot read offset ${offset}: it was deleted`)
     if (isInBucketOnly(replica, offset)) return port.read(replica, offset, bytesMax, atLeastOneBatch)
-    // Between the two parts, a follower waits for its metadata. For a leader those offsets no longer exist.
+    // The offset lies in a gap between the bucket and the local log. A follower returns nothing until its metadata catches up,
+    // and a leader skips the gap.
     if (offset < logStartOffset && !replica.isLeader) return emptySlice(offset)
     const reading = readLocal(Math.max(offset, logStartOffset))
     if (!(reading instanceof Promise)) return reading
@@ -89,7 +94,7 @@ export function readTiered(
 /**
  * The first record at or after a time, or the first with the largest timestamp.
  *
- * @param timestampMs - Null: the largest. @param endOffset - Only records below it count.
+ * @param timestampMs - Null to find the largest timestamp. @param endOffset - Only records below it count.
  * @throws {LogError | ObjectStoreError}
  */
 export async function findTiered(
@@ -109,7 +114,7 @@ export async function findTiered(
     const recent = await (timestampMs === null
       ? log.offsetOfMaxTimestamp(endOffset)
       : log.offsetForTimestamp(timestampMs, endOffset))
-    // Segments that left the disk meanwhile may have been searched in neither place.
+    // Search again if segments were evicted from disk meanwhile, because neither search may have covered them.
     const searchedEnd = Math.max(localStart, needsBucket ? remote.endOffset : 0)
     if (remote?.isTiered === true && log.logStartOffset > searchedEnd) continue
     return found !== null && found.timestamp >= (recent?.timestamp ?? -1) ? found : recent

@@ -49,14 +49,14 @@ export class ReplicaEntry implements ReplicaWatcher {
   isQueued = false
   /** Removed from the session, possibly while queued. */
   isRemoved = false
-  /** Has records, a new log start offset or an error to send, and not just a high watermark. */
+  /** Whether the entry has records, a new log start offset or an error to send, and not just a high watermark. */
   isUrgent = false
   verdict: FetchVerdict | null = null
   error: ErrorName | null = null
   /** The partition that rejected the fetch. Its offsets show an out-of-range follower where to continue. */
   #rejectedBy: Partition | null = null
   #fetchOffset = Infinity
-  /** Waits for the leader throttle. The high watermark and errors are still sent. */
+  /** Whether records are held back by the leader throttle. The high watermark and errors are still sent. */
   #isThrottled = false
   #sentHighWatermark = NONE
   #sentLogStartOffset = NONE
@@ -72,7 +72,7 @@ export class ReplicaEntry implements ReplicaWatcher {
     this.verdict = null
     this.error = null
     this.#rejectedBy = null
-    this.#isThrottled = false // This fetch may add the follower to the ISR.
+    this.#isThrottled = false // This fetch may add the follower to the ISR, which exempts it from the throttle.
     this.bytesMax = Math.max(0, request.partitionMaxBytes)
     if (typeof found === 'string') {
       this.release()
@@ -132,7 +132,7 @@ export class ReplicaEntry implements ReplicaWatcher {
 
   moved(): void {
     this.#session.enqueue(this, false)
-    // DeleteRecords waits until the follower has the new log start offset.
+    // Send a new log start offset at once, because DeleteRecords waits until the follower has it.
     if (this.partition?.log.logStartOffset !== this.#sentLogStartOffset) this.#session.enqueue(this, true)
   }
 
@@ -149,7 +149,7 @@ export class ReplicaEntry implements ReplicaWatcher {
     if (check?.isAwaiting(this.#session.from.nodeId) === true) this.#session.probe(this, check.started)
   }
 
-  /** The follower still had the partition in its session after the check started. */
+  /** Confirms a leadership check for this follower, whose session still had the partition after the check started. */
   checkConfirmed(check: number): void {
     this.partition?.confirmLeadership(this.#session.from.nodeId, check)
     this.checkStarted()

@@ -74,9 +74,12 @@ type Forgotten = { readonly topicId: string; readonly partitions: number[] }
 
 /** The request's `maxWaitMs`. An idle pair of brokers exchanges one request and one response in this time. */
 const WAIT_MS = 500
-/** As Kafka's `replica.socket.timeout.ms`. It must cover three full responses on a slow link; pings find a dead one much sooner. */
+/**
+ * The fetch timeout, like Kafka's `replica.socket.timeout.ms`. It must cover three full responses on a slow link. Pings detect a
+ * dead link much sooner.
+ */
 const TIMEOUT_MS = 30_000
-/** The leader holds two requests; a third makes it respond to the oldest. */
+/** The most fetch requests in flight. The leader delays up to two, and a third makes it respond to the oldest. */
 const IN_FLIGHT_MAX = 3
 /** Size limits of one response, and of one partition in it. */
 const RESPONSE_BYTES_MAX = 4 * 2 ** 20
@@ -105,7 +108,7 @@ export class ReplicaFetcher {
   /** Partitions that wait for a throttle. */
   readonly #throttled = new Set<FetchedPartition>()
   #forgotten: Forgotten[] = []
-  /** Partitions that move to another fetcher once the request with this number has its response. */
+  /** Partitions that will move to another fetcher once request number `lastRequest` has its response. */
   #leaving: { entries: Set<FetchedPartition>; to: ReplicaFetcher; lastRequest: number } | null = null
   readonly #host: FetchedPartitionHost
   #sessionId = NO_SESSION
@@ -158,7 +161,7 @@ export class ReplicaFetcher {
     const known = this.#find(topicId, index)
     if (known?.partition === partition) {
       known.setLeaderEpoch(partition.leaderEpoch)
-      if (this.#throttled.has(known)) this.#markChanged(known) // It may have joined the ISR.
+      if (this.#throttled.has(known)) this.#markChanged(known) // The replica may have joined the ISR, which ends its throttling.
       return
     }
     if (known !== undefined) this.remove(known.partition)
@@ -178,13 +181,16 @@ export class ReplicaFetcher {
   handOver(topicIds: readonly string[], to: ReplicaFetcher): void {
     if (this.#leaving !== null) return
     const entries = new Set(topicIds.flatMap((id) => [...(this.#entries.get(id)?.values() ?? [])]))
-    // This makes the leader respond to the requests that it holds.
+    // Remove the partitions from the session, which makes the leader respond to its delayed requests.
     for (const entry of entries) this.#forget(entry)
     this.#leaving = { entries, to, lastRequest: this.#requestNumber }
     if (this.#inFlight === 0) this.#completeHandOver()
   }
 
-  /** Discards the session, and moves every partition at once. The other fetcher must start a new session, which ends this one. */
+  /**
+   * Discards the session, and moves every partition to the fetcher `to` at once. That fetcher must start a new session, which
+   * ends this session on the leader.
+   */
   abandon(to: ReplicaFetcher): void {
     this.#discardSession()
     this.#forgotten = []

@@ -15,7 +15,7 @@ export interface ReplicaFetchersOptions {
   readonly brokerEpoch: () => number
   /** Called once per leader. The link connects, and reconnects, on use. */
   readonly linkTo: (leaderId: number) => FetchLink
-  /** Called once per leader. Absent: one lane. */
+  /** Creates the bulk lane's link, once per leader. If absent, there is only the main lane. */
   readonly bulkLinkTo?: ((leaderId: number) => BulkLink) | undefined
   /** The total fetch rate of replicas outside the ISR; Infinity for no limit. */
   readonly catchUpBytesPerSecond: number
@@ -61,7 +61,7 @@ export class ReplicaFetchers {
     }
   }
 
-  /** Whether any leader has sent no response since the last call. */
+  /** Whether at least one leader has sent no response since the last call. */
   takeUnresponsive(): boolean {
     return [...this.#fetchers.values()].filter((fetcher) => fetcher.takeUnresponsive()).length > 0
   }

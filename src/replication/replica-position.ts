@@ -5,13 +5,13 @@
  * - A position comes from a fetch in *this* leader epoch. Earlier reports do not count, even those to the same broker,
  *   because the follower may have truncated since (docs/development/faults.md R7, RP-10).
  * - `durableEndOffset <= endOffset`.
- * - A follower is as late as the oldest record that it has not synced, plus at most `markIntervalMs`. The number of
+ * - A follower's lag is the age of the oldest record that it has not synced, plus at most `markIntervalMs`. The number of
  *   requests in flight does not matter (R27).
  *
  * Data plane: one object per follower, updated in place.
  */
 
-/** No fetch in this leader epoch yet. */
+/** The offset value for a follower that has not fetched in this leader epoch yet. */
 export const NO_POSITION = -1
 
 /**
@@ -79,7 +79,7 @@ export class ReplicaPosition {
     this.leaderAppends(leaderEndOffset, nowMs)
   }
 
-  /** Records the `isFull` flag of the same fetch. */
+  /** Records whether the follower's fetch reported a full disk. */
   toldRoom(isFull: boolean, nowMs: number): void {
     // A disk that is full at the first fetch was already full before this epoch, typically while that replica
     // was the leader. It gets no grace period, because that replica must not be elected again.
@@ -91,8 +91,8 @@ export class ReplicaPosition {
   }
 
   /**
-   * Records where the leader's log ends now, before an append. A follower that has the whole log was caught up until then, so
-   * the first record after an idle period makes no follower look late.
+   * Samples the leader's log end offset before an append. A follower that has the whole log counts as caught up until now, so
+   * that the first record after an idle period does not make it look lagging.
    */
   leaderAppends(leaderEndOffset: number, nowMs: number): void {
     if (this.durableEndOffset >= leaderEndOffset) {

@@ -29,7 +29,7 @@ export class ReplicaResponseBuilder {
     this.#partitionCount++
   }
 
-  /** Whether the response would still fit one message with so many more bytes of records. */
+  /** Whether the response would still fit into one message with `bytes` more bytes of records. */
   hasRoomFor(bytes: number): boolean {
     return this.bytes + bytes + this.#partitionCount * PARTITION_OVERHEAD_BYTES <= REPLICATED_BATCH_BYTES_MAX
   }

@@ -58,14 +58,14 @@ import type { ReplicaEntryHost } from './replica-entry.ts'
 export type ReplicaFetchRequest = RequestOf<'Fetch'>
 export type ReplicaFetchResponse = ResponseInputOf<'Fetch'>
 
-/** The minimum time that a new high watermark waits for records to travel with. */
+/** The minimum time that a new high watermark is held back, so that it can be sent together with records. */
 const OFFSETS_LINGER_MS = 5
 /**
- * The wait of a new high watermark while records flow steadily. It covers the time that a producer needs
+ * How long a new high watermark is held back while records flow steadily. It covers the time that a producer needs
  * between an acknowledgement and its next batch.
  */
 const STEADY_LINGER_MS = 50
-/** Records flow steadily if the last two responses with records left within this time. */
+/** Records count as flowing steadily if the last two responses with records were sent within this time. */
 const STEADY_MS = 200
 
 /**
@@ -112,7 +112,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   #size = 0
   readonly #queue = new Deque<ReplicaEntry>()
   #urgentCount = 0
-  /** Oldest first. */
+  /** The delayed requests, oldest first. */
   readonly #delayed = new Deque<DelayedFetch>()
   /** One timer for all delayed requests, set to the earliest deadline or before it. */
   readonly #alarm: Alarm
@@ -122,14 +122,14 @@ export class ReplicaSession implements ReplicaEntryHost {
   #connection: ReplicaConnection | null = null
   #isWakeScheduled = false
   /**
-   * The state of unsent offset updates: 'waiting' for records to travel with, 'due', or 'new' if they arrived while the
-   * timer of an earlier update was running.
+   * The state of an unsent offset update: 'waiting' to be sent together with records, 'due' to be sent alone, or 'new' if it
+   * arrived while the timer of an earlier update was running.
    */
   #offsetUpdate: 'none' | 'new' | 'waiting' | 'due' = 'none'
   #isLingerTimerSet = false
   /** Whether the follower's newest request reported that no consumer reads from it. */
   #isUnread = false
-  /** When the last response with records left, and the one before it. */
+  /** When the last two responses with records were sent. */
   #recordsSentMs = -Infinity
   #earlierRecordsSentMs = -Infinity
   /** How many of the oldest delayed requests must complete even if there is nothing to send. */
@@ -137,7 +137,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   #isEnded = false
   #servedAtMs = -Infinity
   #requestCount = 0
-  /** Leadership checks, each with the number of the first request whose response left after it started. */
+  /** The pending leadership checks, each with the number of the first request whose response was sent after the check started. */
   readonly #probes = new Map<ReplicaEntry, { check: number; readonly requestNumber: number }>()
 
   constructor(ports: ReplicaSessionPorts, from: ReplicaIdentity) {
@@ -220,7 +220,10 @@ export class ReplicaSession implements ReplicaEntryHost {
     else this.#wakeLater()
   }
 
-  /** @param receivedCount - The responses that the follower had received when it sent its newest request. */
+  /**
+   * Confirms the leadership checks whose response the follower has received. @param receivedCount - How many responses it had
+   * received when it sent its newest request.
+   */
   #confirmProbes(receivedCount: number): void {
     for (const [entry, { check, requestNumber }] of [...this.#probes]) {
       if (requestNumber > receivedCount || !this.#probes.delete(entry)) continue
@@ -251,9 +254,7 @@ export class ReplicaSession implements ReplicaEntryHost {
     })
   }
 
-  /**
-   * Only the newest connection is watched. Requests from one that the follower has abandoned complete in their turn.
-   */
+  /** Watches the newest connection for its end. Requests from a connection that the follower has abandoned complete in the normal order. */
   #watch(connection: ReplicaConnection | null): void {
     if (connection === this.#connection) return
     this.#connection?.unwatchEnd(this.#completeAll)
@@ -291,8 +292,8 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   /**
-   * Uses one timer at a time, not one per record. An update that arrives while it runs restarts it once, and so waits
-   * at most twice as long.
+   * Delays an offset update, using one timer at a time rather than one per record. An update that arrives while the timer runs
+   * restarts it once, and so waits at most twice as long.
    */
   #linger(): void {
     this.#offsetUpdate = 'waiting'
@@ -433,7 +434,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   #add(builder: ReplicaResponseBuilder, entry: ReplicaEntry, read: LogSlice | null): void {
-    // A response above the message limit would close the connection, which all partitions of the follower share.
+    // Leave out records that do not fit: an oversized response would close the connection, which all of the follower's partitions share.
     const slice = read !== null && builder.hasRoomFor(read.bytes) ? read : null
     if (read !== null && read.bytes > REPLICATED_BATCH_BYTES_MAX) {
       entry.partition?.noteOversized(entry.nextOffset, read.bytes)

@@ -111,7 +111,7 @@ export class WaitingAcks {
     }
     this.#waiters = kept
     if (nextDeadlineMs < this.#timerDeadlineMs) this.#arm(nextDeadlineMs)
-    // Last, because a callback may add a new waiter.
+    // Settle the waiters last, because a callback may add a new waiter.
     for (const waiter of taken) waiter.settle(failure)
   }
 }

@@ -10,7 +10,10 @@ export type Writer =
   | { readonly kind: 'client' }
   | { readonly kind: 'marker' }
   | { readonly kind: 'restore' }
-  /** `keepsWindows`: the mirror process would take a zstd frame with a corrected window for different records. */
+  /**
+   * `keepsWindows`: the window sizes of zstd frames must not be corrected, because the mirror process would mistake a corrected
+   * frame for different records.
+   */
   | { readonly kind: 'mirror'; readonly generation: number; readonly keepsWindows?: boolean }
 
 export interface WriteRefusal {

@@ -6,8 +6,8 @@
  * - Offsets are contiguous over the range of the replaced segments, so recovery, followers and `verify` can distinguish
  *   compacted offsets from lost ones.
  * - A filler spans one leader epoch, so the log still shows where each epoch starts.
- * - A filler that is marked for a removed tombstone ends with that tombstone's batch. A follower whose log ends after it has no
- *   reason to refetch (`missed-tombstones.ts`).
+ * - A filler that records the removal of a tombstone ends where the tombstone's batch ended, so a follower that already has that
+ *   batch need not refetch (`missed-tombstones.ts`).
  * - This class renames nothing. Startup deletes any `.cleaned` file (docs/development/faults.md ST-12).
  */
 import type { File, FileSystem } from '../../env/index.ts'
@@ -18,7 +18,7 @@ import { type LogConfig, SEGMENT_BYTES_MAX } from '../log-config.ts'
 import { LogError } from '../log-error.ts'
 import { Segment, type SegmentPorts } from '../segment/segment.ts'
 
-/** Removed offsets whose filler is not written yet. */
+/** A range of removed offsets whose filler batch has not been written yet. */
 interface Gap {
   readonly baseOffset: number
   endOffset: number
@@ -63,7 +63,7 @@ export class CleanedSegmentWriter {
     return this.#chunkBytes
   }
 
-  /** @param batch - Handed over. */
+  /** Appends a retained batch. @param batch - The writer takes ownership of the buffer. */
   add(batch: Uint8Array): void {
     this.#closeGap()
     this.#add(batch)

@@ -1,5 +1,6 @@
 /**
- * What one compaction pass knows about transactions: which batches were aborted, and which markers still decide a batch.
+ * What one compaction pass knows about transactions: which batches were aborted, and which markers still commit or abort a
+ * retained batch.
  * The pass stays below the last stable offset, so every transaction that it meets has ended.
  */
 import { attributesAt, baseOffsetAt, isTransactional, producerIdAt } from '../../records/batch-header.ts'
@@ -10,7 +11,7 @@ export class CleanedTransactions {
   /** Producers with a batch in the cleaned log whose marker the pass has not reached. */
   readonly #open = new Set<number>()
 
-  /** @param aborted - By first offset. */
+  /** @param aborted - The aborted transactions, sorted by first offset. */
   constructor(aborted: readonly AbortedTransaction[]) {
     for (const entry of aborted) {
       const entries = this.#abortedByProducer.get(entry.producerId)
@@ -31,12 +32,12 @@ export class CleanedTransactions {
     return (entries[countEndingBelow(entries, offset)]?.firstOffset ?? Infinity) <= offset
   }
 
-  /** Call for each data batch that stays, with or without records, in log order. */
+  /** Records that a data batch is retained, even if emptied of records. Call it in log order. */
   keep(batch: Uint8Array): void {
     if (isTransactional(attributesAt(batch, 0))) this.#open.add(producerIdAt(batch, 0))
   }
 
-  /** Call for each marker, in log order. @returns Whether a batch of its transaction stays. */
+  /** Ends the producer's transaction. Call it for each marker, in log order. @returns Whether any batch of the transaction is retained. */
   end(producerId: number): boolean {
     return this.#open.delete(producerId)
   }

@@ -7,7 +7,7 @@
 import type { Clock } from '../../env/index.ts'
 
 export const PIN_LEASE_MS = 60_000
-/** Renewals end after a day, so that a reader cannot stop compaction permanently. */
+/** A pin cannot be renewed for more than a day, so that a reader cannot stop compaction permanently. */
 const PIN_LIFETIME_MS_MAX = 86_400_000
 
 export class CleanerPin {

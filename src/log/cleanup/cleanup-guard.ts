@@ -1,7 +1,7 @@
 /** How the rest of the cluster restricts the retention and compaction of a log (docs/development/retention-design.md). */
 import type { LogConfig } from '../log-config.ts'
 
-/** One node's clock and settings. */
+/** The retention settings and the current time of one node. */
 export interface RetentionRule extends Pick<
   LogConfig,
   'deletesOldSegments' | 'retentionMs' | 'retentionBytes'
@@ -9,26 +9,38 @@ export interface RetentionRule extends Pick<
   readonly nowMs: number
 }
 
-/** A segment is deleted only if the log's own rule and one of these expire it. */
+/**
+ * Limits that the cluster puts on retention. A segment is deleted only if it has expired under both the log's own settings and at
+ * least one of `rules`.
+ */
 export interface RetentionConsent {
-  /** Called only if the log's own rule has expired something. Absent if the log decides alone. */
+  /**
+   * Returns the other nodes' rules. Called only if a segment has expired under the log's own settings. Absent if no other node
+   * must agree.
+   */
   readonly rules?: () => readonly RetentionRule[]
-  /** Called if the rules keep an expired segment, and would still do so after `CLOCK_TOLERANCE_MS`. */
+  /** Called if `rules` prevent the deletion of a locally expired segment, and would still do so after `CLOCK_TOLERANCE_MS`. */
   readonly onHeldBack?: () => void
-  /** Retention by time spares the records from `offset` on. `onExpired` gets the offset up to which it would delete otherwise. */
+  /**
+   * Exempts the records from `offset` on from time-based retention. `onExpired` receives the offset up to which retention would
+   * otherwise delete.
+   */
   readonly hold?: { readonly offset: number; readonly onExpired: (endOffset: number) => void }
 }
 
 /** Bounds on the removal of tombstones and transaction markers, in wall time. */
 export interface TombstoneConsent {
-  /** A later delete horizon has not passed. */
+  /** The time that the cluster has confirmed. A delete horizon after this time counts as not yet reached. */
   readonly confirmedNowMs: number
   /** The earliest delete horizon that may be set. Infinity: none. */
   readonly horizonMsMin: number
 }
 
 export interface CleanupGuard<Log> {
-  /** Calls `apply`; without a consent if the log decides alone. @returns The sum of its results. */
+  /**
+   * Runs retention by calling `apply` with the cluster's limits, or with no argument if there are none. @returns The sum of the
+   * results of `apply`.
+   */
   retain(log: Log, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number>
   /** @returns Null if the log must not be compacted now. */
   allowCompaction(log: Log): Promise<TombstoneConsent | null>
@@ -36,5 +48,5 @@ export interface CleanupGuard<Log> {
 
 export const UNRESTRICTED: TombstoneConsent = { confirmedNowMs: Infinity, horizonMsMin: -Infinity }
 
-/** Clocks that differ by less are not reported or corrected. It is far above the time that a response takes. */
+/** Clock differences below this value are neither reported nor corrected. The value is far above the latency of a response. */
 export const CLOCK_TOLERANCE_MS = 60_000

@@ -14,8 +14,8 @@
  *   transaction, from an unreadable batch, or at or above the plan's end offset.
  * - A tombstone past its delete horizon, if it is the latest record of its key in the map of this pass. Every older
  *   record of the key is then removed in the same group or in an earlier one, whose swap is durable. No earlier pass is
- *   trusted, so a wrong cleaner checkpoint costs disk space but never resurrects a deleted key. Its batch is marked, for
- *   followers that never fetched it (`missed-tombstones.ts`).
+ *   trusted, so a wrong cleaner checkpoint costs disk space but never resurrects a deleted key. The tombstone's batch is flagged,
+ *   so that a follower that never fetched the tombstone can detect the removal (`missed-tombstones.ts`).
  * - The records of aborted transactions.
  * - A transaction marker, `delete.retention.ms` after the last batch of its transaction is removed: see `#cleanMarker`.
  *
@@ -65,16 +65,16 @@ import { CleanedTransactions } from './cleaned-transactions.ts'
 import { NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import { UNRESTRICTED } from './cleanup-guard.ts'
 
-/** The scratch file. Startup removes every `.cleaned` file, also in Kafka and in older releases. */
+/** The name of the scratch file. It ends in `.cleaned` because startup removes all such files, as do Kafka and older releases. */
 const SPILL_NAME = offsetFileName(0, OFFSET_INDEX_SUFFIX) + CLEANED_SUFFIX
 /** The share of the free disk space that the scratch file may take. */
 const SPILL_SPACE_SHARE = 0.5
-/** Unwritten blocks are flushed at this size, because compressed batches can yield more than was read. */
+/** Buffered blocks are flushed to the scratch file at this size, because a compressed batch can yield more key bytes than were read. */
 const SPILL_PENDING_BYTES_MAX = 2 ** 20
 
 /**
- * A longer `delete.retention.ms` (100 years) sets no horizon, so tombstones stay until it is lowered. Record timestamps are
- * stored as deltas to the horizon, and Go clients hold a delta in a type that ends at 292 years.
+ * If `delete.retention.ms` exceeds this value (100 years), no delete horizon is set, so tombstones stay until the setting is
+ * lowered. Record timestamps are stored as deltas to the horizon, and Go clients hold a delta in a type that ends at 292 years.
  */
 const DELETE_RETENTION_MS_MAX = 100 * 365 * 86_400_000
 
@@ -83,14 +83,14 @@ export interface CompactionContext {
   readonly codecs: CodecSet
   /** The memory limit of the offset map. */
   readonly mapBytesMax: number
-  /** Random for each pass. */
+  /** The key of the offset map's hash function, chosen at random for each pass. */
   readonly hashKey: SipKey
   /** Yields to the event loop and applies the I/O throttle. @param bytes - Read since the previous call. */
   readonly pause: (bytes: number) => Promise<void>
 }
 
 export interface CompactionResult {
-  /** Records below it are compacted. It is below the plan's end offset if not all keys could be mapped. */
+  /** Records below this offset are compacted. Lower than the plan's end offset if not all keys fit into the map. */
   readonly cleanedEndOffset: number
   readonly bytesBefore: number
   readonly bytesAfter: number
@@ -117,14 +117,14 @@ export class CompactionPass {
   readonly #isAborted: () => boolean
   readonly #transactions: CleanedTransactions
   #map: OffsetMap
-  /** The map holds every dirty key below it. */
+  /** The offset map holds every dirty key below this offset. */
   #mapEndOffset: number
-  /** Replaces the map if that was too small. */
+  /** The keys in the scratch file, used instead of the offset map if the map was too small. */
   #spilled: SpilledKeys | null = null
   #spillFile: File | null = null
   #producers: ProducerState | null = null
   #unreadableCount = 0
-  /** The batch that is being cleaned has lost an expired tombstone. */
+  /** Whether an expired tombstone was removed from the batch that is being cleaned. */
   #hasRemovedTombstone = false
 
   /** @param nowMs - From the `RetentionClock`. @param isAborted - Polled after each step. */
@@ -146,7 +146,7 @@ export class CompactionPass {
   }
 
   /**
-   * After any error the log is valid and partly compacted.
+   * Runs the pass. After any error the log is still valid, and may be partly compacted.
    *
    * @throws {CompactionAborted} @throws {LogError} `LOG_CORRUPT`, `LOG_NOT_CLEANABLE`, `LOG_FAILED`.
    * @throws {FileError} If the disk is full or a read fails.
@@ -222,7 +222,7 @@ export class CompactionPass {
       await this.#walk(segment, (batch) => this.#mapDirtyBatch(batch))
       if (this.#mapEndOffset < endOffset) break
     }
-    // A full map has no space for tombstones.
+    // Add the clean range's expired tombstones only if there are any and the map is not full.
     if (expiredCount === 0 || this.#mapEndOffset < endOffset) return
     for (const segment of this.#cleanSegments) {
       await this.#walk(segment, (batch) => {
@@ -244,14 +244,14 @@ export class CompactionPass {
     return true
   }
 
-  /** Tombstones that do not fit into the map stay until the next pass. */
+  /** Adds the batch's tombstones to the offset map. Tombstones that do not fit stay in the log until the next pass. */
   #mapExpiredTombstones(batch: Uint8Array): void {
     if (!this.#isCommittedData(batch)) return
     for (const { key, offset, isTombstone } of this.#keysOf(batch))
       if (isTombstone) this.#map.put(key, offset)
   }
 
-  /** Without disk space for the scratch file, the pass continues with the full map. */
+  /** Maps all keys through a scratch file. If the disk lacks space for the file, the pass uses only the keys that fit into the offset map. */
   async #trySpill({ recordCount, expiredCount }: CleanCounts): Promise<void> {
     const { files, directory, logger } = this.#core.ports
     const { firstDirtyOffset, endOffset } = this.#plan
@@ -273,7 +273,7 @@ export class CompactionPass {
     )
   }
 
-  /** Advances `#mapEndOffset`, normally to the plan's end offset. */
+  /** Writes the keys to the scratch file and advances `#mapEndOffset`, normally to the plan's end offset. */
   async #spill(expiredCount: number): Promise<SpilledKeys> {
     const { files, directory } = this.#core.ports
     const { segments, firstDirtyOffset, endOffset } = this.#plan
@@ -284,7 +284,7 @@ export class CompactionPass {
     })
     const file = new SpillFile(this.#spillFile, path)
     const flush = (): Promise<void> => this.#guardWrite(() => file.flush())
-    // The full map has shown how many keys are below this offset. Each later record may add one.
+    // Bound the number of keys: the map filled up at this offset, and each later record adds at most one key.
     const fullOffset = this.#mapEndOffset
     let keyCount = this.#map.capacity
     const keyCountMax = keyCount + endOffset - fullOffset + expiredCount
@@ -359,7 +359,7 @@ export class CompactionPass {
     return hasDeleteHorizon(attributesAt(bytes, at)) && baseTimestampAt(bytes, at) <= this.#nowMs
   }
 
-  /** @returns The size of the replacement segment. */
+  /** Rewrites a group of segments as one compacted segment. @returns The size of that segment. */
   async #rewrite(group: readonly Segment[], bytesBefore: number): Promise<number> {
     const { ports, config } = this.#core
     const { files } = ports
@@ -417,8 +417,8 @@ export class CompactionPass {
   }
 
   /**
-   * An expired marker still stays if it carries the epoch of a live producer (P3), or if it lies inside another transaction,
-   * where a follower could not detect its removal (`missed-markers.ts`).
+   * Retains or removes a transaction marker. An expired marker is still retained if it carries the epoch of a live producer, or
+   * if it lies inside another transaction, where a follower could not detect its removal (rule P3, `missed-markers.ts`).
    */
   #cleanMarker(batch: Uint8Array, writer: CleanedSegmentWriter): void {
     const { producerId, baseOffset } = readBatchHeader(batch)
@@ -485,7 +485,7 @@ export class CompactionPass {
     }
   }
 
-  /** Visits each batch of a segment until `visit` returns false. The batch is handed over. `flush` runs after each step. */
+  /** Visits each batch of a segment until `visit` returns false. `visit` may keep the batch's buffer. `flush` runs after each step. */
   async #walk(
     segment: Segment,
     visit: (batch: Uint8Array) => boolean | Promise<boolean>,
@@ -506,7 +506,7 @@ export class CompactionPass {
         const end = at + batchSizeAt(bytes, at)
         batches.push(bytes.slice(at, end))
         position += end - at
-        // A step ends with the scan's buffer, so that no bytes are read and then discarded.
+        // End the step at the last whole batch in the scan's buffer, so that no bytes are read and then discarded.
         return end + BATCH_HEADER_BYTES <= bytes.length && end + batchSizeAt(bytes, end) <= bytes.length
       })
       this.#throwIfAborted()
@@ -522,7 +522,10 @@ export class CompactionPass {
     }
   }
 
-  /** The CRC covers neither field. A corrupt offset would supersede newer records, or end up in a filler with a valid CRC. */
+  /**
+   * Checks a batch's base offset and leader epoch, which the CRC does not cover. A corrupt offset would supersede newer records,
+   * or end up in a filler with a valid CRC.
+   */
   #findChainFault(bytes: Uint8Array, at: number, expectedOffset: number): string | null {
     const baseOffset = baseOffsetAt(bytes, at)
     if (baseOffset !== expectedOffset) return `Base offset is ${baseOffset}: expected ${expectedOffset}`
@@ -542,7 +545,7 @@ export class CompactionPass {
     if (wasTruncated || this.#isAborted() || this.#core.state.kind !== 'open') throw new CompactionAborted()
   }
 
-  /** A failed write leaves the device in an unknown state, whichever file it was for (D4). */
+  /** Runs a write, and fails the log on a device error: the device's state is then unknown, whichever file was written (D4). */
   async #guardWrite<T>(task: () => Promise<T>): Promise<T> {
     try {
       return await task()
@@ -553,7 +556,8 @@ export class CompactionPass {
 }
 
 /**
- * The granularity of time-based retention, as in an uncompacted log that rolls at this interval; Infinity without it.
+ * The time span within which segments may be merged, so that they expire about when those of an uncompacted log would. Infinity
+ * if time-based retention is off.
  */
 function expiryPeriodMs({ deletesOldSegments, retentionMs, segmentMs }: LogConfig): number {
   return deletesOldSegments && retentionMs >= 0 ? Math.max(1, Math.min(segmentMs, retentionMs)) : Infinity

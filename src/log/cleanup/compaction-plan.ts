@@ -27,11 +27,11 @@ export interface CompactionPlan {
   readonly isOverdue: boolean
   /** `SegmentList.truncationCount` at planning time, to detect a truncation. */
   readonly cutCount: number
-  /** A reader has pinned the cleaner: see cleaner-pin.ts. */
+  /** Whether the pass must retain all tombstones, because a reader has pinned the cleaner (cleaner-pin.ts). */
   readonly keepsTombstones?: boolean
-  /** @internal Tombstones from this offset on stay for followers: see missed-tombstones.ts. */
+  /** @internal Tombstones at or above this offset are retained until followers have fetched them (missed-tombstones.ts). */
   readonly tombstoneEndOffset?: number
-  /** @internal Absent: this broker's clock and settings decide alone. */
+  /** @internal The cluster's limits on removing tombstones. If absent, only this broker's clock and settings apply. */
   readonly consent?: TombstoneConsent
 }
 

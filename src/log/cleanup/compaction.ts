@@ -24,7 +24,10 @@ import { rollSegment } from './segment-deletion.ts'
 import { segmentMsMax } from '../segment/segment.ts'
 
 export class LogCompaction {
-  /** @internal For a replica: the lowest durable end offset of the followers that copy it from its start, or Infinity. */
+  /**
+   * @internal Returns the lowest durable end offset among the followers that are copying this log from its start, or Infinity if
+   * there are none.
+   */
   copiedEndOffset: (() => number) | null = null
   readonly #core: LogCore
   readonly #onDamage: (error: LogError) => void
@@ -42,7 +45,7 @@ export class LogCompaction {
     return this.#aborting.signal.aborted
   }
 
-  /** The value for the cleaner checkpoint: records below it are compacted. */
+  /** The offset below which records are compacted, as stored in the cleaner checkpoint. */
   get cleanedEndOffset(): number {
     return this.#core.offsets.cleanedEnd
   }
@@ -55,7 +58,7 @@ export class LogCompaction {
     return this.#core.config.isCompacted || this.#core.offsets.cleanedEnd > 0
   }
 
-  /** Pins the cleaner at the last stable offset. A pass that is already planned ends at or below it. */
+  /** Pins the cleaner at the last stable offset. A pass that is already planned does not go beyond that offset. */
   pin(stableOffset: number): CleanerPin {
     const pin = new CleanerPin(this.#core.ports.clock, stableOffset)
     this.#pins = [...this.#pins.filter(({ isValid }) => isValid), pin]
@@ -79,7 +82,7 @@ export class LogCompaction {
     const pinnedOffset = minOf(this.#pins.filter(({ isValid }) => isValid).map(({ offset }) => offset))
     const plan = await planCompaction(this.#core, nowMs, highWatermark, pinnedOffset)
     if (plan === null || this.copiedEndOffset === null) return plan
-    // A follower that starts during the pass can still read the records that a tombstone of the dirty range supersedes.
+    // Retain the dirty range's tombstones too: a follower that starts during the pass may still read the records that they delete.
     return { ...plan, tombstoneEndOffset: Math.min(this.copiedEndOffset(), plan.firstDirtyOffset) }
   }
 
@@ -108,9 +111,9 @@ export class LogCompaction {
   }
 
   /**
-   * Runs other work that rewrites segments in place of a pass. `abort` signals it and waits for it.
+   * Runs another task that rewrites segments, excluding compaction passes meanwhile. `abort` signals the task and waits for it.
    *
-   * @returns Null, without running it, during a pass and after `abort`.
+   * @returns Null, without running the task, if a pass is running or `abort` has been called.
    */
   async exclusively<T>(task: (signal: AbortSignal) => Promise<T>): Promise<T | null> {
     if (this.#running !== null || this.#isAborted) return null

@@ -38,7 +38,7 @@ export class LogCleaner {
   readonly #ports: CleanerPorts
   readonly #options: LogCleanerOptions
   readonly #codecs = new CodecSet()
-  /** Skipped until the next startup. */
+  /** Logs that cannot be compacted. They are skipped until the next startup. */
   readonly #uncleanable = new WeakSet<PartitionLog>()
   #isStopped = false
   /** Ends the current pause early. */
@@ -67,7 +67,7 @@ export class LogCleaner {
       )
       if (next === null) break
       const hasMore = await this.#compact(next.log, next.plan)
-      // A log whose pass filled the map stays eligible.
+      // If the map filled up, dirty records remain, so the log may be chosen again in this round.
       if (hasMore !== true) done.add(next.log)
       if (hasMore === null) continue
       count++
@@ -87,7 +87,11 @@ export class LogCleaner {
     this.#pausing?.abort()
   }
 
-  /** @param allowed - The guard's verdicts in this round. Without them, each log that it rejects would cost a search. */
+  /**
+   * Finds the log that most needs compaction.
+   *
+   * @param allowed - Caches `allowCompaction` per log for this round, so that a rejected log does not cause another search.
+   */
   async #dirtiest(
     logs: readonly PartitionLog[],
     allowed: Map<PartitionLog, boolean>,
@@ -114,8 +118,8 @@ export class LogCleaner {
     try {
       const consent = await this.#options.allowCompaction(log)
       if (consent === null) return null
-      // After a crash, a follower that truncates must know which records may have superseded others: see
-      // `FollowerState`.
+      // Checkpoint first: a follower that truncates after a crash must know which records compaction may have used to remove
+      // older records (see `FollowerState`).
       if (log.recoveryPoint < plan.endOffset) await log.checkpoint()
       await this.#options.saveHighWatermarks()
       const result = await log.compaction.run({ ...plan, consent }, this.#options.nowMs(), {
@@ -177,7 +181,7 @@ export class LogCleaner {
   }
 }
 
-/** Overdue logs first, then the dirtiest. */
+/** The compaction priority of a plan: overdue logs first, then by dirty ratio. */
 function rank({ isOverdue, dirtyRatio }: CompactionPlan): number {
   return (isOverdue ? 1 : 0) + dirtyRatio
 }

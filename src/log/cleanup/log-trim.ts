@@ -7,7 +7,7 @@
  *
  * Invariants:
  * - A segment is deleted only after a snapshot has the producer state of its batches (docs/development/faults.md TX-5).
- * - A log that a crash or a full disk has left between two steps `isUnfinished`, and `finish` continues from there.
+ * - If a crash or a full disk interrupts the steps, `isUnfinished` is true and `finish` resumes them.
  */
 import { isResourceExhausted } from '../fs/atomic-file.ts'
 import type { LogCore } from '../log-core.ts'
@@ -19,7 +19,10 @@ import {
   rollSegment,
 } from './segment-deletion.ts'
 
-/** A client does not wait for the roll of a smaller segment. Kafka Streams trims every partition to its end twice a minute. */
+/**
+ * A DeleteRecords request waits for the active segment to roll only if the segment has at least this size. Kafka Streams trims
+ * every partition to its end twice a minute.
+ */
 const AWAITED_BYTES_MIN = 2 ** 20
 
 /** The effect of a trim on the segment files of one replica. */
@@ -28,17 +31,20 @@ export interface TrimEffect {
   readonly freedBytes: number
   /** The size of the oldest segment that stays, or 0. */
   readonly keptBytes: number
-  /** The offsets of that segment. A trim at the end offset frees it too. */
+  /** The offset range of the oldest segment that stays. A trim at `keptEndOffset` would free that segment too. */
   readonly keptStartOffset: number
   readonly keptEndOffset: number
 }
 
 export class LogTrim {
   readonly #core: LogCore
-  /** Segments below it may go: it is saved, or the disk had no space for that. A later call may have moved the log start further. */
+  /**
+   * Segments below this offset may be deleted: it has been saved as the log start, or the disk was too full to save it. The
+   * in-memory log start may be higher.
+   */
   #deletableOffset = 0
   #isStartUnsaved = false
-  /** Calls share a deletion that has not begun. Otherwise clients could fill the maintenance queue. */
+  /** The queued deletion that has not started yet. Concurrent calls share it, so that clients cannot fill the maintenance queue. */
   #waiting: { done: Promise<void> } | null = null
   #last: Promise<void> = Promise.resolve()
   #lastSave: Promise<void> = Promise.resolve()
@@ -57,7 +63,7 @@ export class LogTrim {
   /** See `PartitionLog.deleteRecordsBefore`. */
   deleteBefore(offset: number): Promise<void> {
     advanceLogStart(this.#core, offset)
-    // Also if the offset did not move: an earlier call may still be saving it, or may have failed on a full disk.
+    // Finish even if the start offset did not move: an earlier call may still be saving it, or may have failed on a full disk.
     return this.finish()
   }
 
@@ -66,7 +72,7 @@ export class LogTrim {
     const done = this.deleteBefore(offset)
     const { all, active } = this.#core.segments
     if (all.length > 1 || active.sizeBytes >= AWAITED_BYTES_MIN) return done
-    // A device failure takes the log offline, and after any other the trim `isUnfinished`.
+    // The error can be ignored: a device failure takes the log offline, and any other failure leaves `isUnfinished` true for a retry.
     done.catch(() => undefined)
     return this.#lastSave.catch(() => done)
   }
@@ -76,7 +82,7 @@ export class LogTrim {
     return (this.#last = this.#finish())
   }
 
-  /** Resolves when the latest trim has ended. Its caller gets any error. */
+  /** Resolves when the latest trim has ended. Never rejects: errors go to the caller of that trim. */
   settled(): Promise<void> {
     return this.#last.catch(() => undefined)
   }
@@ -115,12 +121,15 @@ export class LogTrim {
 
   #queueDeletion(): Promise<void> {
     if (this.#waiting !== null) return this.#waiting.done
-    // An idle queue begins the task, which clears the field, within the call.
+    // Set the field before queuing: an idle queue starts the task synchronously, and the task clears the field.
     const deletion = (this.#waiting = { done: Promise.resolve() })
     return (deletion.done = this.#deleteSegments())
   }
 
-  /** Two tasks, so that the snapshot that a roll queues runs between them. The deletion would otherwise replay the segment. */
+  /**
+   * Rolls and deletes in two separate maintenance tasks, so that the producer snapshot queued by the roll is written in between.
+   * Without that snapshot, the deletion would have to replay the segment.
+   */
   async #deleteSegments(): Promise<void> {
     const core = this.#core
     await core.maintain('Cannot roll a segment of', () => {
@@ -141,7 +150,8 @@ export class LogTrim {
     await core.writer.drain()
     await core.writer.syncJournaled()
     if (!core.isOpen()) return
-    // An earlier roll may have had no space for the file. A directory without any segment would look damaged.
+    // Create the remaining segment's file, which an earlier roll may have lacked space for. A directory without segments would
+    // look damaged.
     if (kept.writtenBytes === 0) await createSegmentFile(core.ports, kept)
     await closeSegmentsBefore(core, kept)
   }

@@ -23,10 +23,10 @@ const LOAD_MAX = 0.75
 
 const TWO_TO_32 = 0x1_0000_0000
 
-/** A smaller map would make no useful progress. */
+/** The minimum size of the map. With less, a pass would make no useful progress. */
 const OFFSET_MAP_BYTES_MIN = 4096
 
-/** Whether a record has a later one with the same key. `latest` also means that all earlier ones are `superseded`. */
+/** Whether a later record has the same key. If a record is `latest`, all earlier records of its key are `superseded`. */
 export type KeyVerdict = 'superseded' | 'latest' | 'unknown'
 
 export class OffsetMap {

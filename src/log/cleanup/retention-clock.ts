@@ -12,7 +12,7 @@
  */
 import type { Clock } from '../../env/index.ts'
 
-/** A smaller forward step is drift or a correction, and is followed at once. */
+/** A forward step of the wall clock up to this size counts as drift or a correction, and is followed at once. */
 const JUMP_MS = 600_000
 
 /** How long a forward jump must last before it is followed. */
@@ -31,7 +31,7 @@ export class RetentionClock {
     this.#offsetMs = Math.min(clock.wallTimeMs(), lastCheckpointMs ?? Infinity) - clock.monotonicMs()
   }
 
-  /** Ms since the epoch. Call it at least every few minutes: all changes between two calls count as one jump. */
+  /** The current time in ms since the epoch. Call it at least every few minutes: all changes between two calls count as one jump. */
   nowMs(): number {
     const monotonicMs = this.#clock.monotonicMs()
     const offsetMs = this.#clock.wallTimeMs() - monotonicMs

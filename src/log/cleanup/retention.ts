@@ -13,8 +13,9 @@ import { NO_TIMESTAMP } from '../../records/batch-header.ts'
 import { CLOCK_TOLERANCE_MS, type RetentionConsent, type RetentionRule } from './cleanup-guard.ts'
 
 /**
- * For another node's rule, a timestamp up to this far ahead is not replaced by the file's time, which comes from this node's clock.
- * It is the default of `message.timestamp.after.max.ms`.
+ * When another node's retention rule is applied, a timestamp up to this far in the future is still used. A later one is replaced
+ * by the file's modification time, which comes from this node's clock. The value is the default of
+ * `message.timestamp.after.max.ms`.
  */
 const NEAR_FUTURE_MS = 3_600_000
 
@@ -25,7 +26,7 @@ export async function countDeletableSegments(
   highWatermark: number,
   consent: RetentionConsent | undefined,
 ): Promise<number> {
-  // Evicting a segment that the bucket has deletes no record.
+  // In a tiered log, deleting a local segment that is already in the bucket loses no record, so no other node has to agree.
   const isEviction = core.config.keepsUncopied === true
   const hold = consent?.hold
   let ownCount = await countExpiredSegments(core, nowMs, highWatermark)
@@ -104,7 +105,10 @@ export function deletableEndOffset({ config, copiedEndOffset }: LogCore): number
   return config.keepsUncopied === true ? copiedEndOffset : Infinity
 }
 
-/** Whether every record of the segment is more than `ageMs` old. Records are decoded only if the headers say so (D10). */
+/**
+ * Whether every record of the segment is more than `ageMs` old. Records are decoded to confirm this only if the batch headers
+ * already indicate it (D10).
+ */
 export async function isOlderThan(
   core: LogCore,
   segment: Segment,

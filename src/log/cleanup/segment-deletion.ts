@@ -24,7 +24,8 @@ export async function applyRetention(
   highWatermark: number,
   consent?: RetentionConsent,
 ): Promise<number> {
-  // An audit can read whole segments, so it runs before the maintenance queue is held. The second count reports any failure.
+  // Count once before entering the maintenance queue, because verifying timestamps can read whole segments. Errors are ignored
+  // here: the count on the queue reports them.
   if (core.isOpen() && core.timestamps.trustedFromOffset > core.segments.first.baseOffset)
     await countExpiredSegments(core, nowMs, highWatermark).catch(() => undefined)
   return core.maintain('Cannot delete expired segments of', () =>
@@ -55,7 +56,8 @@ async function deleteExpiredSegments(
     }
   }
   const deletedCount = await deleteSegmentsBelowStart(core) // Includes deletions that a full disk postponed.
-  // Until it is saved, a startup cannot tell this deletion from a loss, and fetches the log again from another replica.
+  // Retry saving the log start offset. Without it, the next startup would mistake this deletion for data loss and refetch the log
+  // from another replica.
   if (!isStartSaved)
     await checkpoints.saveLogStart().catch((error: unknown) => {
       if (!isResourceExhausted(error)) throw error
@@ -77,7 +79,7 @@ export async function rollSegment(core: LogCore, highWatermark: number): Promise
 /** Syncs and closes the segments before `next`, all of which must be written. An open segment cannot be deleted. */
 export async function closeSegmentsBefore(core: LogCore, next: Segment): Promise<void> {
   await core.writer.closeSegmentsBefore(next)
-  // The writer knows only the segments that it has written to. A truncation leaves another one open, and synced.
+  // The writer closes only segments that it has written to. Also close a synced segment that a truncation left open.
   for (const segment of core.segments.all.slice(0, core.segments.all.indexOf(next))) {
     const file = segment.appendFile
     if (file === null || !core.isOpen() || segment.needsSync || segment.writtenBytes < segment.sizeBytes)
@@ -87,7 +89,7 @@ export async function closeSegmentsBefore(core: LogCore, next: Segment): Promise
   }
 }
 
-/** @param endOffset - Restricts the deletion to the segments that end at or below it. */
+/** Deletes the segments below the log start offset. @param endOffset - Only segments that end at or below this offset are deleted. */
 export async function deleteSegmentsBelowStart(core: LogCore, endOffset = Infinity): Promise<number> {
   if (core.state.kind !== 'open') return 0
   let count = 0
@@ -109,7 +111,7 @@ export async function deleteSegmentsBelowStart(core: LogCore, endOffset = Infini
     await retryWhileFull(core, () => removeLogFiles(core.ports, removed, []))
   }
   const firstOffset = core.segments.first.baseOffset
-  core.cache.evictBelow(firstOffset) // A cached batch keeps its segment in memory, which no budget counts.
+  core.cache.evictBelow(firstOffset) // A cached batch would keep its deleted segment in memory, outside any budget.
   core.removeAborted((markerOffset) => markerOffset < firstOffset)
   await removeLogFiles(
     core.ports,

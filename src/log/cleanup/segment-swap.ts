@@ -23,15 +23,15 @@ import { CLEANED_SUFFIX, SWAP_SUFFIX } from '../fs/file-names.ts'
 import type { LogCore } from '../log-core.ts'
 import type { Segment } from '../segment/segment.ts'
 
-/** Retries last for 30 seconds. */
+/** With `RETRY_BACKOFF_MS` between attempts, a step is retried for 30 seconds. */
 const ATTEMPTS_MAX = 120
 const RETRY_BACKOFF_MS = 250
 
 /**
- * Steps 2 to 4. Call it on the log's maintenance queue.
+ * Swaps in the cleaned segment (steps 2 to 4 above). Call it on the log's maintenance queue.
  *
  * @param old - Adjacent segments, none of them active.
- * @param cleaned - Has completed step 1.
+ * @param cleaned - The replacement, already written and synced.
  * @param emptyTransactions - Marker offsets of the transactions that have no batch left.
  * @throws {FileError} If the disk is full in step 2; nothing has changed then. @throws {LogError} `LOG_FAILED`.
  */

@@ -25,7 +25,7 @@ const ENTRY_BYTES_MAX = VARLONG_BYTES_MAX + 1 + SPILLED_KEY_BYTES_MAX
 
 interface BlockAddress {
   readonly position: number
-  /** 0 below the bottom block of a stack. */
+  /** The block's size in bytes. 0 means that there is no such block: the stack ends here. */
   readonly size: number
   readonly crc: number
 }
@@ -48,7 +48,7 @@ export class SpillFile {
     return this.#pendingBytes
   }
 
-  /** @param block - Handed over. It is readable after the next `flush`. */
+  /** Queues a block, which is readable after the next `flush`. @param block - The file takes ownership of the buffer. */
   add(block: Uint8Array): BlockAddress {
     const address = { position: this.#sizeBytes, size: block.length, crc: crc32c(block) }
     this.#pending.push(block)
@@ -74,11 +74,11 @@ export class SpillFile {
   }
 }
 
-/** Use it in this order: `push` all entries, `seal`, flush the file, then `load` and `pop`. */
+/** One stack in the scratch file. Use it in this order: `push` all entries, `seal`, flush the file, then `load` and `pop`. */
 export class SpillStack {
   readonly #file: SpillFile
   readonly #direction: 1 | -1
-  /** Filled from its end, so that a block is read forwards. */
+  /** The block being written. It is filled from its end, so that reading it forwards yields the newest entry first. */
   readonly #buffer: Uint8Array
   #freeBytes: number
   #cursor = new VarintCursor(new Uint8Array(0))
@@ -107,7 +107,7 @@ export class SpillStack {
     return this.#offset
   }
 
-  /** The flag of the top entry. */
+  /** Whether the top entry is an expired tombstone. */
   get isExpired(): boolean {
     return (this.#tag & 1) === 1
   }

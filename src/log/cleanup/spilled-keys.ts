@@ -3,13 +3,13 @@
  * number of records. It is a partitioned hash join through a scratch file:
  *
  *   add      distribute the key of every record to buckets by hash, in log order
- *   resolve  pass each bucket through the offset map, newest record first, and store its verdicts
+ *   resolve  pass each bucket through the offset map, newest record first, and store each record's `KeyVerdict`
  *   load     merge the verdicts of all buckets for the offsets that the rewrite has reached
  *
  * Invariants:
  * - All records of a key are in one bucket, so its verdicts are those of a single large map.
  * - A key that does not fit into the map gets no verdict, and its records stay.
- * - The three phases take turns in the offset map's memory. Beyond it they need two blocks, the unwritten blocks of one
+ * - The three phases each reuse the offset map's memory. Beyond it they need two blocks, the unwritten blocks of one
  *   step and the verdicts of one window.
  *
  * Data plane of compaction.
@@ -18,15 +18,18 @@ import { SipHash, type SipKey } from '../../bytes/siphash.ts'
 import type { KeyVerdict, OffsetMap } from './offset-map.ts'
 import { SPILLED_KEY_BYTES_MAX, type SpillFile, SpillStack } from './spill-stack.ts'
 
-/** Each bucket has one block in the map's memory. The count keeps blocks at 32 KiB or more with the default map. */
+/**
+ * The most hash buckets. Each has one block in the offset map's memory, and this limit keeps blocks at 32 KiB or more with the
+ * default map size.
+ */
 const BUCKETS_MAX = 1024
 const BLOCK_BYTES_MIN = 256
 const BLOCK_BYTES_MAX = 2 ** 16
-/** A bucket's expected share of the map's capacity. The rest absorbs the variance of the hash. */
+/** The expected number of keys in a bucket, as a fraction of the map's capacity. The headroom allows for uneven hashing. */
 const BUCKET_LOAD = 0.5
 /** Verdicts are loaded for this many offsets at a time, or for one batch if that has more. */
 const WINDOW_OFFSETS = 2 ** 16
-/** Bytes resolved between two pauses. */
+/** The number of bytes that `resolve` processes between two pauses. */
 const STEP_BYTES = 2 ** 18
 
 /** The disk space to expect for one record: a long key and a verdict, each with its link and tag. */
@@ -51,7 +54,7 @@ export class SpilledKeys {
   readonly #window = new Map<number, KeyVerdict>()
   #windowEndOffset = 0
 
-  /** @param map - Handed over; its content is lost. @param keyCount - An upper bound on the keys that must fit. */
+  /** @param map - Its memory is reused here, and its content is lost. @param keyCount - An upper bound on the number of keys. */
   constructor(file: SpillFile, map: OffsetMap, keyCount: number, hashKey: SipKey) {
     const { memory } = map
     const bucketCapacity = Math.floor(map.capacity * BUCKET_LOAD)
@@ -72,13 +75,14 @@ export class SpilledKeys {
   /** Call for every committed record with a key, in log order. @param isExpired - A tombstone past its delete horizon. */
   add(key: Uint8Array, offset: number, isExpired: boolean): void {
     this.#hash.hash(key)
-    // The map selects its slot by the last word.
+    // Choose the bucket by the hash's first word, because the offset map chooses its slot by the last word.
     const { stack } = this.#buckets[this.#hash.words[0]! % this.#buckets.length]!
     stack.push(offset, isExpired, key.length < SPILLED_KEY_BYTES_MAX ? key : this.#digest)
   }
 
   /**
-   * As in a pass without a spill, the map takes the dirty keys first, then the expired tombstones of the clean range.
+   * Computes the verdicts of each bucket. As in a pass without a scratch file, the map takes the dirty keys first, then the
+   * expired tombstones of the clean range.
    *
    * @param step - Flushes the file, then pauses for the bytes that were read.
    */

@@ -12,7 +12,7 @@ import { TEMPORARY_SUFFIX } from './file-names.ts'
 /** Largest small file that is read whole: checkpoints of 100,000 partitions with long names. */
 const SMALL_FILE_BYTES_MAX = 64 * 2 ** 20
 
-/** The deepest chain of `cause` that is searched, such as a file error within a log error within a quorum error. */
+/** The maximum depth to which an error's `cause` chain is searched. A typical chain is a quorum error, a log error and a file error. */
 const CAUSES_MAX = 10
 
 /**
@@ -47,7 +47,7 @@ export async function writeAtomically(
   await files.syncDirectory(directory)
 }
 
-/** Replaces the leftover of an interrupted write. That is rare, so the creation is tried first. */
+/** Creates a file, replacing any left by an interrupted write. Such leftovers are rare, so the creation is tried first. */
 async function createReplacing(files: FileSystem, path: string): Promise<File> {
   try {
     return await files.open(path, 'create')
@@ -88,17 +88,17 @@ export async function readCache(files: FileSystem, path: string): Promise<Uint8A
   }
 }
 
-/** A block cannot be read. Like corruption, this changes nothing on disk and affects only one log. */
+/** Whether a disk block could not be read. Like corruption, this changes nothing on disk and affects only one log. */
 export function isUnreadable(error: unknown): error is FileError {
   return error instanceof FileError && error.code === 'FILE_UNREADABLE'
 }
 
-/** No disk space or file descriptor is available. Stored data is intact, and a retry may succeed. */
+/** Whether the error means that disk space or file descriptors ran out. Stored data is intact, and a retry may succeed. */
 export function isResourceExhausted(error: unknown): error is FileError {
   return error instanceof FileError && (error.code === 'FILE_NO_SPACE' || error.code === 'FILE_TOO_MANY_OPEN')
 }
 
-/** The device failure among an error's causes, or null. An unreadable block counts, because the operation has failed on it. */
+/** Searches an error's `cause` chain for a device failure or an unreadable block, and returns null if there is neither. */
 export function findDeviceFailure(error: unknown): FileError | null {
   for (
     let cause = error, depth = 0;
@@ -110,7 +110,7 @@ export function findDeviceFailure(error: unknown): FileError | null {
 }
 
 /**
- * A write, sync or directory operation failed, and the state of the disk is unknown. This takes the whole data directory
+ * Whether a write, sync or directory operation failed so that the state of the disk is unknown. This takes the whole data directory
  * offline (docs/development/faults.md D4).
  */
 export function isDeviceFailure(error: unknown): error is FileError {

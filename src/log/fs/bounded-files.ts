@@ -8,7 +8,7 @@ import type { File, FileError, FileStat, FileSystem, OpenMode } from '../../env/
 import { DescriptorBudget } from './descriptor-budget.ts'
 import { ReopeningFile, type ReopeningHost } from './reopening-file.ts'
 
-/** Logs get up to half of the process's descriptors, less this many for the runtime and the metadata log. */
+/** File descriptors reserved for the runtime and the metadata log. Logs may use half of the process's limit minus this number. */
 const RESERVED_DESCRIPTORS = 32
 const DESCRIPTORS_MIN = 4
 
@@ -17,7 +17,7 @@ export class BoundedFileSystem implements FileSystem {
   readonly #files: FileSystem
   readonly #host: ReopeningHost
   readonly #handlesByDirectory = new Map<string, Set<ReopeningFile>>()
-  /** Renames in progress, under both of their paths. */
+  /** Renames in progress, each keyed by both its old and its new path. */
   readonly #renames = new Map<string, Promise<void>>()
 
   /** @param evictionFailed - Called when written data could not be synced before its descriptor was closed. */

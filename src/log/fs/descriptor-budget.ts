@@ -4,28 +4,31 @@
  */
 import { Deque } from '../../base/deque.ts'
 
-/** The share of descriptors that may be closing at once. The rest stay open long enough to be used. */
+/** The fraction of descriptors that may be closing at once, so that the others stay open long enough to be used. */
 const EVICTING_SHARE = 1 / 4
 
 export interface Evictable {
-  /** The value of `tick` at its last use. */
+  /** The value of `DescriptorBudget.tick` when the descriptor was last used. */
   readonly lastUse: number
   /** Closes the descriptor and releases it to the budget. Never rejects. */
   evict(): Promise<void>
 }
 
 export class DescriptorBudget {
-  /** Holders add themselves once their descriptor is open, and remove themselves when they start to close it. */
+  /**
+   * The holders whose descriptors may be closed. A holder adds itself once its descriptor is open, and removes itself when it
+   * starts to close it.
+   */
   readonly evictable = new Set<Evictable>()
   readonly #countMax: () => number
   readonly #waiting = new Deque<() => void>()
-  /** The holders at the last sort, oldest last. Any that was used or added since is newer than the rest. */
+  /** A cached eviction order, least recently used last. A holder that was used or added after the sort is newer than every entry here. */
   #sorted: { readonly holder: Evictable; readonly lastUse: number }[] = []
   #count = 0
   #evictingCount = 0
   #ticks = 0
 
-  /** @param countMax - If it falls below the number that are open, no more are added. */
+  /** @param countMax - Returns the current limit. While more descriptors than that are open, no further ones are opened. */
   constructor(countMax: () => number) {
     this.#countMax = countMax
   }

@@ -16,10 +16,10 @@ export async function classifyEntry(files: Pick<FileSystem, 'list'>, path: strin
   try {
     names = (await files.list(path)).filter((name) => !isFileManagerFile(name))
   } catch (error) {
-    // Opening the log reports the device error.
+    // Treat an unreadable directory as a log, so that opening it reports the device error.
     if (isUnreadable(error)) return 'log'
     if (error instanceof FileError && error.code === 'FILE_NO_ACCESS') return 'inaccessible'
-    // Not a directory.
+    // The entry is not a directory.
     if (error instanceof FileError && error.code === 'FILE_NOT_FOUND') return 'foreign'
     throw error
   }
@@ -30,7 +30,7 @@ export async function classifyEntry(files: Pick<FileSystem, 'list'>, path: strin
   return names.every(isLeftoverName) ? 'unfinished' : 'foreign'
 }
 
-/** Why the entry `name` cannot be the directory of the log of that name; null if it can, or does not exist. */
+/** Describes why the existing entry `name` cannot serve as a log directory. Returns null if it can, or if it does not exist. */
 export async function findNameConflict(
   files: FileSystem,
   dataDirectory: string,

@@ -44,7 +44,7 @@ export const TIMESTAMP_CHECKPOINT = 'timestamp-offset-checkpoint'
 export const META_PROPERTIES = 'meta.properties'
 export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 export const NO_FAILURE = '.millrace_no_failure'
-/** See services/retention/confirmed-size.ts. */
+/** Stores the default retention size that this broker and a witness last agreed on (services/retention/confirmed-size.ts). */
 export const CONFIRMED_RETENTION = '.millrace_confirmed_retention'
 export const RESERVE_FILE = '.millrace_reserve'
 export const INCOMPLETE_MARKER = '.millrace_incomplete'
@@ -54,7 +54,10 @@ export const STRAY_LEVEL_PREFIX = '.millrace_level_'
 /** Kafka's name of the metadata log's topic. Its directory is in the data directory, but the quorum opens it. */
 export const METADATA_TOPIC = '__cluster_metadata'
 
-/** Suffixes of files that no live log has, once its swaps are finished: removed when it is opened (docs/development/faults.md D7). */
+/**
+ * Suffixes of leftover files, which are removed when a log is opened, after interrupted swaps are completed
+ * (docs/development/faults.md D7).
+ */
 export const LEFTOVER_SUFFIXES: readonly string[] = [
   TEMPORARY_SUFFIX,
   '.deleted',
@@ -72,7 +75,7 @@ const STRAY_DIRECTORY_NAME = /^(.+)\.[0-9a-f]{32}-stray$/
 const OFFSET_FILE_NAME = /^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.snapshot)$/
 const JOURNAL_NAME = /^(\d{20})\.journal$/
 
-/** Files named after an offset, with the metadata log's snapshots. */
+/** Matches the broker's files that are named after an offset, including the metadata log's snapshots. */
 const OWN_OFFSET_FILE_NAME =
   /^\d{20}(\.(log|index|timeindex|txnindex|snapshot|journal)|-\d{10}\.checkpoint|-\d{20}\.[\w.-]+\.set-aside)$/
 const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
@@ -145,13 +148,16 @@ export function parseLogDirectoryName(
   return isSafeTopicName(match[1]!) && partition < 2 ** 31 ? { topic: match[1]!, partition } : null
 }
 
-/** @param unique - 32 hex digits that no other deletion of this name had. */
+/** The name to which a deleted log's directory is renamed. @param unique - 32 hex digits that make the name unique. */
 export function deletedDirectoryName(topic: string, partition: number, unique: string): string {
   const tail = `-${partition}.${unique}${DELETED_DIRECTORY_SUFFIX}`
   return topic.slice(0, NAME_LENGTH_MAX - tail.length) + tail
 }
 
-/** A log that no topic claims, kept for an operator. @param unique - As for `deletedDirectoryName`. */
+/**
+ * The directory name of a stray log: one that belongs to no known topic and is kept for the operator. @param unique - 32 hex
+ * digits that make the name unique.
+ */
 export function strayDirectoryName(topic: string, partition: number, unique: string): string {
   const tail = `-${partition}.${unique}${STRAY_DIRECTORY_SUFFIX}`
   return topic.slice(0, NAME_LENGTH_MAX - tail.length) + tail

@@ -20,7 +20,7 @@ interface PooledFile {
 export class FilePool {
   readonly #files: FileSystem
   readonly #openMax: number
-  /** By path, the least recently used first. */
+  /** The open handles by path, least recently used first. */
   readonly #pooled = new Map<string, PooledFile>()
 
   /** @param openMax - Handles kept open for reuse. */
@@ -60,7 +60,7 @@ export class FilePool {
     if (pooled.users === 0) await closeQuietly(pooled)
   }
 
-  /** The files of one log. */
+  /** Returns a view of the pool for the files of one log directory. */
   within(directory: string): PooledDirectory {
     return new PooledDirectory(this, directory)
   }
@@ -69,7 +69,7 @@ export class FilePool {
   async retireAll(directory: string): Promise<void> {
     const prefix = `${directory}/`
     const paths: string[] = []
-    // Comparing one character first is cheap, and a shutdown calls this for every log.
+    // Compare one character first as a cheap filter, because a shutdown calls this for every log.
     for (const path of this.#pooled.keys())
       if (path[directory.length - 1] === directory.at(-1) && path.startsWith(prefix)) paths.push(path)
     for (const path of paths) await this.retire(path)

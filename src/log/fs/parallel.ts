@@ -3,7 +3,7 @@ import { mapConcurrently } from '../../base/map-concurrently.ts'
 
 const PARALLEL_MAX = 16
 
-/** After the first failure no task starts. Rejects with that failure once the running tasks have settled. */
+/** Runs `work` for each item. After a failure it starts no more tasks, and rejects with that failure once the running tasks have settled. */
 export function forEachInParallel<T>(
   items: readonly T[],
   work: (item: T) => Promise<void>,

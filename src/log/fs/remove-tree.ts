@@ -7,7 +7,7 @@ export async function removeTree(files: FileSystem, directory: string, busyMsMax
   for (const name of await files.list(directory)) {
     const path = `${directory}/${name}`
     try {
-      // Tried before descending, so that a symbolic link is removed and its target is not.
+      // Try to remove the entry before descending into it, so that a symbolic link is removed and its target is not.
       await files.remove(path, busyMsMax)
     } catch (error) {
       if (!(error instanceof FileError) || error.code !== 'FILE_NOT_EMPTY') throw error

@@ -24,19 +24,22 @@ export interface ReopeningHost {
 export class ReopeningFile implements File, Evictable {
   path: string
   lastUse = 0
-  /** Set by the first open, if the underlying file has it. */
+  /** Defined after the first open, if the underlying file supports positional writes. */
   writeAt?: NonNullable<File['writeAt']>
   readonly #host: ReopeningHost
   #mode: OpenMode
   #file: File | null = null
   #hasOpened = false
   #isUnlinked = false
-  /** True at first for a writable file: an earlier process may have left unsynced pages. */
+  /**
+   * Whether the file may have unsynced writes. Initially true for a writable file, because an earlier process may have left
+   * unsynced pages.
+   */
   #isDirty: boolean
   /** The size of a writable file when it was last evicted. */
   #evictedSize: number | null = null
   #failure: FileError | null = null
-  /** Rejects appends until `truncate`, as the descriptor that saw the failure would. */
+  /** The failed write, if any. Later appends fail with it until `truncate`, as they would on the original descriptor. */
   #appendFailure: Promise<void> | null = null
   #inFlightCount = 0
   /** Set while an eviction waits for the operations in flight. */
@@ -77,7 +80,7 @@ export class ReopeningFile implements File, Evictable {
 
   sync(): Promise<void> {
     if (this.#queue !== null) return this.#queue.then(() => this.sync())
-    // Eviction syncs the file. Not reopening also means that a sync cannot fail for lack of descriptors.
+    // An evicted file needs no reopening, because eviction syncs it. A sync therefore cannot fail for lack of descriptors.
     if (this.#file === null && this.#closing === null) return this.#awaitEviction()
     return this.#run((file) => {
       this.#isDirty = false
@@ -99,12 +102,12 @@ export class ReopeningFile implements File, Evictable {
     return this.#closing
   }
 
-  /** Resolves when no `open` call for this handle is in the file system. */
+  /** Resolves when this handle has no `open` call in flight. */
   async settleOpen(): Promise<void> {
-    await this.#opening?.catch(() => undefined) // Reported to the operation that needed it.
+    await this.#opening?.catch(() => undefined) // The error goes to the operation that triggered the open.
   }
 
-  /** The file no longer has its name, so it is usable only as long as its descriptor stays open. */
+  /** Records that the file was removed or replaced. It cannot be reopened, so it is usable only while its descriptor stays open. */
   unlinked(): void {
     this.#isUnlinked = this.#hasOpened
   }
@@ -145,7 +148,7 @@ export class ReopeningFile implements File, Evictable {
     try {
       if (file !== null) {
         const closing = file.close().finally(() => this.#host.budget.release())
-        // A rename that waits for `evict` also waits for this.
+        // Make `evict`, which a rename awaits, wait for this close too.
         this.#evicting = closing.catch(() => undefined)
         await closing
       }
@@ -174,7 +177,10 @@ export class ReopeningFile implements File, Evictable {
     return file
   }
 
-  /** Returns undefined, like `File.append`, if the operation completed within the call. */
+  /**
+   * Runs an operation, reopening the file first if needed. Like `File.append`, returns undefined if the operation completed
+   * synchronously.
+   */
   #run<T>(operation: (file: File) => Promise<T>): Promise<T>
   #run(operation: (file: File) => Promise<void> | undefined): Promise<void> | undefined
   #run(operation: (file: File) => Promise<unknown> | undefined): Promise<unknown> | undefined {
@@ -184,7 +190,7 @@ export class ReopeningFile implements File, Evictable {
     return this.#enqueue(operation)
   }
 
-  /** Apart from `#run`, which would allocate the context of these closures on every call. */
+  /** Queues an operation until the file is open. Separate from `#run`, which would otherwise allocate a closure context on every call. */
   #enqueue(operation: (file: File) => Promise<unknown> | undefined): Promise<unknown> {
     const started = this.#startAfter(this.#queue, operation)
     const dequeue = (): void => {

@@ -4,7 +4,7 @@ export function shareSync(sync: () => Promise<void>): () => Promise<void> {
   let next: Promise<void> | null = null
   const runNext = async (): Promise<void> => {
     try {
-      // Its failure is shared too: after a failed sync, the next one proves nothing.
+      // Wait for the running sync and propagate its failure: after a failed sync, a successful one proves nothing.
       await running
     } finally {
       next = null

@@ -13,7 +13,7 @@ export function nextSectorStart(position: number): number {
   return (Math.floor(position / SECTOR_BYTES) + 1) * SECTOR_BYTES
 }
 
-/** Whether some sector's share of the range is all zeros. */
+/** Whether the range is all zeros within at least one sector. */
 export async function hasZeroSector(
   file: File,
   startPosition: number,
@@ -37,7 +37,7 @@ export async function findDataEnd(file: File, startPosition: number, endPosition
   for (let end = endPosition; end > startPosition; end -= READ_BYTES) {
     const start = Math.max(startPosition, end - READ_BYTES)
     const bytes = await file.read(start, end - start)
-    // A journal ends with 256 KiB of padding, so a callback for each byte would show in every startup.
+    // Use a plain loop: a journal ends with 256 KiB of padding, and a callback per byte would slow every startup.
     let last = bytes.length - 1
     while (last >= 0 && bytes[last] === 0) last--
     if (last >= 0) return start + last + 1
@@ -51,13 +51,13 @@ export function isZero(bytes: Uint8Array): boolean {
 
 export interface Search {
   readonly headerBytes: number
-  /** A cheap test of the header at `at`, which lies at `position` of the file. */
+  /** A cheap test of whether a batch or frame may begin at index `at` of `bytes`, which is `position` in the file. */
   mayBegin(bytes: Uint8Array, at: number, position: number): boolean
   /** The full check of a candidate. */
   isValid(position: number): Promise<boolean>
 }
 
-/** Record values can imitate headers, and each candidate costs a checksum. */
+/** The most candidate headers that one search verifies. Record values can imitate headers, and each candidate costs a checksum. */
 const CANDIDATES_MAX = 256
 
 /** The first position in the range at which a valid batch or frame begins, or null. */

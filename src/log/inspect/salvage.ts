@@ -2,8 +2,9 @@
  * Reads the committed records of set-aside files and of stray or quarantined logs, for `millrace salvage`. Needs no lock, and trusts
  * no index.
  *
- * The first pass finds the transactions that did not commit. That includes those that are open at invalid bytes or missing offsets,
- * where their marker may have been: the producer's next marker would otherwise decide them. The second pass reads the batches.
+ * The first pass finds the transactions that did not commit. A transaction that is open where bytes are invalid or offsets are
+ * missing counts as uncommitted: its marker may be lost, and the producer's next marker must not be applied to it. The second
+ * pass reads the batches.
  */
 import type { FileSystem } from '../../env/index.ts'
 import { filterBatch } from '../../records/batch-filter.ts'
@@ -41,7 +42,7 @@ type Found =
     }
   | Extract<SalvagedItem, { kind: 'fault' }>
 
-/** By the offset of their first batch. Transactions that are absent have committed. */
+/** The transactions that did not commit, keyed by the offset of their first batch. */
 type Uncommitted = Map<number, 'aborted' | 'open'>
 
 /** @param paths - Files of one partition, in the order of their offsets. @throws {FileError | RecordError} */
@@ -93,7 +94,7 @@ export async function* salvageBatches(
 }
 
 class OpenTransactions {
-  /** By producer ID. */
+  /** The open transaction of each producer ID. */
   readonly #open = new Map<number, { readonly firstOffset: number; readonly producerEpoch: number }>()
   readonly #uncommitted: Uncommitted
 
@@ -121,18 +122,21 @@ class OpenTransactions {
     return -1
   }
 
-  /** No later marker decides the transactions that are open now. */
+  /** Records all open transactions as uncommitted, whatever markers follow. */
   abandon(): void {
     for (const { firstOffset } of this.#open.values()) this.#uncommitted.set(firstOffset, 'open')
   }
 }
 
-/** The valid batches with ascending offsets, and a fault wherever they do not join up. */
+/** Yields the valid batches in offset order, and a fault for each invalid range, offset gap or overlap. */
 async function* walk(files: FileSystem, paths: readonly string[]): AsyncGenerator<Found> {
   let nextOffset = -1
   for (const path of paths) {
     const name = path.slice(Math.max(path.lastIndexOf('/'), path.lastIndexOf('\\')) + 1)
-    /** The CRC does not cover a base offset, so it is taken from the file's name or the batch before. Null after a fault. */
+    /**
+     * The next batch's base offset, derived from the file name or the previous batch because the CRC does not cover that field.
+     * Null after a fault.
+     */
     let knownOffset = parseOffsetFileName(name)?.offset ?? parseSetAsideName(name)?.startOffset ?? null
     for await (const [item, ...following] of withFollowing(dumpSegment(files, path, true), 2)) {
       const { position } = item
@@ -168,14 +172,14 @@ async function* walk(files: FileSystem, paths: readonly string[]): AsyncGenerato
   }
 }
 
-/** A batch's own base offset, unless the next two batches agree on another. */
+/** Returns the batch's own base offset, unless the next two batches are contiguous and imply a different one. */
 function voteOnOffset(header: BatchHeader, [second, third]: readonly DumpedBatch[]): number {
   if (second?.kind !== 'batch' || third?.kind !== 'batch') return header.baseOffset
   if (endOf(second.header) !== third.header.baseOffset) return header.baseOffset
   return second.header.baseOffset - header.lastOffsetDelta - 1
 }
 
-/** Each item, with up to `count` of those after it. */
+/** Yields each item together with up to `count` following items. */
 async function* withFollowing<T>(items: AsyncIterable<T>, count: number): AsyncGenerator<[T, ...T[]]> {
   const window: T[] = []
   for await (const item of items) {

@@ -12,7 +12,7 @@ import { int64At, uint32At } from '../../records/integers.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { TIME_INDEX_ENTRY_BYTES } from '../segment/time-index.ts'
 
-/** Entries of one read: 32 to 48 KiB. */
+/** The number of index entries per read, which is 32 to 48 KiB. */
 const READ_ENTRIES = 4096
 
 export interface IndexFault {
@@ -40,7 +40,7 @@ class EntryCursor {
     this.#entryBytes = entryBytes
   }
 
-  /** A missing file has no entries: it is rebuilt when it is needed. */
+  /** Opens an index file. A missing file counts as empty, because indexes are rebuilt on demand. */
   static async open(files: FileSystem, path: string, entryBytes: number): Promise<EntryCursor> {
     try {
       const file = await files.open(path, 'read')

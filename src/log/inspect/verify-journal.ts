@@ -7,7 +7,7 @@ import type { VerifiedLog, VerifyFault } from './verify.ts'
 
 const NO_JOURNAL: JournalContents = { paths: [], logs: new Map(), tornEnds: [], paddedPaths: [], damage: [] }
 
-/** @param faults - Gets one for each journal file in the directory. */
+/** Reads the journal files of a directory. @param faults - Receives a fault for each journal file and each damaged range. */
 export async function verifyJournal(
   files: FileSystem,
   directory: string,
@@ -28,7 +28,7 @@ export async function verifyJournal(
   }
 }
 
-/** Adds a fault if the journal holds records that the log's segments lack. @param home - The data directory. */
+/** Adds a fault if the journal holds records that the log's segments lack. */
 export async function withJournalFaults(
   files: FileSystem,
   dataDirectory: string,

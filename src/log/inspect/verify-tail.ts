@@ -2,7 +2,12 @@
 import type { File, FileSystem } from '../../env/index.ts'
 import { examineTail } from '../recovery/invalid-tail.ts'
 
-/** @param paths - The segment with the fault at `position`, and all later ones. @param offset - Expected at that position. */
+/**
+ * Whether the invalid batch is corruption rather than a torn write.
+ *
+ * @param paths - The segment with the fault at `position`, and all later segments.
+ * @param offset - The base offset expected at that position.
+ */
 export async function isCorruptTail(
   files: FileSystem,
   paths: readonly string[],

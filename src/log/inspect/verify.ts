@@ -136,7 +136,7 @@ async function ownRecoveryPoint(files: FileSystem, directory: string, key: strin
 }
 
 interface Expectations {
-  /** Records below it were synced; null if no checkpoint names the log. */
+  /** Records below this offset were synced. Null if no checkpoint lists the log. */
   readonly recoveryPoint: number | null
   readonly startOffset: number | null
   readonly wasClosedCleanly: boolean
@@ -236,7 +236,7 @@ class LogVerifier {
         }
         this.#countBatch(item.header)
         this.#transactions.follow(item.header, item.marker)
-        // The indexes beside a swap are those of the segment that it replaces.
+        // Skip the index check for a swap file: the index files still belong to the segment that it replaces.
         if (swap === undefined) await indexes.follow(item.position, item.header)
       }
       if (swap !== undefined) return true

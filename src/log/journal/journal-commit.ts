@@ -8,7 +8,7 @@ import { encodedSize, FrameBuilder, type JournalEntry } from './journal-format.t
 import type { JournalMember } from './journal-member.ts'
 
 /**
- * The minimum weight of an entry against the journal's size limit. This limits the number of entries, which
+ * The minimum number of bytes that an entry counts towards the journal's size limit. This bounds the number of entries, which
  * replay indexes in memory.
  */
 const ENTRY_WEIGHT_MIN = 512
@@ -17,13 +17,13 @@ export class JournalCommit {
   /** The frames of this commit, in order. They are not sealed yet. */
   readonly frames: FrameBuilder[] = []
   readonly #spareFrames: FrameBuilder[]
-  // One element per entry.
+  // The log of each entry. This array and the next two are parallel, with one element per entry.
   readonly #members: JournalMember[] = []
   readonly #endOffsets: number[] = []
   readonly #sizes: number[] = []
   #weight = 0
 
-  /** @param spareFrames - Empty builders that no write refers to; taken before new ones are allocated. */
+  /** @param spareFrames - Empty frame builders that no write is using. They are reused before new ones are allocated. */
   constructor(spareFrames: FrameBuilder[]) {
     this.#spareFrames = spareFrames
   }
@@ -50,7 +50,7 @@ export class JournalCommit {
     this.#weight += weightOf(entry)
   }
 
-  /** Visits the entries in order. A revocation has size 0. */
+  /** Visits the entries in order. An entry of size 0 revokes the earlier entries of its log. */
   forEach(visit: (member: JournalMember, endOffset: number, size: number) => void): void {
     for (let index = 0; index < this.#members.length; index++)
       visit(this.#members[index]!, this.#endOffsets[index]!, this.#sizes[index]!)

@@ -32,7 +32,7 @@ export class JournalFile {
     this.handle = handle
   }
 
-  /** The end of its frames. */
+  /** The file position at which the frames end and the padding begins. */
   get size(): number {
     return this.#size
   }

@@ -21,7 +21,7 @@ import type { JournalMember } from './journal-member.ts'
  * wait for a free one.
  */
 const SYNCS_MAX = 2
-/** Attempts at a step that finds no disk space or file descriptor, and the pause between them: half a minute. */
+/** How often a step is attempted when disk space or file descriptors run out. With `RETRY_MS` between attempts, that is 30 seconds. */
 const ATTEMPTS_MAX = 120
 const RETRY_MS = 250
 
@@ -36,7 +36,7 @@ export class JournalFiles {
   readonly #clock: Clock
   readonly #files: FileSystem
   readonly #host: JournalFilesHost
-  /** Oldest first, including the current one. */
+  /** All journal files, oldest first, including the current one. */
   readonly #all: JournalFile[] = []
   #current: JournalFile | null = null
   #sequence = 0
@@ -86,7 +86,7 @@ export class JournalFiles {
   }
 
   /**
-   * Ends the current file, which must be idle.
+   * Stops using the current file, which must be idle, and schedules its removal.
    *
    * @returns Resolves when all retired files are removed, or the journal has stopped.
    */

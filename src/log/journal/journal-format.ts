@@ -21,19 +21,19 @@ const VERSION = 1
 const VERSION_WITH_PROOF = 2
 const PROOF_BYTES = 4
 export const FRAME_HEADER_BYTES = 18
-/** A frame is one write, which may hold up the event loop. No entry is larger. */
+/** The maximum size of a frame, and thus of an entry. A frame is written in one call, which may block the event loop. */
 export const FRAME_BYTES_MAX = 2 ** 20
 
 const SIZE_POSITION = 4
 const VERSION_POSITION = 8
 const SEQUENCE_POSITION = 10
 const OWNER_SIZE_BYTES = 2
-/** `baseOffset`, `endOffset` and `size`. */
+/** The size of an entry's `baseOffset`, `endOffset` and `size` fields together. */
 const RANGE_BYTES = 20
 
 /** One write of one log. */
 export interface JournalEntry {
-  /** From `encodeOwner`. */
+  /** Identifies the log, as encoded by `encodeOwner`. */
   readonly owner: Uint8Array
   readonly baseOffset: number
   readonly endOffset: number
@@ -88,6 +88,8 @@ export class FrameBuilder {
   }
 
   /**
+   * Completes the frame's header and CRC.
+   *
    * @param syncedBytes - Null writes version 1, which older releases read.
    * @returns The frame, borrowed until the next `add`.
    */
@@ -113,7 +115,11 @@ export function findFrameSize(header: Uint8Array, sequence: number, at = 0): num
   return size >= FRAME_HEADER_BYTES && size <= FRAME_BYTES_MAX ? size : null
 }
 
-/** @param frame - At least a header. `unsupported`: the CRC is right, but this release cannot have written the frame. */
+/**
+ * Decodes a frame's entries. Returns `torn` for a wrong size or CRC, and `unsupported` for an intact frame in an unknown format.
+ *
+ * @param frame - Must hold at least a frame header.
+ */
 export function decodeFrame(frame: Uint8Array): DecodedEntry[] | 'torn' | 'unsupported' {
   const isWhole = uint32At(frame, SIZE_POSITION) === frame.length
   if (!isWhole || uint32At(frame, 0) !== crc32c(frame, SIZE_POSITION) >>> 0) return 'torn'

@@ -9,11 +9,11 @@
  */
 import { encodeOwner } from './journal-format.ts'
 
-/** The log's side of the journal. */
+/** The callbacks through which the journal reaches a log. */
 export interface JournalHost {
-  /** Entries were committed. */
+  /** Called when entries of this log have been committed. */
   committed(): void
-  /** Entries were dropped for lack of disk space: the log must sync its segment instead. */
+  /** Called when entries were dropped for lack of disk space. The log must sync its segment instead. */
   dropped(): void
   /** Syncs the segment up to the offset. @throws If the sync fails. */
   syncTo(endOffset: number): Promise<void>
@@ -35,7 +35,7 @@ export class JournalMember {
     this.host = host
   }
 
-  /** The end of the latest entry; 0 if there was none since the last `revoked`. */
+  /** The end offset of the log's latest entry, or 0 if there has been none since the last `revoked` call. */
   get endOffset(): number {
     return this.#endOffset
   }
@@ -51,7 +51,7 @@ export class JournalMember {
     return Math.max(syncedEndOffset, this.#committedEndOffset)
   }
 
-  /** Whether the run holds everything from `startOffset` to `endOffset`. */
+  /** Whether the latest unbroken sequence of journal entries holds everything from `startOffset` to `endOffset`. */
   covers(startOffset: number, endOffset: number): boolean {
     return this.#runStartOffset <= startOffset && endOffset === this.#endOffset
   }
@@ -74,7 +74,7 @@ export class JournalMember {
     this.host.dropped()
   }
 
-  /** No entry of this log can be replayed any more. */
+  /** Resets the state after a revocation, which excludes all earlier entries of this log from replay. */
   revoked(): void {
     this.#runStartOffset = 0
     this.#committedEndOffset = 0

@@ -27,8 +27,8 @@ export interface StoredEntry {
   readonly baseOffset: number
   readonly endOffset: number
   /**
-   * The number of damaged ranges that precede this entry in the journal. Each of them may have held a
-   * revocation.
+   * The number of damaged ranges that precede this entry in the journal. Each such range may have held a revocation of the log's
+   * earlier entries.
    */
   readonly stretch: number
 }
@@ -36,18 +36,18 @@ export interface StoredEntry {
 /** The journal's entries for one log. */
 export interface JournaledWrites {
   readonly topicId: string
-  /** By ascending offset, without revoked ones. There are gaps where the log synced its segment instead. */
+  /** The entries that are not revoked, in offset order. There are gaps where the log synced its segment instead. */
   readonly entries: StoredEntry[]
   /** Whether the log's last entry comes after all damaged ranges. If so, no lost entry of this log is newer. */
   readonly isAfterDamage: boolean
 }
 
 export interface JournalContents {
-  /** Oldest first. */
+  /** The paths of the journal files, oldest first. */
   readonly paths: readonly string[]
-  /** By the name of the log's directory. */
+  /** Each log's entries, keyed by the name of its directory. */
   readonly logs: ReadonlyMap<string, JournaledWrites>
-  /** Where files stop being valid before their end. */
+  /** The torn tails: for each affected file, where the invalid bytes begin and how many there are. */
   readonly tornEnds: readonly { readonly path: string; readonly position: number; readonly bytes: number }[]
   /** Files in which only zeros follow the last frame. */
   readonly paddedPaths: readonly string[]
@@ -173,6 +173,8 @@ async function indexFile(journal: OpenJournal, index: Index): Promise<void> {
 }
 
 /**
+ * Whether the invalid frame at `position` is corrupt rather than torn.
+ *
  * @param next - The position of the next valid frame in the file.
  * @param dataEnd - Only zeros follow this position.
  */
@@ -231,7 +233,8 @@ function indexEntry(
     return
   }
   let writes = logs.get(log)
-  // Offsets go back, or the topic changes, only if corruption has destroyed a revocation.
+  // Drop the log's earlier entries if the offsets go back or the topic ID changes. That happens only if corruption has destroyed
+  // a revocation.
   if (writes?.topicId !== topicId || baseOffset < writes.entries.at(-1)!.endOffset) {
     writes = { topicId, entries: [] }
     logs.set(log, writes)

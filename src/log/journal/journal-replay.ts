@@ -25,7 +25,7 @@ import {
   type StoredEntry,
 } from './journal-reader.ts'
 
-/** The sequence number of the copy in a log's directory. */
+/** The sequence number of the journal copy that `saveWrites` stores in a log's directory. */
 const SAVED_SEQUENCE = 0
 export const SAVED_JOURNAL = offsetFileName(SAVED_SEQUENCE, JOURNAL_SUFFIX)
 
@@ -68,7 +68,7 @@ export async function replayEntries(
   try {
     for await (const [, batches] of readEntries(files, entries)) {
       let start = 0
-      // An invalid header gives no next position. It is appended, and recovery treats it as damage.
+      // Skip the batches that the segment already has. Stop at an invalid header, which is appended for recovery to treat as damage.
       while (
         findHeaderFault(batches, start, batches.length - start) === null &&
         baseOffsetAt(batches, start) < endOffset

@@ -26,11 +26,17 @@ import type { FrameBuilder, JournalEntry } from './journal-format.ts'
 import type { JournalMember } from './journal-member.ts'
 import { WriteActivity } from './write-activity.ts'
 
-/** A larger write syncs its segment: at 64 KiB, writing the bytes twice already costs about as much as the sync that it saves. */
+/**
+ * The largest write that the journal accepts; a larger write syncs its segment instead. At 64 KiB, writing the bytes twice
+ * already costs about as much as the sync that it saves.
+ */
 const WRITE_BYTES_MAX = 128 * 2 ** 10
-/** Frames of 1 MiB that are kept for reuse: allocating them for each commit would trigger full garbage collections. */
+/** The number of 1 MiB frame buffers kept for reuse. Allocating them for each commit would trigger full garbage collections. */
 const SPARE_FRAMES_MAX = 8
-/** Retiring a file costs one sync per log, so a file grows with the number of its logs. */
+/**
+ * The minimum size at which a journal file is retired. Retiring costs one sync per log, so the threshold grows by
+ * `FILE_BYTES_PER_LOG` with each log in the file.
+ */
 const FILE_BYTES_MIN = 64 * 2 ** 20
 const FILE_BYTES_PER_LOG = 512 * 2 ** 10
 /**
@@ -58,12 +64,15 @@ export interface JournalOptions {
   readonly activeLogsMin: number
 }
 
-/** The data directory's side of the journal. */
+/** The callbacks through which the journal reaches its data directory. */
 export interface JournalOwner {
   readonly directory: string
-  /** Makes older releases reject the directory. Called before a file is created. @throws {FileError} */
+  /**
+   * Marks the directory as using a journal, so that older releases refuse to open it. Called before a file is created. @throws
+   * {FileError}
+   */
   announce(): Promise<void>
-  /** The journal has stopped, and the data directory must go offline. */
+  /** Called when the journal has failed. The data directory must go offline. */
   failed(error: unknown): void
 }
 
@@ -78,14 +87,14 @@ export class Journal {
   /** The next commit, which takes new entries. */
   #queue = new JournalCommit(this.#spareFrames)
   #committing: JournalCommit | null = null
-  /** The weight of the entries that are not in a file yet. */
+  /** How many bytes the entries that are not yet in a file count towards the size limit. */
   #queuedWeight = 0
   /** Resolves when the commit loop ends; null while none runs. */
   #running: Promise<void> | null = null
   #isScheduled = false
   /** Callers of `drain` that wait for the loop to retire the current file. */
   #drains: ((removed: Promise<void>) => void)[] = []
-  /** Logs that wait for the end of a commit, to revoke or to write. */
+  /** Callbacks of logs that wait for the current commit to end before they revoke entries or write. */
   #waiting: (() => void)[] = []
   #pausedUntilMs = -Infinity
   #isAllowed = false
@@ -113,7 +122,7 @@ export class Journal {
   }
 
   /**
-   * Offers the journal a write that is in the log's segment. The member is notified when it is committed or dropped.
+   * Queues a copy of a write that the log has made to its segment. `member` is notified when the entry is committed or dropped.
    *
    * @param chunks - Borrowed until this returns.
    * @returns False if the log must sync its segment instead.
@@ -150,14 +159,14 @@ export class Journal {
   }
 
   /**
-   * Resolves when no entry of the log can be replayed. The log must have stopped writing and synced its segment.
+   * Revokes the log's entries, and resolves once none of them can be replayed. The log must have stopped writing and synced its segment.
    *
    * @throws {LogError} `LOG_DIRECTORY_FAILED`.
    */
   async revoke(member: JournalMember): Promise<void> {
     while (!this.#isStopped && (member.queuedBytes > 0 || this.#files.has(member))) {
       if (this.#clock.monotonicMs() < this.#pausedUntilMs) {
-        // Removing the files needs no disk space.
+        // The disk was full, so remove the journal files instead of writing a revocation.
         await this.drain()
       } else {
         const commit = this.#queue
@@ -178,7 +187,7 @@ export class Journal {
     })
   }
 
-  /** A log found the disk full: frees the journal's space, and takes no entries for a while. */
+  /** Frees the journal's disk space and rejects entries for a while. Call it when a log finds the disk full. */
   releaseSpace(): void {
     this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.#clock.monotonicMs() + NO_SPACE_PAUSE_MS)
     void this.drain()
@@ -191,7 +200,7 @@ export class Journal {
     this.#assertRunning()
   }
 
-  /** Writes and removes nothing from now on. Resolves when its files are closed. */
+  /** Stops the journal without writing or removing anything more. Resolves when its files are closed. */
   stop(): Promise<void> {
     this.#isStopped = true
     return this.drain()

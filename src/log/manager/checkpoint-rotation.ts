@@ -7,11 +7,11 @@
  */
 import type { PartitionLog } from '../partition-log.ts'
 
-/** Up to this many busy logs are all checkpointed in every round. */
+/** The minimum number of busy logs that one round checkpoints. */
 export const LOGS_PER_ROUND_MIN = 16
-/** Every log has its turn within about this many rounds: a minute at the default interval. */
+/** Every log is checkpointed within about this many rounds, which is a minute at the default interval. */
 const ROUNDS_MAX = 12
-/** A log that has grown by this much does not wait for its turn. */
+/** A log that has grown by this many bytes since it was deferred is checkpointed at once. */
 const DEFERRED_BYTES_MAX = 32 * 2 ** 20
 
 type RotatedLog = Pick<PartitionLog, 'config' | 'recoveryPoint' | 'logEndOffset' | 'sizeBytes'>
@@ -21,7 +21,7 @@ export class CheckpointRotation {
   readonly #deferred = new WeakMap<RotatedLog, { readonly round: number; readonly sizeBytes: number }>()
   #round = 0
 
-  /** The logs to checkpoint now, those that have waited longest among them. */
+  /** Returns the logs to checkpoint in this round, preferring those that have waited longest. */
   select<Log extends RotatedLog>(logs: readonly Log[]): Log[] {
     const round = ++this.#round
     const busy = logs.filter(

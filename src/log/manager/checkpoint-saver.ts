@@ -20,7 +20,7 @@ export class CheckpointSaver {
     this.#entries = entries
   }
 
-  /** Whether the checkpoint has entries on disk, or a write that has started may give it some. */
+  /** Whether the checkpoint file has entries, or may get some from a write that has already started. */
   async mayExist(name: CheckpointName): Promise<boolean> {
     if (this.#saves.has(name)) return true
     const read =
@@ -35,7 +35,7 @@ export class CheckpointSaver {
     const save = this.#saves.get(name) ?? { running: null, next: null }
     this.#saves.set(name, save)
     save.next ??= (async () => {
-      await (save.running ?? this.#reads.get(name))?.catch(() => undefined) // Its own caller gets the error.
+      await (save.running ?? this.#reads.get(name))?.catch(() => undefined) // The error goes to the caller of that earlier operation.
       save.running = save.next
       save.next = null
       await this.#dataDirectory.writeCheckpoint(name, this.#entries(name))

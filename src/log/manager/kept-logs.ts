@@ -33,14 +33,14 @@ export interface KeptLog {
   readonly startOffset: number
   /** Exclusive. Invalid bytes at the end may hold later offsets. */
   readonly endOffset: number
-  /** The last one in its epoch checkpoint; null if that cannot be read. */
+  /** The last epoch in the log's epoch checkpoint, or null if that cannot be read. */
   readonly leaderEpoch: number | null
   readonly bytes: number
   /** When a segment last changed, in ms since the epoch. */
   readonly timeMs: number
   /** The `millrace.version` at which it became a stray, or 0 if that is unknown. */
   readonly featureLevel: number
-  /** Other than torn tails. */
+  /** Whether the log has set-aside files, not counting those of torn tails. */
   readonly hasSetAsideFiles: boolean
 }
 
@@ -48,7 +48,7 @@ export class KeptLogs {
   readonly #files: FileSystem
   readonly #directory: string
   readonly #strayNames = new Set<string>()
-  /** By name. A stray does not change, so it is read once. */
+  /** Cached descriptions by directory name. A stray log does not change, so it is read only once. */
   readonly #strays = new Map<string, KeptLog>()
 
   constructor(files: FileSystem, directory: string) {
@@ -56,12 +56,12 @@ export class KeptLogs {
     this.#directory = directory
   }
 
-  /** Counts the strays among these entries of the data directory. */
+  /** Registers the stray logs among the given entries of the data directory. */
   adopt(names: readonly string[]): void {
     for (const name of names) if (parseStrayDirectoryName(name) !== null) this.#strayNames.add(name)
   }
 
-  /** Records the feature level in a new stray. On a full disk it stays unknown. @throws {FileError} */
+  /** Writes a marker with the feature level into a new stray directory. Skipped if the disk is full. @throws {FileError} */
   async recordLevel(name: string, featureLevel: number): Promise<void> {
     const marker = `${STRAY_LEVEL_PREFIX}${featureLevel}`
     await writeAtomically(this.#files, `${this.#directory}/${name}`, marker, new Uint8Array(0)).catch(
@@ -72,7 +72,7 @@ export class KeptLogs {
     this.#strays.delete(name)
   }
 
-  /** Oldest first, without those that have been removed or cannot be listed. */
+  /** Lists the stray and quarantined logs, oldest first. Omits directories that were removed or cannot be listed. */
   async list(quarantinedNames: readonly string[] = []): Promise<KeptLog[]> {
     const found: KeptLog[] = []
     for (const name of [...this.#strayNames, ...quarantinedNames]) {
@@ -127,7 +127,7 @@ async function describe(
   }
 }
 
-/** Scans a segment from its last index entry, or from its start if no batch is there. */
+/** Finds a segment's end offset by scanning from its last index entry, or from its start if that entry points to no batch. */
 async function findEndOffset(
   files: FileSystem,
   directory: string,
@@ -152,7 +152,7 @@ async function findEndOffset(
   }
 }
 
-/** A listing describes what it can: the files are kept because something is wrong with them. */
+/** Ignores file errors, so that a listing reports what it can. Errors are expected, because these logs are often damaged. */
 function nullIfFileError(error: unknown): null {
   if (error instanceof FileError) return null
   throw error

@@ -1,5 +1,5 @@
 /**
- * Orders the creations and deletions of a data directory's logs, so that a name is never subject to two at once.
+ * Orders the creations and deletions of a data directory's logs, so that no two operations use the same directory name at once.
  *
  * Consecutive creations of different partitions of one topic run together, because each waits for several syncs. Different
  * topics do not: on a file system that ignores case, their names may collide. Control plane.
@@ -8,12 +8,12 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 
 const WAITING_MAX = 100_000
 
-/** Creations that share one turn of the queue. */
+/** Partition creations of one topic that run concurrently as a single task of the queue. */
 interface CreationGroup {
   readonly topic: string
   /** The partitions that are still being created. */
   readonly partitions: Set<number>
-  /** Resolves when the turn begins, with the function that ends it. */
+  /** Resolves when the group may run, with a function that releases the queue. */
   readonly turn: Promise<() => void>
 }
 

@@ -7,8 +7,8 @@
  *   the directory is unused: a misconfigured first startup must not claim it permanently.
  * - The clean shutdown marker is durably removed before the first write to any log (ST-13). If it exists, the
  *   checkpoints were therefore the last files written.
- * - The no-failure marker exists only while every write and sync since its creation has succeeded. Its removal starts
- *   in the turn of the failure and needs no sync: a power cut also clears the page cache that the marker describes.
+ * - The no-failure marker exists only while every write and sync since its creation has succeeded. Its removal starts in the same
+ *   event loop turn as a failure and needs no sync: a power cut also clears the page cache that the marker describes.
  * - An unreadable checkpoint counts as missing, and logs are then checked from their start (D5).
  *
  * Control plane.
@@ -59,7 +59,7 @@ export type CheckpointName =
   | typeof CLEANER_CHECKPOINT
   | typeof TIMESTAMP_CHECKPOINT
 
-/** Neither Kafka nor Millrace writes a longer clean shutdown marker. */
+/** The maximum size of a clean shutdown marker. Neither Kafka nor Millrace writes a longer one. */
 const CLEAN_MARKER_BYTES_MAX = 256
 
 export class LogDirectory {
@@ -67,18 +67,18 @@ export class LogDirectory {
   readonly wasClosedCleanly: boolean
   /** The broker epoch of the last clean shutdown; -1 if there was none, it had no epoch, or logs are missing. */
   cleanBrokerEpoch: number
-  /** From the same marker; see logs-checksum.ts. @internal */
+  /** The checksum of the logs that the clean shutdown marker recorded (logs-checksum.ts). @internal */
   readonly cleanLogsChecksum: number | null
   /**
-   * Whether a sync makes everything readable durable. If not, the page cache may hold pages that a failed sync marked
-   * clean: see `tail-rewrite.ts`.
+   * Whether the page cache can be trusted. If false, it may hold pages that a failed sync marked clean without writing them: see
+   * `tail-rewrite.ts`.
    */
   readonly trustsPageCache: boolean
   /** The wall time of the last checkpoint or clean shutdown before this startup, or null. */
   readonly lastCheckpointMs: number | null
   /** The file system treats names that differ only in case as one name. */
   readonly isCaseInsensitive: boolean
-  /** Whether that file existed at startup. Most directories have none. @internal */
+  /** Whether `.millrace_confirmed_retention` existed at startup. Most directories do not have that file. @internal */
   readonly hadConfirmedRetention: boolean
   readonly #files: FileSystem
   readonly #logger: Logger
@@ -222,14 +222,14 @@ export class LogDirectory {
     } catch (error) {
       if (!isResourceExhausted(error)) throw error
     }
-    // A failure during the await found no marker to remove.
+    // Remove the marker again if a failure was recorded during the await, before the marker existed.
     if (this.#hasRecordedFailure()) await this.#files.remove(`${this.path}/${NO_FAILURE}`)
   }
 
   /** Makes the next startup distrust the page cache, after a failed write or sync. `release` waits for the removal. */
   recordFailure(): void {
     this.#markerRemoval ??= this.#files.remove(`${this.path}/${NO_FAILURE}`).catch((error: unknown) => {
-      // The directory was removed. If another has taken its path, that one's marker must stay.
+      // The data directory was removed. A new directory at the same path must keep its own marker.
       if (error instanceof FileError && error.code === 'FILE_LOCK_LOST') return
       this.#logger.error(
         'Cannot record a failed write or sync; drop the page cache before the next startup, or it will trust unsynced data',
@@ -238,7 +238,7 @@ export class LogDirectory {
     })
   }
 
-  /** A method, so that the compiler does not assume that the result survives an `await`. */
+  /** A method rather than a getter, so that TypeScript does not keep a narrowed result across an `await`. */
   #hasRecordedFailure(): boolean {
     return this.#markerRemoval !== null
   }
@@ -345,13 +345,13 @@ function mismatch(path: string, what: string, found: string | number, expected: 
 /** The content of `.kafka_cleanshutdown`, as in Kafka (KIP-966). */
 interface CleanShutdownMarker {
   readonly brokerEpoch: number
-  /** Millrace's own. */
+  /** A Millrace extension of the format: see logs-checksum.ts. */
   readonly logsChecksum?: number
 }
 
 const NO_BROKER_EPOCH = -1
 
-/** An existing marker means a clean shutdown, even if its epoch is unreadable. */
+/** Reads the marker, or returns null if there is none. A marker with unreadable content still means a clean shutdown. */
 async function readCleanShutdownMarker(files: FileSystem, path: string): Promise<CleanShutdownMarker | null> {
   const found = await files.stat(path)
   if (found === null) return null

@@ -27,7 +27,10 @@ import type { KeptLogs } from './kept-logs.ts'
 import type { SetAsideStore } from '../set-aside/set-aside-store.ts'
 import { writeIncompleteMarker } from '../state/incomplete-marker.ts'
 
-/** Backoff for a log that could not be read. It grows long, because each attempt delays metadata changes on this broker. */
+/**
+ * The initial backoff before reopening an unreadable log. It grows to `RETRY_MS_MAX`, because each attempt delays metadata
+ * changes on this broker.
+ */
 const RETRY_MS = 4000
 const RETRY_MS_MAX = 600_000
 const JOURNAL_READ_ATTEMPTS = 3
@@ -39,7 +42,7 @@ export interface LoaderHost {
   readonly quarantine: Quarantine
   readonly setAside: SetAsideStore
   readonly keptLogs: KeptLogs
-  /** Filled by `open`. */
+  /** The open logs by directory name. `open` adds to this map. */
   readonly logs: ReadonlyMap<string, { readonly topicId: string }>
   readonly highWatermarks: OffsetCheckpoint
   open(topic: string, partition: number, topicId: string, startup: LogStartupState): Promise<unknown>
@@ -60,16 +63,16 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
   const recoveryPoints = found.get(RECOVERY_POINT_CHECKPOINT)!
   const names = await files.list(path)
   for (const name of names.filter(isDeletedDirectoryName)) {
-    // A topic's name can start like a file that macOS adds, so only the kind of entry tells them apart.
+    // Skip macOS metadata files. A topic's name can start the same way, so check whether the entry is a directory.
     if (isFileManagerFile(name) && (await files.stat(`${path}/${name}`))?.kind !== 'directory') continue
-    // The start does not wait for another program that has a file of a deleted log open.
+    // Pass a timeout of 0, so that startup does not wait for another program that has one of these files open.
     await host.removeTree(`${path}/${name}`, 0)
   }
   const logNames = new Set<string>()
   const listings = new Map<string, readonly string[]>()
   const list = async (directory: string): Promise<readonly string[]> => {
     const listing = await files.list(directory)
-    // Rewriting a tail changes its directory.
+    // Cache the listing only if no log tail will be rewritten, because that changes the directory.
     if (host.dataDirectory.trustsPageCache) listings.set(directory, listing)
     return listing
   }
@@ -78,7 +81,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     if (topic === undefined) return
     const kind = topic === METADATA_TOPIC ? 'log' : await classifyEntry({ list }, `${path}/${name}`)
     if (kind === 'unfinished') await host.removeTree(`${path}/${name}`)
-    // A known log with wrong permissions must stop the start instead of counting as lost.
+    // Include a checkpointed log that has wrong permissions, so that it fails startup instead of counting as lost.
     if (kind === 'log' || (kind === 'inaccessible' && recoveryPoints.has(name))) logNames.add(name)
   })
   const logs = [...logNames].sort().flatMap((name) => parseLogDirectoryName(name) ?? [])
@@ -86,7 +89,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
   const unreadableLogs = host.dataDirectory.trustsPageCache
     ? []
     : await rewriteTails(ports, path, keys, recoveryPoints)
-  if (unreadableLogs.length > 0) host.dataDirectory.recordFailure() // The next startup must not trust their cached pages either.
+  if (unreadableLogs.length > 0) host.dataDirectory.recordFailure() // The next startup must not trust the cached pages of these logs either.
   const partitionLogs = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens its own log.
   if (partitionLogs.length > 0 && !host.dataDirectory.wasClosedCleanly)
     logger.info('The last shutdown was unclean; recovering logs from their recovery points', {
@@ -172,7 +175,10 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     })
 }
 
-/** Every log that opened has replayed and synced its entries. The others get a copy of theirs. */
+/**
+ * Removes the journal files after startup. Logs that opened have replayed and synced their entries; each other log first gets a
+ * copy of its entries in its own directory.
+ */
 async function emptyJournal(
   ports: LogManagerPorts,
   { dataDirectory, logs, quarantine, setAside }: LoaderHost,
@@ -204,7 +210,7 @@ async function emptyJournal(
         event: 'log.journal_orphaned',
         log,
       })
-    // A deletion revokes the entries of its log, so one of the two topic IDs is damaged.
+    // The topic IDs differ. Deleting a log revokes its entries, so this means that one of the two IDs is corrupt.
     else if (logs.get(log)!.topicId !== writes.topicId)
       for (const { path } of writes.entries) damagedPaths.add(path)
   }

@@ -13,7 +13,7 @@ export interface LogManagerOptions {
   /** Absolute path of the data directory. */
   readonly directory: string
   readonly nodeId: number
-  /** Default: the directory's own, or a new one for a new directory. */
+  /** The expected cluster ID. Default: the ID stored in the directory, or a new one for a new directory. */
   readonly clusterId?: string | null
   /**
    * Whether a directory that names another cluster or node has never been used, so that this node may adopt it. Called
@@ -33,11 +33,11 @@ export interface LogManagerOptions {
   readonly mayHaveLost?: (log: PartitionLog, leaderEpoch: number) => boolean
   /** Whether every future batch of the log has a `maxTimestamp` that a leader validated. Default: no. */
   readonly receivesValidatedBatches?: (log: PartitionLog) => boolean
-  /** Default: no journal is written. One that exists is always replayed. */
+  /** The journal's settings. By default no journal is written, but an existing one is always replayed. */
   readonly journal?: JournalOptions
   /** Free space that client records may not take: see `disk-reserve.ts`. Default: 0. */
   readonly reserveBytes?: number
-  /** Whether a topic holds the broker's own state, and may use that space. Default: none does. */
+  /** Whether a topic holds the broker's own state, and may therefore use `reserveBytes`. Default: no topic does. */
   readonly isInternalTopic?: (topic: string) => boolean
   readonly producerLimits?: ProducerLimits
   /** The memory limit of the tail cache, for all logs together. */
@@ -60,6 +60,6 @@ export const DEFAULTS = {
   producerExpiryCheckMs: 600_000,
   checkpointMs: 60_000,
   cleanerIntervalMs: 15_000,
-  // Holds a million keys. A pass allocates only as much as it needs.
+  // Enough for a million keys. A pass allocates only as much as it needs.
   cleanerMapBytes: 32 * 2 ** 20,
 }

@@ -6,7 +6,7 @@
  * - A checkpoint never claims more than its log holds (docs/development/faults.md D6). A log lowers its checkpointed
  *   offset before it truncates, and raises it only after the records are synced.
  * - A corrupt or unreadable log does not prevent others from opening. It is quarantined unchanged (D3).
- * - A failed write or sync, other than on a full disk, fails all logs of the directory in the same turn, because the
+ * - A failed write or sync, other than on a full disk, fails all logs of the directory in the same event loop turn, because the
  *   device may have lost their writes too (D4). Nothing is written afterwards, not even the clean shutdown marker.
  * - The clean shutdown marker is written last, and only if every log closed without error. The journal is empty by
  *   then.
@@ -65,10 +65,10 @@ const OPEN_FILES_MAX = 512
 const CHECKPOINTS = [RECOVERY_POINT_CHECKPOINT, LOG_START_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT] as const
 
 export interface SetAsideRecords extends SetAsideFile {
-  /** Null, like `partition`, for a part of the journal. */
+  /** Null, as is `partition`, if the set-aside bytes came from the journal. */
   readonly topic: string | null
   readonly partition: number | null
-  /** The log holds these records again, or its start offset has passed them. */
+  /** Whether the log holds these records again, or its start offset has passed them. */
   readonly isRestored: boolean
 }
 
@@ -92,24 +92,27 @@ export class LogManager {
   readonly #logs = new Map<string, PartitionLog>()
   readonly #quarantine = new Quarantine()
   readonly #changes = new LogChanges()
-  /** One deleted log at a time, so that a large topic does not fill the thread pool. Startup removes those that remain. */
+  /**
+   * Removes the files of one deleted log at a time, so that a large topic does not fill the thread pool. Startup finishes any
+   * removals that remain.
+   */
   readonly #fileRemovals = new SerialQueue(Infinity)
-  /** Removals that wait for `fileDeleteDelayMs`, or for the disk to fill. */
+  /** Pending removals of deleted logs' files. Each runs after `fileDeleteDelayMs`, or earlier if disk space gets low. */
   readonly #delayedRemovals = new Set<() => Promise<void>>()
   readonly #syncDirectory = shareSync(() => this.#ports.files.syncDirectory(this.directory))
   readonly #checkpoints: CheckpointSaver
-  /** As checkpointed at startup, without the logs that were deleted since. */
+  /** The high watermarks from the checkpoint at startup, except those of logs deleted since. */
   readonly #highWatermarks: Map<string, number>
   /**
-   * The checkpoint files may name deleted logs, after a crash or a full disk. A new log with such a name would look
-   * like a damaged one, so the files are rewritten before a log is created.
+   * Whether the checkpoint files may still list deleted logs, as they can after a crash or a full disk. A new log with such a
+   * name would look like a damaged one, so the files are rewritten before a log is created.
    */
   #hasStaleCheckpoints = true
   #failure: LogError | null = null
   #isClosed = false
 
   /**
-   * Called once, in the turn in which the directory fails, after all its logs have failed. The broker must resign as
+   * Called once, in the event loop turn in which the directory fails, after all its logs have failed. The broker must resign as
    * their leader. The directory accepts no writes until the next startup.
    */
   onDirectoryFailed: (error: LogError) => void = () => undefined
@@ -271,7 +274,10 @@ export class LogManager {
     return described.map(({ file }) => (retried.has(file.path) ? { ...file, isRestored: true } : file))
   }
 
-  /** @internal Removes a set-aside file or a stray. A stray is renamed first, so that a crash leaves no part of it. */
+  /**
+   * @internal Removes a set-aside file or a stray log directory. A directory is first renamed as deleted, so that a crash never
+   * leaves a partial stray log.
+   */
   async removeKept(path: string): Promise<void> {
     const { files } = this.#ports
     const deleted = path.replace(/-stray$/, DELETED_DIRECTORY_SUFFIX)
@@ -283,7 +289,8 @@ export class LogManager {
   /** The log's high watermark as checkpointed at startup, or 0. It is a lower bound (D6). */
   checkpointedHighWatermark(topic: string, partition: number): number {
     const saved = this.#highWatermarks.get(partitionKey(topic, partition)) ?? 0
-    // With a wrong epoch, the replica would claim a committed record that no other has, and block the election.
+    // Stop before a batch with a suspect leader epoch. If that epoch is wrong, this replica would claim a committed record that
+    // no other replica has, and block the election.
     return Math.min(saved, this.get(topic, partition)?.suspectEpoch?.offset ?? saved)
   }
 
@@ -368,7 +375,7 @@ export class LogManager {
       if (this.#isClosed || salvage === undefined) return false
       await salvage(isStartOnly)
       if (!this.#logs.has(key)) return false
-      // Until the old recovery point is gone, a restart quarantines the log again.
+      // Save the lowered recovery point: with the old one, a restart would quarantine the log again.
       await this.#rewriteCheckpoints()
       return true
     })
@@ -388,7 +395,8 @@ export class LogManager {
     })
     if (directory === null) return
     try {
-      // A second step, so that concurrent removals share one write of the checkpoints. `close` writes them itself.
+      // Rewrite the checkpoints as a separate task, so that concurrent removals share one write. Skip that after `close`, which
+      // writes them itself.
       await this.#change(async () => {
         if (this.#hasStaleCheckpoints && !this.#isClosed) await this.#rewriteCheckpoints()
       })
@@ -404,7 +412,7 @@ export class LogManager {
     }
   }
 
-  /** The logs whose topic id is known, quarantined ones included. */
+  /** Lists the partition and topic ID of every log whose topic ID is known, including quarantined logs. */
   owners(): { readonly topic: string; readonly partition: number; readonly topicId: string }[] {
     const quarantined = [...this.#quarantine.topicIds]
     return [
@@ -449,7 +457,7 @@ export class LogManager {
   /**
    * Closes a log and renames its directory as a stray, for an operator to inspect.
    *
-   * @param featureLevel - The cluster's. A stray without one is removed only with its topic.
+   * @param featureLevel - The cluster's feature level. A stray log without a recorded level is removed only together with its topic.
    */
   setAside(topic: string, partition: number, featureLevel = 0): Promise<void> {
     return this.#change(async () => {
@@ -488,10 +496,11 @@ export class LogManager {
       await this.maintenance.idle()
       for (const name of CHECKPOINTS) await attempt(() => this.#save(name))
       await attempt(() => this.maintenance.saveTimestampTrust())
-      // A quarantined log may hold journal entries of its own.
+      // Keep the directory marked as using a journal while a log is quarantined, because that log may hold a copy of journal entries.
       if (faults.length === 0 && this.quarantined.size === 0)
         await attempt(() => this.dataDirectory.markJournal(false))
-      // A process that never registered has reported no damage, so it must not vouch for the logs that it found.
+      // Keep the previous checksum if this process never registered with the controller: it has reported no damage, so it must
+      // not certify the logs that it found.
       const hasRegistered = brokerEpoch !== this.cleanBrokerEpoch
       const checksum = hasRegistered
         ? logsChecksum(this.logs(), brokerEpoch)
@@ -586,7 +595,7 @@ export class LogManager {
       checkpoints: {
         saveRecoveryPoint: async () => {
           await this.#save(RECOVERY_POINT_CHECKPOINT)
-          // A checkpointed high watermark is capped at the recovery point, so it only has to be lowered along with it.
+          // Also save the high watermark, which is capped at the recovery point and must be lowered with it.
           await this.#save(HIGH_WATERMARK_CHECKPOINT)
         },
         saveLogStart: () => this.#save(LOG_START_CHECKPOINT),
@@ -622,7 +631,7 @@ export class LogManager {
     return to
   }
 
-  /** A new log must not inherit the checkpoint entries of a deleted log with the same name. */
+  /** Rewrites the checkpoint files, so that a new log cannot inherit the entries of a deleted log with the same name. */
   async #rewriteCheckpoints(): Promise<void> {
     for (const name of CHECKPOINTS) await this.#save(name)
     // These files are optional, so they are rewritten only if they may have entries.
@@ -697,7 +706,10 @@ export class LogManager {
   }
 }
 
-/** Two logs that have a batch with the same offset and leader epoch are equal up to it. */
+/**
+ * Whether the log holds the given leader epoch up to `endOffset`. Two logs that share a batch's offset and leader epoch are
+ * identical up to that batch.
+ */
 function holdsUpTo(log: PartitionLog, { leaderEpoch, endOffset }: EpochOffset): boolean {
   return (
     log.epochEntries().some(({ epoch }) => epoch === leaderEpoch) &&
@@ -705,7 +717,7 @@ function holdsUpTo(log: PartitionLog, { leaderEpoch, endOffset }: EpochOffset): 
   )
 }
 
-/** Whether replication has brought the records back. `RetriedBatches` finds those that producers have. */
+/** Whether replication has restored the records of a set-aside file. `RetriedBatches` covers records that producers have resent. */
 function isRestored(
   { startOffset, endOffset, leaderEpoch, cause }: SetAsideFile,
   log: PartitionLog,
@@ -713,7 +725,8 @@ function isRestored(
 ): boolean {
   if (endOffset === startOffset) return false
   if (holdsUpTo(log, { leaderEpoch, endOffset })) return true
-  // Retention has removed these offsets. After a truncation or a loss, they held other records than the file does.
+  // Offsets that retention has since removed also count as restored, unless a truncation or a data loss may have put different
+  // records at those offsets.
   return endOffset <= log.logStartOffset && cause !== 'truncated' && !mayHaveLost(log, leaderEpoch)
 }
 

@@ -2,7 +2,8 @@
  * The checksum in the clean shutdown marker, which shows whether every log is as the broker left it (docs/development/faults.md R26).
  *
  * It is the CRC-32C of the broker epoch and one sorted line for each log on disk: topic ID, partition, start offset, end offset,
- * size in bytes, and the leader epoch of the last record. Records are not read. A change of this format makes one start unverified.
+ * size in bytes, and the leader epoch of the last record. Records are not read. After a change of this format, the first startup
+ * cannot verify the logs.
  */
 import { crc32c } from '../../bytes/crc32c.ts'
 import type { PartitionLog } from '../partition-log.ts'

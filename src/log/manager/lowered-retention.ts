@@ -1,8 +1,9 @@
 /**
- * Checks the retention of a log as soon as its limit is lowered, and again after pauses that double until the periodic check is as
- * near. One check is not enough: on a full disk the leader changes often, and a witness may not have the new config yet. Control plane.
+ * Runs retention on a log as soon as its limit is lowered, and again at doubling intervals until these reach the periodic check's
+ * interval. One check is not enough: on a full disk the leader changes often, and a witness (a second broker that must confirm
+ * deletions) may not have the new config yet. Control plane.
  *
- * Invariant: one check runs at a time, and it is the ordinary one, with its holds and witnesses.
+ * Invariant: one check runs at a time, and it is the ordinary retention check, subject to retention holds and witnesses.
  */
 import type { Cancel } from '../../env/index.ts'
 import type { LogConfig } from '../log-config.ts'
@@ -16,9 +17,9 @@ export class LoweredRetention {
   readonly #pauseMsMax: number
   readonly #check: (logs: ReadonlySet<PartitionLog>) => Promise<unknown>
   readonly #logs = new Set<PartitionLog>()
-  /** Before the next check. */
+  /** The delay before the next check. */
   #pauseMs = 0
-  /** Null while a check runs. */
+  /** Cancels the scheduled check. Null while a check runs. */
   #cancel: Cancel | null = () => undefined
 
   /** @param check - Must not reject. */
@@ -49,7 +50,7 @@ export class LoweredRetention {
       this.#cancel = null
       this.#pauseMs = Math.max(PAUSE_MS_MIN, 2 * this.#pauseMs)
       await this.#check(this.#logs)
-      // Reread: another limit may have been lowered during the check.
+      // Read `#pauseMs` again: it is reset if another limit was lowered during the check.
       if (this.#pauseMs < this.#pauseMsMax) {
         this.#schedule()
         return
@@ -60,7 +61,7 @@ export class LoweredRetention {
   }
 }
 
-/** A negative limit is none. */
+/** Whether `limit` is stricter than `before`. A negative value means unlimited. */
 function isLower(limit: number, before: number): boolean {
   return limit >= 0 && (before < 0 || limit < before)
 }

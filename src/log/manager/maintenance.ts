@@ -25,15 +25,18 @@ import type { ProducerBudget } from '../state/producer-budget.ts'
 import { type CleanupGuard, type RetentionConsent, UNRESTRICTED } from '../cleanup/cleanup-guard.ts'
 
 const TIMESTAMP_AUDIT_MS = 60_000
-/** Records acknowledged after the directory is removed are lost, so a removal must be detected quickly. */
+/** How often to check that the data directory still exists. The interval is short, because records acknowledged after a removal are lost. */
 const DIRECTORY_CHECK_MS = 1_000
 const SPACE_CHECK_MS = 1_000
 const PRODUCER_TRIM_MS = 5_000
-/** Between attempts at a trim that a crash or a full disk has interrupted. */
+/** The interval between attempts to finish a trim (DeleteRecords) that a crash or a full disk interrupted. */
 const UNFINISHED_TRIM_MS = 10_000
-/** Node's thread pool has four threads, and a sync that acknowledges records must not wait for one. */
+/**
+ * The limit on concurrent background checkpoints. Node's thread pool has four threads, and a sync that acknowledges records must
+ * not wait for a free one.
+ */
 const BACKGROUND_CHECKPOINTS_MAX = 2
-/** Deferred producer snapshots of idle logs that each checkpoint writes: too few to load an idle broker. */
+/** How many deferred producer snapshots of idle logs each checkpoint round writes. The number is low so that an idle broker stays idle. */
 const LATE_SNAPSHOTS_PER_ROUND = 2
 
 /** The parts of `LogManager` that maintenance uses. */
@@ -58,7 +61,7 @@ type CleanerOptions = Pick<
 >
 
 export class LogMaintenance {
-  /** Null: each log decides alone. @internal */
+  /** The cluster's limits on retention and compaction. If null, each log follows only its own settings. @internal */
   guard: CleanupGuard<PartitionLog> | null = null
   /** @internal */
   readonly loweredRetention: LoweredRetention
@@ -127,7 +130,7 @@ export class LogMaintenance {
     })
   }
 
-  /** The interval and the rate apply at once, the memory from the next pass. */
+  /** Applies new cleaner options. The interval and the rate take effect at once, and the memory limit with the next pass. */
   reconfigure(options: CleanerOptions): void {
     const before = this.#cleanerOptions
     this.#cleanerOptions = options
@@ -155,7 +158,7 @@ export class LogMaintenance {
     return this.#periodic.idle()
   }
 
-  /** The wall clock as retention trusts it. */
+  /** The current time for retention, protected against wall clock jumps (`RetentionClock`). */
   nowMs(): number {
     return this.#clock.nowMs()
   }
@@ -193,7 +196,7 @@ export class LogMaintenance {
     }
   }
 
-  /** One log at a time, to bound the load. */
+  /** Verifies the timestamps in batch headers, one log at a time to bound the load. */
   async #auditTimestamps(): Promise<void> {
     for (const log of this.#host.logs()) {
       try {
@@ -231,7 +234,7 @@ export class LogMaintenance {
     }
   }
 
-  /** Logs that are not due keep their recovery points. */
+  /** Checkpoints the logs that are due in this round. The other logs keep their recovery points. */
   #checkpointDueLogs(): Promise<void> {
     const logs: PartitionLog[] = []
     const withoutSnapshot: PartitionLog[] = []
@@ -245,7 +248,7 @@ export class LogMaintenance {
     const deferring = new Set(logs.length > LOGS_PER_ROUND_MIN ? due : [])
     const step = (log: PartitionLog): Promise<void> =>
       deferring.has(log) ? log.advanceRecoveryPoint() : log.checkpoint()
-    // Draining the journal would sync every deferred log.
+    // Drain the journal only if no log was deferred, because draining syncs every log that has journal entries.
     return this.#checkpoint([...due, ...late], due.length === logs.length, step)
   }
 
@@ -275,7 +278,7 @@ export class LogMaintenance {
     await this.#host.save(HIGH_WATERMARK_CHECKPOINT)
   }
 
-  /** Logs each failure and continues with the other logs. */
+  /** Runs `work` for each log. A failure is logged, and the other logs continue. */
   async forEach(
     logs: readonly PartitionLog[],
     work: (log: PartitionLog) => Promise<unknown>,

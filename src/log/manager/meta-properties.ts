@@ -20,7 +20,7 @@ export interface MetaProperties {
   readonly clusterId: string | null
   readonly nodeId: number
   readonly directoryId: string
-  /** Default: false. */
+  /** Whether the directory may need a journal replay. Default: false. */
   readonly usesJournal?: boolean
 }
 
@@ -41,7 +41,10 @@ export function formatMetaProperties({
   return new TextEncoder().encode(lines.join('\n'))
 }
 
-/** @returns Null when a key is missing, malformed, or of another version. `directory.id` may be missing: Kafka before 3.7. */
+/**
+ * @returns Null when a key is missing, malformed, or of another version. `directory.id` is optional, because Kafka before 3.7
+ * does not write it.
+ */
 export function parseMetaProperties(
   content: Uint8Array,
 ): { clusterId: string | null; nodeId: number; directoryId: string | null; usesJournal?: true } | null {

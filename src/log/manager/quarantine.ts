@@ -30,19 +30,22 @@ const KEPT_CHECKPOINTS: readonly CheckpointName[] = [
 ]
 
 interface OpenRetry {
-  /** On the monotonic clock. */
+  /** The monotonic time from which the next attempt may run. */
   readonly dueMs: number
   readonly run: () => Promise<void>
 }
 
 export class Quarantine {
-  /** The cause for each log, by directory name. */
+  /** Why each log is quarantined, by directory name. */
   readonly errors = new Map<string, LogError>()
   /** The next attempt for each log that failed with a read error, which may be transient. */
   readonly retries = new Map<string, OpenRetry>()
-  /** For each log that has a directory: opens its valid prefix, or with `isStartOnly` a log that lacks only its oldest segments. */
+  /**
+   * A function for each log that still has a directory, which opens the log's valid prefix. With `isStartOnly`, it succeeds only
+   * if nothing but the oldest segments is missing.
+   */
   readonly salvages = new Map<string, (isStartOnly: boolean) => Promise<void>>()
-  /** Of the logs whose `partition.metadata` could be read. */
+  /** The topic IDs of the logs whose `partition.metadata` could be read. */
   readonly topicIds = new Map<string, string>()
   readonly #entries = new Map<string, ReadonlyMap<CheckpointName, OffsetEntry>>()
 
@@ -99,7 +102,7 @@ export class Quarantine {
     return errors
   }
 
-  /** Quarantines an open log that the caller closes. */
+  /** Quarantines a log that is open. The caller closes it. */
   addOpen(log: PartitionLog, error: LogError): void {
     const { topic, partition } = log
     const key = partitionKey(topic, partition)
@@ -110,7 +113,7 @@ export class Quarantine {
     this.topicIds.set(key, log.topicId)
   }
 
-  /** The log was opened, or its directory is gone. */
+  /** Removes a log from quarantine, after it was opened or its directory was removed. */
   delete(key: string): void {
     this.errors.delete(key)
     this.retries.delete(key)

@@ -1,8 +1,11 @@
 /**
- * A mirror or a restore stores a filler where its source has a transaction marker. If a log ends with one, librdkafka's position stays
- * below the end offset and kafkajs fetches it forever, so consumers get a marker instead (docs/development/faults.md MR10).
+ * Replaces a filler batch at the end of a log with a synthetic transaction marker in fetch responses (docs/development/faults.md MR10).
  *
- * Storing the markers would not cure existing copies and backups. Data plane: a read without a final filler costs one header field.
+ * A mirror or a restore stores a filler where its source has a marker. If a log ends with a filler, librdkafka's position stays
+ * below the end offset and kafkajs refetches the filler forever. Storing real markers instead would not fix existing copies and
+ * backups.
+ *
+ * Data plane: a read that does not end with a filler costs one header field.
  */
 import { hadTombstone, isFiller, replacesMarker } from '../../records/batch-filter.ts'
 import {
@@ -30,10 +33,10 @@ export function withFinalMarker(slice: LogSlice, lastStableOffset: number): read
   if (chunk === undefined || endOffset < lastStableOffset) return chunks
   const position = chunk.length - BATCH_HEADER_BYTES
   if (position < 0 || batchSizeAt(chunk, position) !== BATCH_HEADER_BYTES) return chunks
-  // Those bytes may belong to a record.
+  // Walk the batches to find the real last one: the bytes tested above may be part of a record.
   const last = [...splitBatches(chunk)].at(-1)!
   const header = readBatchHeader(last)
-  // Compaction flags each filler that it leaves at the end.
+  // Leave fillers from compaction unchanged. Compaction flags every filler that it leaves at the end of a log.
   if (!isFiller(header) || replacesMarker(header) || hadTombstone(last, 0)) return chunks
   const marker = buildEndTransactionMarker(MARKER)
   assignOffsets(marker, 0, header.baseOffset + header.lastOffsetDelta, header.leaderEpoch)

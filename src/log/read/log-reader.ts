@@ -34,10 +34,10 @@ import type { LogOffsets } from '../state/log-offsets.ts'
 const READ_BYTES_MIN = 16 * 2 ** 10
 const READ_BYTES_MAX = 4 * 2 ** 20
 
-/** More than the number of consumers and followers that usually lag on one partition. */
+/** The number of cached read positions. It exceeds the number of consumers and followers that usually lag on one partition. */
 const LOCATIONS_MAX = 64
 
-/** Each retry of a read needs another concurrent truncation or deletion. */
+/** The most attempts at one read. Each retry is caused by another concurrent truncation or deletion. */
 const ATTEMPTS_MAX = 16
 
 /** A live view of the log: the values change during a read. */
@@ -51,14 +51,14 @@ export interface ReadableLog {
 interface BatchLocation {
   readonly segment: Segment
   readonly position: number
-  /** 0 if its header was not read. */
+  /** The batch's size in bytes, or 0 if its header was not read. */
   readonly size: number
 }
 
 export class LogReader {
   readonly #log: ReadableLog
   readonly #onDamage: (error: LogError) => void
-  /** By the base offset of the batch. */
+  /** The batches at which recent reads ended, by base offset. */
   readonly #locations = new Map<number, BatchLocation>()
   #locationsGeneration = 0
 
@@ -149,7 +149,7 @@ export class LogReader {
           nextOffset = step.endOffset
         }
         if (step.excludedSize === 0) continue
-        // The offsets differ if `startOffset` lies inside the excluded batch.
+        // Cache the location only if the excluded batch begins at `nextOffset`. It does not if `startOffset` lies inside that batch.
         const next = baseOffset === nextOffset ? { segment, position, size: step.excludedSize } : null
         return finish(chunks, bytes, firstOffset, nextOffset, next)
       }
@@ -190,7 +190,7 @@ export class LogReader {
   }
 }
 
-/** @param location - Of the batch at `endOffset`, if known. */
+/** Builds the result of a read. @param location - Where the batch at `endOffset` begins, if known. */
 function finish(
   chunks: readonly Uint8Array[],
   bytes: number,

@@ -43,7 +43,7 @@ export function readPastEmpty(
     : readToNextRecord(log, slice, endOffset, bytesMax, atLeastOneBatch, lease)
 }
 
-/** The next slice with a record; the last slice, if none has one. */
+/** Reads on to the next slice that has a record. If there is none, returns the last slice. */
 async function readToNextRecord(
   log: Readable,
   empty: LogSlice,
@@ -83,7 +83,7 @@ function withoutEmpty(slice: LogSlice): LogSlice {
   return { ...slice, chunks, bytes, startOffset: baseOffsetAt(chunks[0]!, 0) }
 }
 
-/** Also true for a slice without batches, which has nothing to skip. */
+/** Whether the slice has a record. Also true for a slice without batches, where there is nothing to skip. */
 function hasRecord(slice: LogSlice): boolean {
   if (slice.bytes === 0) return true
   for (const chunk of slice.chunks) {

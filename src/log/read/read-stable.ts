@@ -27,7 +27,8 @@ export function readStable(
     lease,
   )
   if (!(reading instanceof Promise)) return withAborted(reading)
-  // Compaction, retention or truncation may have removed an entry whose records were already read.
+  // Read again if the list of aborted transactions changed meanwhile: compaction, retention or truncation may have removed an
+  // entry whose records were already read.
   return reading.then((slice) =>
     aborted.generation === generation
       ? withAborted(slice)

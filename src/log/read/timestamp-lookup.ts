@@ -25,7 +25,10 @@ import type { Segment } from '../segment/segment.ts'
 import type { CachedBatch } from '../write/tail-cache.ts'
 import type { Understated } from '../segment/timestamp-audit.ts'
 
-/** Decompression blocks the event loop. A 1 MiB batch of text rarely expands this far. */
+/**
+ * The most bytes to decompress from one batch, because decompression blocks the event loop. A 1 MiB batch of text rarely expands
+ * this far.
+ */
 const DECOMPRESSED_BYTES_MAX = 16 * 1024 * 1024
 
 export interface TimestampedOffset {
@@ -39,7 +42,7 @@ export interface TimestampedOffset {
 export interface LookupScope {
   readonly segments: readonly Segment[]
   readonly unwritten: readonly CachedBatch[]
-  /** Headers below it may understate their batch's timestamps: see `timestamp-trust.ts`. */
+  /** Batch headers below this offset may understate their records' timestamps (`timestamp-trust.ts`). */
   readonly trustedFromOffset: number
   readonly startOffset: number
   /** Exclusive. */
@@ -55,7 +58,7 @@ export async function findTimestamp(
   if (batch === null) return null
   const found = await findInBatch(batch, timestampMs, scope.startOffset)
   if (found !== null) return found.offset < scope.endOffset ? found : null
-  // The matching records of this batch are below the start offset, as after DeleteRecords.
+  // This batch's matching records are all below the start offset, as after DeleteRecords, so continue with the next batch.
   return findTimestamp({ ...scope, startOffset: lastOffsetAt(batch, 0) + 1 }, timestampMs)
 }
 
@@ -148,7 +151,8 @@ export async function findMaxTimestamp(scope: LookupScope): Promise<TimestampedO
   const found = await findTimestamp(scope, largest)
   const batch = found === null ? await findBatch(scope, largest) : null
   if (batch === null) return found
-  // Only deleted records of the log's first batch have the largest timestamp.
+  // The largest timestamp belongs only to deleted records of the first batch. Compare that batch's remaining records with the
+  // rest of the log.
   const first = await findInBatch(batch, 0, scope.startOffset, true)
   const later = await findMaxTimestamp({ ...scope, startOffset: lastOffsetAt(batch, 0) + 1 })
   return first === null || (later !== null && later.timestamp > first.timestamp) ? later : first
@@ -180,7 +184,7 @@ export async function findInBatch(
   } catch (error) {
     if (!(error instanceof RecordError)) throw error
   }
-  // The header overstates the timestamp, or the records are malformed or too large. The consumer starts at this batch.
+  // Fall back to the start of the batch: its header overstates the timestamp, or its records are malformed or too large.
   const offset = Math.max(startOffset, baseOffsetAt(batch, 0))
   return { offset, timestamp: maxTimestampAt(batch, 0), leaderEpoch }
 }

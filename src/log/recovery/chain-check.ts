@@ -22,8 +22,8 @@ export interface ValidEnd {
  * Finds the first batch whose base offset or leader epoch is inconsistent. The CRC covers neither field.
  *
  * Offsets must be contiguous. Epochs must not decrease, and must match the epoch checkpoint. A batch that does not
- * match is suspect. If the next batch has the same epoch, the checkpoint is wrong and is rebuilt. Otherwise the suspect
- * is corrupt, because an epoch is checkpointed before its first batch is written.
+ * match is suspect. If the next batch has the same epoch, the checkpoint is wrong and is rebuilt. Otherwise the suspect batch is
+ * corrupt, because an epoch is checkpointed before its first batch is written.
  */
 export class ChainCheck {
   fault: string | null = null
@@ -31,11 +31,11 @@ export class ChainCheck {
   #saved: LeaderEpochCache | null
   #nextOffset: number
   #epoch = -1
-  /** A batch below the start offset was seen. */
+  /** Whether a batch below the start offset has been seen. */
   #isBeforeStart = false
   /**
-   * Where those batches end, counted from a confirmed base offset; null before there is one. A corrupt base offset among them is
-   * left to the scrub, so that a sole replica stays online.
+   * The end offset of the batches below the start offset, computed by counting from a confirmed base offset; null until there is
+   * one. A corrupt base offset among those batches is left for the scrub to repair, so that a sole replica stays online.
    */
   #countedOffset: number | null = null
   #suspect: { readonly epoch: number; readonly fault: string } | null = null
@@ -60,7 +60,7 @@ export class ChainCheck {
     const epoch = leaderEpochAt(bytes, at)
     const endPosition = position + batchSizeAt(bytes, at)
     if (this.#nextOffset === this.#startOffset) {
-      // A corrupt base offset could put the batch on the wrong side of the start offset.
+      // Place the batch by its counted offset too, because a corrupt base offset could put it on the wrong side of the start offset.
       const isAdjacent = this.#isBeforeStart && baseOffset === this.#valid.offset
       const counted = position === 0 || isAdjacent ? this.#valid.offset : this.#countedOffset
       const countedEnd = counted === null ? null : counted + (lastOffset - baseOffset) + 1
@@ -128,7 +128,10 @@ export class ChainCheck {
   }
 }
 
-/** The first segment may hold records below the log start offset, whose epochs the checkpoint no longer lists. */
+/**
+ * Whether a lookup found no epoch because the batch precedes the checkpoint's first entry. That is normal for records below the
+ * log start offset.
+ */
 export function isBeforeFirstEpoch(epochs: LeaderEpochCache | null, savedEpoch: number): boolean {
   return savedEpoch === NO_EPOCH && epochs !== null && epochs.entries.length > 0
 }

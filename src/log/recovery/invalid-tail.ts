@@ -27,16 +27,16 @@ import { findNextBatch } from '../segment/batch-search.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { ValidEnd } from './chain-check.ts'
 
-/** Base offset, length, leader epoch and magic. The magic is never zero. */
+/** The size of a batch's first four fields: base offset, length, leader epoch and magic. The magic is never zero. */
 const PREFIX_BYTES = 17
-/** Invalid stretches that are skipped in one segment. Each costs a search. */
+/** The most invalid ranges to skip in one segment. Each one costs a search for the next valid batch. */
 const FAULTS_MAX = 1000
 
 export interface InvalidTail {
   readonly isCorrupt: boolean
   /** The end of the last valid batch after the fault, or the offset of the fault. */
   readonly endOffset: number
-  /** The leader epoch of that batch, or -1. */
+  /** The leader epoch of the last valid batch after the fault, or -1. */
   readonly leaderEpoch: number
 }
 
@@ -84,7 +84,7 @@ async function walkValid(
   return first
 }
 
-/** @param next - The position of the next valid batch in this file. */
+/** Whether an interrupted write can explain the invalid bytes. @param next - The position of the next valid batch in this file. */
 async function mayBeTorn(
   file: File,
   { position, offset }: ValidEnd,
@@ -96,11 +96,12 @@ async function mayBeTorn(
   const batchEnd = position + batchSizeAt(header, 0)
   const invalidEnd = next ?? fileBytes
   const isExpected = magicAt(header, 0) === MAGIC && baseOffsetAt(header, 0) === offset
-  // The first sector holds an intact prefix, so it was written.
+  // The header's first fields are intact, so the first sector was written. Look for a lost sector after it.
   if (isExpected && batchEnd === invalidEnd) return hasZeroSector(file, nextSectorStart(position), batchEnd)
   if (await hasZeroSector(file, position, position + PREFIX_BYTES)) return true
   if (isExpected && batchEnd > invalidEnd) {
-    // Either the length has changed, or the batch is unfinished and `next` lies inside one of its values.
+    // Either the length field is corrupt, or the batch is unfinished and `next` lies inside one of its record values. The CRC
+    // tells which.
     if (await hasCrc(file, position, invalidEnd, crcAt(header, 0))) return false
     return batchEnd > fileBytes || hasZeroSector(file, position, batchEnd)
   }

@@ -64,7 +64,7 @@ import { type RecoveredTransactions, recoverTransactions } from './transaction-r
 
 export interface RecoveryOptions {
   readonly config: LogConfig
-  /** Records below it were synced before the last shutdown. */
+  /** Records below this offset were synced before the last shutdown. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
   readonly isLogStartSaved?: boolean | undefined
@@ -108,7 +108,7 @@ export function recoverLog(ports: LogDependencies, options: RecoveryOptions): Pr
   return recover(ports, options, false)
 }
 
-/** @param isReplayed - The journal's batches have been appended. */
+/** @param isReplayed - Whether the journal's batches have already been appended. */
 async function recover(
   ports: LogDependencies,
   options: RecoveryOptions,
@@ -128,7 +128,8 @@ async function recover(
     ports.clock.monotonicMs(),
     new Set(found.names),
   )
-  // A clean shutdown leaves no log that ends below its start. Such an entry is from another topic of this name, or corrupt.
+  // Ignore a checkpointed start offset beyond the end of a cleanly closed log: it is corrupt, or belongs to an earlier topic of
+  // this name.
   const isStartWrong =
     options.wasClosedCleanly &&
     segments.length > 0 &&
@@ -141,7 +142,7 @@ async function recover(
   const savedEpochs = await readEpochCheckpoint(ports)
   if (options.isLogStartSaved === true) {
     const isCertain = hasLostFirstSegment(found, savedStartOffset, recoveryPoint)
-    // The epoch checkpoint is a second witness, for when the log start offset checkpoint is the file that was lost.
+    // Also derive the start offset from the epoch checkpoint, in case the log start offset checkpoint was lost.
     const startOffset = Math.max(savedStartOffset, savedEpochs?.[0]?.startOffset ?? Infinity)
     if (isCertain || startOffset < Math.min(logStartOffset, recoveryPoint)) {
       const missing = `the segment file for offsets ${savedStartOffset} to ${logStartOffset} is missing`
@@ -256,7 +257,10 @@ async function endsAt(
   )
 }
 
-/** A clean start loads no closed segment, so only the listing can show that one is missing. */
+/**
+ * Whether an index file has no segment. Startup after a clean shutdown reads no closed segment, so this is the only sign that one
+ * is missing.
+ */
 function hasIndexWithoutSegment(names: readonly string[], baseOffsets: readonly number[]): boolean {
   const present = new Set(baseOffsets)
   return names.some((name) => name.endsWith(OFFSET_INDEX_SUFFIX) && !present.has(Number.parseInt(name, 10)))
@@ -277,7 +281,7 @@ async function findValidEnd(
   await checkSegmentBoundaries(ports, segments, firstIndex, options)
   const first = segments[firstIndex]!
   let position = await first.probeBelow(startOffset)
-  // The batches that a deferred snapshot would have covered rebuild the producer state, so their CRCs are checked too.
+  // If the producer snapshot was deferred, the batches since the last snapshot are replayed, so check their CRCs too.
   const replayOffset = Math.max(first.baseOffset, snapshots.findLast((offset) => offset <= startOffset) ?? 0)
   if (position > 0 && replayOffset < startOffset) {
     const { position: replayPosition } = await first.scan(
@@ -430,7 +434,7 @@ async function snapshotProducers(
   }
 }
 
-/** The last segment ends below the log start offset if the log was being restarted at a higher offset. */
+/** Whether the segment ends below the log start offset. The last segment does so if a full truncation to a higher offset was interrupted. */
 async function isBelow(segment: Segment, logStartOffset: number): Promise<boolean> {
   if (segment.baseOffset >= logStartOffset) return false
   await segment.load()
@@ -476,9 +480,9 @@ async function recoverEpochs(
     const isOld = await endsInLaterEpoch(segments, saved.at(-1)?.epoch ?? NO_EPOCH, logEndOffset)
     if (!isOld && (await matchesFirstBatches(segments, epochs))) {
       const coversLogStart = logEndOffset === logStartOffset || epochs.epochAt(logStartOffset) !== NO_EPOCH
-      // Deleted records can reappear if the log start offset is not checkpointed, as in the metadata log. Rebuild their
-      // epochs from the batches. Otherwise a leader would make followers that have only those epochs truncate
-      // everything.
+      // Rebuild the epochs from the batches if the checkpoint does not cover the log start. That happens when deleted records
+      // reappear because the log start offset is not checkpointed, as in the metadata log. A leader without those epochs would
+      // make followers that have no later epoch truncate everything.
       return coversLogStart ? epochs : replayEpochs(segments, [], firstOffset, logEndOffset)
     }
   }

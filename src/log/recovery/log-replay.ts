@@ -138,9 +138,9 @@ export async function replayProducers(
 export interface Replay {
   readonly state: ProducerState
   readonly startOffset: number
-  /** For the aborts below `startOffset`. */
+  /** The snapshot's checksums of the transaction indexes, which cover the aborted transactions below `startOffset`. */
   readonly indexChecksums: ProducerSnapshot['indexChecksums']
-  /** The aborts from `startOffset` on. */
+  /** The transactions that were aborted from `startOffset` on. */
   readonly aborted: AbortedTransaction[]
 }
 
@@ -156,7 +156,7 @@ export async function replayFromSnapshot(
   const state = snapshot?.state ?? new ProducerState(producerCountMax)
   const nowMs = ports.clock.monotonicMs()
   const startOffset = snapshot?.offset ?? segments[0]!.baseOffset
-  // The markers of the snapshot's open transactions may have been in the deleted segments after it.
+  // If segments after the snapshot were deleted, forget its open transactions, whose markers may have been in those segments.
   if (startOffset < segments[0]!.baseOffset) state.forgetTransactions(startOffset)
   const aborted: AbortedTransaction[] = []
   let batches = 0
@@ -226,8 +226,8 @@ export async function replayEpochs(
 }
 
 /**
- * Whether an epoch checkpoint that ends with `epoch` is an old copy. That takes two later batches: the CRC does not cover a batch's
- * epoch, so a single one may be the corrupt party.
+ * Whether the log continues in an epoch later than `epoch`, which shows that a checkpoint ending with `epoch` is outdated. Two
+ * such batches are required: the CRC does not cover a batch's epoch, so a single batch may itself be corrupt.
  */
 export async function endsInLaterEpoch(
   segments: readonly Segment[],

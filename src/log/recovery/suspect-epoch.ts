@@ -1,7 +1,7 @@
 /**
- * A last batch that alone contradicts the leader epoch checkpoint. The CRC does not cover a batch's epoch, so either the batch is
- * corrupt or the checkpoint is an old copy. The log cannot tell which; the broker decides from the partition's metadata
- * (docs/development/faults.md ST-3).
+ * Handles a log in which only the last batch contradicts the leader epoch checkpoint. The CRC does not cover a batch's epoch, so
+ * either the batch is corrupt or the checkpoint is an old copy. The log cannot tell which; the broker decides from the
+ * partition's metadata (docs/development/faults.md ST-3).
  */
 import type { FileSystem } from '../../env/index.ts'
 import { assignOffsets } from '../../records/batch-header.ts'
@@ -12,7 +12,7 @@ import type { Segment } from '../segment/segment.ts'
 import type { SuspectEpoch } from '../state/epoch-store.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
-/** Null unless `epochs` differ from the saved ones at the last batch, but not at the one before it. */
+/** Describes the last batch if it is the only one at which `epochs` differs from the `saved` checkpoint. Otherwise returns null. */
 export async function findSuspectEpoch(
   segments: readonly Segment[],
   saved: readonly EpochEntry[],
@@ -24,7 +24,7 @@ export async function findSuspectEpoch(
     const both = [savedEpochs.epochAt(offset), epochs.epochAt(offset)]
     return !both.includes(NO_EPOCH) && both[0] !== both[1]
   }
-  // A single batch overrules the checkpoint only at the start of a segment.
+  // Recovery lets a single batch override the checkpoint only if that batch starts a segment, so check just that case.
   if (last === undefined || !differsAt(last.baseOffset) || differsAt(last.baseOffset - 1)) return null
   let count = 0
   await last.scan(0, false, () => ++count < 2)
@@ -33,7 +33,7 @@ export async function findSuspectEpoch(
   return { offset, batchEpoch: epochs.epochAt(offset), checkpointEpoch: savedEpochs.epochAt(offset) }
 }
 
-/** Gives the batch the checkpoint's epoch. The log must be closed. @throws {FileError} */
+/** Overwrites the suspect batch's leader epoch with the checkpoint's. The log must be closed. @throws {FileError} */
 export async function restoreEpoch(
   files: FileSystem,
   directory: string,

@@ -1,6 +1,6 @@
 /**
- * Decides whether recovery has lost synced records of a log, and secures the evidence before any of it is truncated: the
- * incomplete marker first, then a copy of the invalid tail. Control plane.
+ * Decides whether recovery has lost synced records of a log. Before anything is truncated, it writes the marker that flags the
+ * log as incomplete, and then saves a copy of the invalid tail. Control plane.
  */
 import type { JournaledWrites, StoredEntry } from '../journal/journal-reader.ts'
 import { LogError } from '../log-error.ts'
@@ -16,7 +16,7 @@ export interface LossEvidence {
   /** The entries that replay is about to append. */
   readonly replayed: readonly StoredEntry[]
   readonly isJournalDamaged: boolean
-  /** The same for the copy of its entries in the log's directory. */
+  /** Whether the copy of journal entries in the log's own directory is damaged. */
   readonly isSavedJournalDamaged: boolean
   readonly isSalvaged: boolean
 }
@@ -75,7 +75,7 @@ function mayMissEntries(
   endOffset: number,
   { journaled }: LossEvidence,
 ): boolean {
-  // The first write of a segment never goes to the journal.
+  // An empty log lost nothing with the journal, because the first write of a segment never goes there.
   if (end.fault === null && segments.length === 1 && segments[0]!.writtenBytes === 0) return false
   return journaled?.isAfterDamage !== true || journaled.entries.at(-1)!.endOffset > endOffset
 }

@@ -23,7 +23,7 @@ import { replayFromSnapshot } from './log-replay.ts'
 export interface RecoveredTransactions {
   readonly producers: ProducerState
   readonly aborted: AbortedTransactions
-  /** The next checkpoint must run even if nothing is appended. */
+  /** Whether the index files need rewriting, so that the next checkpoint must run even if nothing is appended. */
   readonly areIndexesStale: boolean
 }
 
@@ -71,7 +71,7 @@ export async function recoverTransactions(
   return { producers: tail.state, aborted, areIndexesStale }
 }
 
-/** Also removes the files whose segments are gone. */
+/** Reads the transaction indexes, and removes those whose segments are gone. */
 async function readIndexes(
   ports: LogDependencies,
   segments: readonly Segment[],

@@ -13,10 +13,10 @@ import {
 } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
 
-/** A swap that has completed step 2. */
+/** An interrupted swap whose new segment has already been renamed to `.swap` (step 2). */
 export interface UnfinishedSwap {
   readonly baseOffset: number
-  /** Old segments that begin below it must be removed. */
+  /** The end offset of the new segment. Old segments that begin below this offset must be removed. */
   readonly endOffset: number
   /** Name of the swap file. */
   readonly name: string

@@ -2,8 +2,8 @@
  * The scrub operations of one log: verify a segment, repair it, and serve batches to a replica that is repairing its own.
  * `services/scrub/` schedules them. Control plane.
  *
- * Invariant (docs/development/faults.md D11): finding corruption here does not set `PartitionLog.damage`. That would have the whole replica
- * replaced, although it may hold the only valid copy of other batches.
+ * Invariant (docs/development/faults.md D11): finding corruption here does not set `PartitionLog.damage`. Setting it would cause
+ * the whole replica to be refetched, although this replica may hold the only valid copy of other batches.
  */
 import type { LogCompaction } from '../cleanup/compaction.ts'
 import type { LogCore } from '../log-core.ts'
@@ -27,7 +27,7 @@ export interface ValidBatches {
   readonly endOffset: number
 }
 
-/** What the scrub changes in its log, apart from segments. */
+/** The parts of its log, other than segments, that the scrub changes. */
 export interface ScrubHost {
   readonly compaction: LogCompaction
   markDamaged(error: LogError): void
@@ -37,7 +37,7 @@ export interface ScrubHost {
 export class LogScrub {
   readonly #core: LogCore
   readonly #host: ScrubHost
-  /** By the most recent verification of each segment. */
+  /** The fault that the most recent verification found in each segment. */
   readonly #faults = new WeakMap<Segment, SegmentFault>()
 
   constructor(core: LogCore, host: ScrubHost) {
@@ -100,7 +100,7 @@ export class LogScrub {
     const endPosition = cursor.position + SCRUB_READ_BYTES
     while (!cursor.isAtEnd && cursor.position < endPosition) {
       const batch = await cursor.batch()
-      // A large batch comes alone, because it may be too large to send, or leave no room for others in a message.
+      // Return a large batch only on its own, because it may be too large to send, or leave no space for other batches in the message.
       if (typeof batch === 'string' || (batches.length > 0 && batch.length > SCRUB_READ_BYTES)) break
       batches.push(batch)
       cursor.advance(batch)
@@ -108,12 +108,12 @@ export class LogScrub {
     return { batches, endOffset: Math.max(offset, cursor.offset) }
   }
 
-  /** Has the whole replica fetched again (ST-2). Call it only when another replica is known to be complete. */
+  /** Marks the log as damaged, so that the whole replica is refetched (ST-2). Call it only when another replica is known to be complete. */
   replaceLog(fault: SegmentFault): void {
     this.#host.markDamaged(fault.error)
   }
 
-  /** Every segment was verified or repaired, so corruption that an earlier read reported is gone. */
+  /** Clears the corruption that an earlier read reported. Call it after every segment has been verified or repaired. */
   markRepaired(): void {
     this.#host.clearDamage()
   }

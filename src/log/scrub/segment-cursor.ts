@@ -1,6 +1,6 @@
 /**
- * Walks the batches of a segment that may be corrupt or partly unreadable. Damage is a result, not an exception, and the
- * caller can step over it. Control plane.
+ * Walks the batches of a segment that may be corrupt or partly unreadable. Damage is returned rather than thrown, so that the
+ * caller can skip it. Control plane.
  *
  * Invariant: bytes are returned only if the log was not truncated and the segment not replaced since the cursor was created,
  * so a race with truncation, retention or compaction is never mistaken for corruption (docs/development/faults.md D11).
@@ -19,10 +19,10 @@ import { BATCH_BYTES_MAX } from '../segment/batch-scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import { NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
-/** Bytes of one read, and so the granularity of throttling. */
+/** The size of one read, which is also the granularity of throttling. */
 export const SCRUB_READ_BYTES = 2 ** 18
 
-/** Waits as long as reading `bytes` may take. Resolves early when `signal` aborts. */
+/** Waits for the time that the rate limit allots to reading `bytes`. Resolves early when `signal` aborts. */
 export type Throttle = (bytes: number, signal?: AbortSignal) => Promise<void>
 
 /** The log changed or closed during a scrub. Nothing is known about the segment, and nothing was changed. */
@@ -35,7 +35,7 @@ export class SegmentCursor {
   /** Where the next batch is expected in the file, and its base offset. */
   position = 0
   offset: number
-  /** Null for a segment that is still being written. */
+  /** The segment's end offset, or null if it is still being written. */
   readonly endOffset: number | null
   readonly #core: LogCore
   readonly #throttle: Throttle

@@ -1,6 +1,7 @@
 /**
  * Rewrites one corrupt segment from its own valid batches and, for each damaged one, a copy from another replica. The new file
- * replaces the old one through the swap of compaction, so a crash leaves one of them (docs/development/faults.md ST-12). Control plane.
+ * replaces the old one by the same swap that compaction uses, so a crash leaves either the old or the new file
+ * (docs/development/faults.md ST-12). Control plane.
  *
  * Invariants (D11):
  * - The segment is replaced only when every batch of the new file is valid. No valid local batch is dropped.
@@ -29,7 +30,7 @@ import type { LogCore } from '../log-core.ts'
 import type { Segment } from '../segment/segment.ts'
 import { SCRUB_READ_BYTES, ScrubInterrupted, SegmentCursor, type Throttle } from './segment-cursor.ts'
 
-/** Another replica. It returns whole batches from the one that holds `offset`, or null if it cannot. */
+/** Reads from another replica: whole batches from the one that holds `offset`, or null if the replica cannot provide them. */
 export type RepairSource = (offset: number, signal: AbortSignal) => Promise<Uint8Array | null>
 
 export type RepairResult =
@@ -53,7 +54,7 @@ export class SegmentRepair {
   readonly #core: LogCore
   readonly #segment: Segment
   readonly #options: RepairOptions
-  /** The most recent response by base offset, because damage usually spans neighbouring batches. */
+  /** The batches of the most recent response, by base offset. They are cached because damage usually spans neighbouring batches. */
   #copies = new Map<number, Uint8Array>()
 
   constructor(core: LogCore, segment: Segment, options: RepairOptions) {
@@ -67,7 +68,7 @@ export class SegmentRepair {
    * @throws {ScrubInterrupted} @throws {FileError} If the disk is full. @throws {LogError} `LOG_FAILED`.
    */
   async run(fault: { readonly position: number; readonly offset: number }): Promise<RepairResult> {
-    // Without a copy of the first damaged batch, there is no point in copying the segment up to it.
+    // First check that a replica has the first damaged batch, before spending time on copying the segment up to that batch.
     const probe = this.#openCursor()
     probe.position = fault.position
     probe.offset = fault.offset
@@ -91,7 +92,7 @@ export class SegmentRepair {
       })
       return result
     } finally {
-      // Best effort: the next repair or the next startup removes what is left under that name.
+      // Best effort: the next repair or the next startup removes a leftover file.
       await writer.discard(ports.files, this.#core.state.kind === 'failed').catch(() => undefined)
     }
   }
@@ -106,7 +107,7 @@ export class SegmentRepair {
     if (signal.aborted) throw new ScrubInterrupted()
   }
 
-  /** Only a closed segment below the recovery point can be swapped. */
+  /** Rolls the segment if it is active, and checkpoints the log: only a closed segment below the recovery point can be swapped. */
   async #closeSegment(): Promise<void> {
     const core = this.#core
     await core.maintain('Cannot repair a segment of', async () => {
@@ -137,7 +138,7 @@ export class SegmentRepair {
     return { kind: 'repaired', batchCount }
   }
 
-  /** @returns An empty array if the damage is past the segment's last batch, where nothing needs a copy. */
+  /** Fetches a copy of the damaged batch at the cursor. @returns An empty array if the damage is past the segment's last batch. */
   async #findCopy(cursor: SegmentCursor): Promise<Uint8Array | Failure> {
     const { offset } = cursor
     if (offset === cursor.endOffset) return new Uint8Array(0)
@@ -163,7 +164,7 @@ export class SegmentRepair {
     const isDeleted = lastOffsetAt(copy, 0) < this.#core.offsets.start
     const isOriginal = !this.#options.mayBeCompacted && !showsCompaction(copy)
     if (isOriginal && (expectedEpoch !== null || isDeleted)) return true
-    // Otherwise the damaged bytes must identify it: either the stored CRC or the bytes it covers have survived.
+    // Otherwise accept the copy only if it matches the damaged bytes, either in the stored CRC or in all bytes that the CRC covers.
     const damaged = await cursor.bytes(copy.length)
     if (damaged === null) return false
     return (
@@ -172,7 +173,7 @@ export class SegmentRepair {
     )
   }
 
-  /** A failed write leaves the device in an unknown state, whichever file it was for (D4). */
+  /** Runs a write, and fails the log on a device error: the device's state is then unknown, whichever file was written (D4). */
   async #guardWrite<T>(task: () => Promise<T>): Promise<T> {
     try {
       return await task()

@@ -18,7 +18,7 @@ const READ_BYTES = 2 ** 20
 /** The read size without `verifies`. */
 const HEADER_READ_BYTES = 2 ** 16
 
-/** No request frame can carry a larger batch, so a larger length is corrupt. */
+/** The largest plausible batch. No request frame can carry more, so a larger length is corrupt. */
 export const BATCH_BYTES_MAX = 2 ** 28
 
 export interface ScanResult {

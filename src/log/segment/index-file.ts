@@ -13,10 +13,10 @@ import { FileError } from '../../env/index.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'
 import type { PooledDirectory } from '../fs/file-pool.ts'
 
-/** Entries in memory above which the owner should flush: 16 MiB of log at the usual interval. */
+/** The number of in-memory entries at which the index should be flushed. At the default index interval, they cover 16 MiB of log. */
 const FLUSH_ENTRIES = 4096
 
-/** A search in the file narrows down to this many entries by single reads, then reads them at once: 4 to 6 KiB. */
+/** A binary search in the file reads single entries until this many remain, and then reads the rest at once (4 to 6 KiB). */
 const READ_ENTRIES = 512
 
 /** The index does not match its log or cannot be read, and must be rebuilt. */
@@ -38,15 +38,15 @@ export class IndexFile {
   #fileCount: number
   #tail: Uint8Array
   #tailCount = 0
-  /** The file may hold more than `#fileCount` entries: truncate it before the next append. */
+  /** Whether the file may hold more than `#fileCount` entries, and must be truncated before the next append. */
   #isFileLonger = false
-  /** The file may have changes that a power cut would undo. */
+  /** Whether the file may have unsynced changes. */
   #needsSync: boolean
   /** Whether the file is known to exist. */
   #hasFile: boolean
   #flushing: Promise<void> | null = null
 
-  /** @param fileBytes - Null if there is no file. One that ends within an entry is torn or foreign, and is ignored. */
+  /** @param fileBytes - The file's size, or null if there is no file. A file that ends within an entry is invalid, and is ignored. */
   constructor(
     files: FileSystem,
     pool: PooledDirectory,
@@ -94,7 +94,7 @@ export class IndexFile {
   }
 
   /**
-   * Finds the last entry that `isAtOrBelow`, which must hold for a prefix of the entries only.
+   * Finds the last entry for which `isAtOrBelow` is true. The predicate must be true for a prefix of the entries and false after it.
    *
    * @returns Its index and a copy of its bytes, or null when it holds for none.
    * @throws {IndexDamagedError} If the file is shorter than it should be, or cannot be read. @throws {FileError}
@@ -127,7 +127,8 @@ export class IndexFile {
   }
 
   /**
-   * Whether each entry in the file is above zero and above the one before. A power cut can keep a later write and lose an earlier one.
+   * Whether the file's entries are non-zero and strictly ascending. They may not be after a power cut, which can keep a later
+   * write and lose an earlier one.
    *
    * @throws {IndexDamagedError | FileError} As `findLast`.
    * @internal
@@ -146,7 +147,7 @@ export class IndexFile {
     return true
   }
 
-  /** Keeps the first `count` entries. Only while no flush runs. */
+  /** Keeps the first `count` entries. Must not be called during a flush. */
   truncate(count: number): void {
     if (count >= this.#fileCount) {
       this.#tailCount = Math.min(this.#tailCount, count - this.#fileCount)
@@ -157,13 +158,13 @@ export class IndexFile {
     this.#isFileLonger = true
   }
 
-  /** Discards the file's entries as invalid and keeps those in memory. Only while no flush runs. */
+  /** Discards the file's entries as invalid and keeps those in memory. Must not be called during a flush. */
   forgetFile(): void {
     this.#isFileLonger ||= this.#fileCount > 0
     this.#fileCount = 0
   }
 
-  /** The file was synced by a clean shutdown, and has not been written since. */
+  /** Records that a clean shutdown synced the file, and that it has not been written since. */
   markSynced(): void {
     this.#needsSync = false
   }
@@ -187,7 +188,7 @@ export class IndexFile {
     this.#needsSync ||= this.#isFileLonger || count > 0
     try {
       if (this.#isFileLonger) await file.truncate(this.#fileCount * this.entryBytes)
-      this.#isFileLonger = true // until the append has succeeded
+      this.#isFileLonger = true // Cleared once the append has succeeded.
       if (count > 0) await file.append([this.#tail.slice(0, count * this.entryBytes)])
       this.#fileCount += count
       this.#tail = this.#tail.slice(count * this.entryBytes)
@@ -200,7 +201,7 @@ export class IndexFile {
     } finally {
       await file.close()
     }
-    await this.#pool.retire(this.path) // a pooled handle may predate the file
+    await this.#pool.retire(this.path) // A pooled handle may refer to an earlier file at this path.
   }
 
   async #readEntries(first: number, count: number): Promise<Uint8Array> {

@@ -27,16 +27,16 @@ export interface LogFiles {
   readonly snapshots: readonly number[]
   /** Base offsets of transaction indexes, ascending. */
   readonly transactionIndexes: readonly number[]
-  /** Names that no live log has: unfinished atomic writes, indexes without a segment. */
+  /** The names of leftover files, such as unfinished atomic writes and indexes without a segment. */
   readonly leftovers: readonly string[]
-  /** Journal entries were saved here while the log could not be opened. */
+  /** Whether journal entries were saved here while the log could not be opened. */
   readonly hasSavedJournal: boolean
   readonly hasIncompleteMarker: boolean
   /** The whole directory listing. */
   readonly names: readonly string[]
 }
 
-/** Files with unknown names appear only in `names`: they belong to the user. */
+/** Lists and classifies a log's files. Files with unknown names belong to the user, and appear only in `names`. */
 export async function listLogFiles(
   files: FileSystem,
   directory: string,
@@ -66,8 +66,8 @@ export async function listLogFiles(
 }
 
 /**
- * Whether a segment file is missing before the first one. Retention saves the log start offset before it removes a segment, except on
- * a full disk, so the checkpoint alone is no proof: the segment's index must have been left behind too.
+ * Whether the log's oldest segment file was lost. A first segment above the checkpointed start offset does not prove that,
+ * because on a full disk retention deletes before it saves the offset. The lost segment's index must also still exist.
  */
 export function hasLostFirstSegment(
   { baseOffsets, leftovers }: LogFiles,

@@ -21,7 +21,7 @@ export interface OffsetIndexEntry {
   readonly position: number
 }
 
-/** Both values must exceed those of the last entry. */
+/** Appends an entry. Both values must exceed those of the last entry. */
 export function addOffsetEntry(index: IndexFile, relativeOffset: number, position: number): void {
   const place = index.extend()
   setInt32At(place.bytes, place.position, relativeOffset)
@@ -37,12 +37,12 @@ export async function findOffsetEntry(
   return found === null ? null : decode(found.bytes)
 }
 
-/** Entry `at`, below `index.count`. */
+/** Reads entry number `at`, which must be below `index.count`. */
 export async function offsetEntryAt(index: IndexFile, at: number): Promise<OffsetIndexEntry> {
   return decode(await index.entryAt(at))
 }
 
-/** Keeps the entries of batches that begin below `position`. Only while no flush runs. */
+/** Keeps the entries of batches that begin below `position`. Must not be called during a flush. */
 export async function truncateOffsetIndex(index: IndexFile, position: number): Promise<void> {
   const found = await index.findLast((entries, at) => uint32At(entries, at + 4) < position)
   index.truncate(found === null ? 0 : found.index + 1)

@@ -1,5 +1,6 @@
 /**
- * The age of the active segment, from stored data, so that a restart does not reset `segment.ms` or `max.compaction.lag.ms`.
+ * Estimates the age of the active segment from file times and from record timestamps, so that a restart does not reset
+ * `segment.ms` or `max.compaction.lag.ms`.
  *
  * File times are lost when a directory is copied, and producers may omit or backdate record timestamps. The larger of the
  * two estimates counts, because an overestimate only rolls one segment early. Control plane.
@@ -25,7 +26,7 @@ export async function activeSegmentAgeMs(
   const active = segments.at(-1)!
   if (active.sizeBytes === 0) return 0
   const modifiedMs = async (path: string): Promise<number | undefined> => (await files.stat(path))?.modifiedMs
-  // A roll writes this snapshot. Without it, the last write before the segment existed is the estimate.
+  // Estimate the creation time from the snapshot that the roll wrote, or else from the last write before the segment existed.
   const createdMs =
     (snapshots.includes(active.baseOffset)
       ? await modifiedMs(`${directory}/${offsetFileName(active.baseOffset, SNAPSHOT_SUFFIX)}`)

@@ -73,7 +73,7 @@ export class SegmentList {
     return this.#segments.shift()!
   }
 
-  /** The precondition of `replace`, for a caller that changes files first. */
+  /** Asserts the precondition of `replace`. For a caller that changes files before it calls `replace`. */
   assertReplaceable(old: readonly Segment[], cleaned: Segment): void {
     const first = this.#segments.indexOf(old[0]!)
     assert(
@@ -90,7 +90,7 @@ export class SegmentList {
     this.#segments.splice(this.#segments.indexOf(old[0]!), old.length, cleaned)
   }
 
-  /** The segment's file was renamed to `path`. */
+  /** Records that the segment's file was renamed to `path`. */
   moved(segment: Segment, path: string): void {
     this.#generation++
     segment.path = path

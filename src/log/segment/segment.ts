@@ -75,18 +75,21 @@ export class Segment {
   offsetOfMaxTimestamp: number
   /** The writer's handle, while it has one. */
   appendFile: File | null = null
-  /** It holds written bytes that are not synced. */
+  /** Whether the segment holds written bytes that are not synced. */
   needsSync = false
-  /** Its empty file has a durable name, so its first write needs no directory sync. @internal */
+  /** Whether the empty file's name is already durable, so that the first write needs no directory sync. @internal */
   isNameSynced = false
-  /** The file may extend past `writtenBytes`: a write is in flight or has failed, or a truncation is unfinished. */
+  /** Whether the file may extend past `writtenBytes`, because a write is in flight or has failed, or a truncation is unfinished. */
   mayBeTorn = false
   /** The CRC of its `.txnindex`, or null if it has none: see `transaction-index.ts`. */
   transactionIndexCrc: number | null = null
 
   readonly #ports: SegmentPorts
   readonly #indexIntervalBytes: number
-  /** Its share of `segment.jitter.ms`, 0 to 1. A hash of the path, so that a restart keeps it. */
+  /**
+   * The fraction of `segment.jitter.ms` that applies to this segment, from 0 to 1. It is a hash of the path, so it stays the same
+   * after a restart.
+   */
   readonly #jitterShare: number
   #audit: TimestampAudit | null = null
   #bytesSinceIndexEntry = 0
@@ -150,7 +153,10 @@ export class Segment {
     return new Segment(ports, baseOffset, config, nowMs, sizes)
   }
 
-  /** Corrects `maxTimestampMs` and the time index, which follow the batch headers. */
+  /**
+   * Finds the batches whose headers understate their timestamps. `maxTimestampMs` and the time index rely on the headers, and so
+   * miss those batches.
+   */
   get audit(): TimestampAudit {
     this.#audit ??= new TimestampAudit(this, this.#ports.clock)
     return this.#audit
@@ -309,11 +315,11 @@ export class Segment {
     await this.timeIndex.flush(syncs)
   }
 
-  /** Loads run one at a time: concurrent ones would add the same entries twice. */
+  /** Applies `change` and reloads the indexes, after any load in progress. Concurrent loads would add the same entries twice. */
   #loadAfter(change: () => Promise<void> | void, trustsTimes: boolean): Promise<void> {
     const before = this.#loading
     const loading = (async () => {
-      await before?.catch(() => undefined) // reported to the caller of that load
+      await before?.catch(() => undefined) // The error goes to the caller of that earlier load.
       await change()
       await this.#load(trustsTimes)
     })()
@@ -337,7 +343,7 @@ export class Segment {
     await this.#indexFrom(0)
   }
 
-  /** @returns False if the last entries do not match the log. */
+  /** Resumes indexing from the last index entries. @returns False if those entries do not match the log. */
   async #resume(trustsTimes: boolean): Promise<boolean> {
     const count = this.offsetIndex.count
     if (count === 0) return false
@@ -393,7 +399,10 @@ export class Segment {
     })
   }
 
-  /** @param loaded - The load whose indexes proved invalid. Another reader may have started a new one since. */
+  /**
+   * Rebuilds invalid indexes. @param loaded - The load that produced them. If another reader has started a new load since, that
+   * one is awaited instead.
+   */
   async #rebuild(loaded: Promise<void>): Promise<void> {
     if (this.#loading !== loaded) return this.load()
     if (this.appendFile !== null || this.writtenBytes < this.sizeBytes) {
@@ -450,7 +459,10 @@ export class Segment {
   }
 }
 
-/** The active segment is never compacted, so it must roll within `max.compaction.lag.ms`. */
+/**
+ * The age at which a segment rolls. In a compacted log it is capped at `max.compaction.lag.ms`, because the active segment is
+ * never compacted.
+ */
 export function segmentMsMax(config: LogConfig): number {
   return config.isCompacted ? Math.min(config.segmentMs, config.maxCompactionLagMs) : config.segmentMs
 }

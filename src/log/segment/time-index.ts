@@ -41,7 +41,7 @@ export async function lastTimeEntry(index: IndexFile): Promise<TimeIndexEntry | 
   return index.count === 0 ? null : decode(await index.entryAt(index.count - 1))
 }
 
-/** Keeps the entries of batches that lie below `relativeOffset`. Only while no flush runs. */
+/** Keeps the entries of batches that lie below `relativeOffset`. Must not be called during a flush. */
 export async function truncateTimeIndex(index: IndexFile, relativeOffset: number): Promise<void> {
   const found = await index.findLast((entries, at) => uint32At(entries, at + 8) < relativeOffset)
   index.truncate(found === null ? 0 : found.index + 1)

@@ -3,7 +3,7 @@
  *
  * The first release stored `maxTimestamp` as producers sent it: Sarama leaves it unset, and kafka-go sends the last record's.
  * Such batches are not rewritten, because replicas must hold the same bytes, and the time index follows the headers. The audit
- * decodes the records once per process and keeps one entry per step that has such batches. Control plane.
+ * decodes the records once per process and keeps one entry for each 1 MiB step that contains such batches. Control plane.
  */
 import { sleep } from '../../base/wait.ts'
 import type { Clock } from '../../env/index.ts'

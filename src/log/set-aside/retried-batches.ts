@@ -1,9 +1,10 @@
 /**
- * Finds the set-aside files whose batches the log holds again under a later leader epoch, because their producers retried them.
+ * Finds the set-aside files that are redundant because their producers resent all the batches, which the log now holds under a
+ * later leader epoch.
  * Control plane.
  *
  * A retry can land at another offset, so batches are compared by producer, sequence and content. Every batch of a file needs its
- * own committed match. Whatever cannot be compared within the bounds counts as missing, so its file is reported and kept.
+ * own committed match. A batch that cannot be compared within the size limits counts as missing, so its file is reported and kept.
  *
  * Retention and compaction later remove the matches. The result is therefore stored beside the file, in `<its name>.retried`:
  *
@@ -26,13 +27,16 @@ import type { SetAsideFile } from './set-aside-store.ts'
 
 const SUFFIX = '.retried'
 const STORED_MATCH = /^(\d+) (\d+)\n$/
-/** Producers retry only what they have in flight, so a larger file holds other records too. */
+/**
+ * The largest set-aside file that is compared. Producers retry only what they have in flight, so a larger file must hold other
+ * records too.
+ */
 const FILE_BYTES_MAX = 64 * 2 ** 20
-/** Batches that are searched for in all files together, at about 100 bytes each. */
+/** The most batches that are searched for at once, over all files. Each takes about 100 bytes of memory. */
 const BATCHES_MAX = 100_000
-/** Retries come soon after the leader change. The search for a file ends after this much of the log. */
+/** How much of the log is searched for one file's batches. Retries arrive soon after the leader change. */
 const SEARCH_BYTES_MAX = 256 * 2 ** 20
-/** One call stops after reading this much, because DescribeLogDirs waits for it. The next continues. */
+/** The most bytes that one `find` call reads, because DescribeLogDirs waits for it. The next call continues the search. */
 const CALL_BYTES_MAX = 64 * 2 ** 20
 const READ_BYTES = 2 ** 20
 
@@ -43,7 +47,7 @@ export interface SearchedLog {
   read(start: number, end: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice>
 }
 
-/** A place in one history of a log. */
+/** A log position, identified by its leader epoch and end offset. */
 export interface EpochOffset {
   readonly leaderEpoch: number
   readonly endOffset: number
@@ -53,7 +57,7 @@ export interface Candidate {
   readonly file: SetAsideFile
   readonly log: SearchedLog
   readonly highWatermark: number
-  /** Whether the log still has the history that ends there. */
+  /** Whether the log still contains the given position, and so has not been truncated below it. */
   readonly hasReached: (place: EpochOffset) => boolean
 }
 
@@ -65,7 +69,7 @@ interface Ports {
 }
 
 interface Search {
-  /** How often each batch is still missing. Null if the search was abandoned. */
+  /** For each batch identity, the number of copies not yet found in the log. Null if the search was abandoned. */
   missing: Map<string, number> | null
   lastMatch: EpochOffset | null
   nextOffset: number
@@ -75,9 +79,9 @@ interface Search {
 
 export class RetriedBatches {
   readonly #ports: Ports
-  /** By the path of the set-aside file. */
+  /** The state of each search, by the path of its set-aside file. */
   readonly #searches = new Map<string, Search>()
-  /** Its callers are requests and one periodic task, which have bounds of their own. */
+  /** Serializes the `find` calls. It needs no limit, because its callers (requests and one periodic task) are already bounded. */
   readonly #queue = new SerialQueue(Infinity, true)
   #bytesLeft = 0
 
@@ -107,7 +111,7 @@ export class RetriedBatches {
     return found
   }
 
-  /** A failure leaves the file reported, and the next call tries again. */
+  /** Runs `work` and only logs I/O and format errors. The file then still counts as not restored, and the next call tries again. */
   async #attempt(path: string, work: () => Promise<void>): Promise<void> {
     await work().catch((error: unknown) => {
       if (!(error instanceof FileError || error instanceof LogError || error instanceof RecordError))
@@ -158,7 +162,7 @@ export class RetriedBatches {
     return isValid(search) ? search : null
   }
 
-  /** @returns Null if the search has to wait for a later call. */
+  /** Starts a search, or loads its stored result. @returns Null if the search has to wait for a later call. */
   async #begin({ file, log, hasReached }: Candidate): Promise<Search | null> {
     const fresh = { lastMatch: null, nextOffset: 0, readBytes: 0, isStored: false }
     const bytes = await readCache(this.#ports.files, file.path + SUFFIX)
@@ -174,7 +178,7 @@ export class RetriedBatches {
     return { ...fresh, missing: await this.#readBatches(file), nextOffset }
   }
 
-  /** @returns Null if the file is too large, or may stand for records that it does not have intact. */
+  /** Counts the file's batches by identity. @returns Null if the file is too large, or if some of its records may be missing or damaged. */
   async #readBatches(file: SetAsideFile): Promise<Map<string, number> | null> {
     if (file.bytes > FILE_BYTES_MAX) return null
     this.#bytesLeft -= file.bytes
@@ -211,8 +215,8 @@ function match(search: Search, missing: Map<string, number>, chunk: Uint8Array):
 }
 
 /**
- * Leaves out what a leader assigns: the offset, the epoch and the append time. A coordinator builds a new
- * marker when it retries.
+ * A key that is equal for a batch and its retry. It omits what the leader assigns: the offset, the epoch and the append time. A
+ * marker is identified only by producer and outcome, because a coordinator builds a new marker when it retries.
  */
 function identityOf(bytes: Uint8Array, position: number): string {
   const header = readBatchHeader(bytes, position)

@@ -1,4 +1,4 @@
-/** The bytes of a log from one position on, as `SetAsideStore` takes them. */
+/** Lists the file ranges from a position in one segment to the end of the log, for `SetAsideStore.save`. */
 import type { Segment } from '../segment/segment.ts'
 import type { ByteRange } from './set-aside-store.ts'
 

@@ -1,5 +1,5 @@
 /**
- * The name of a set-aside file, which is all that is stored about it:
+ * The name of a set-aside file, which preserves bytes that were removed from a log. The name holds all of the file's metadata:
  *
  *   <start offset>-<end offset>.<leader epoch>.<time>.<cause>.set-aside
  *
@@ -15,14 +15,14 @@ export interface SetAsideName {
   readonly startOffset: number
   /** Exclusive. Invalid bytes at the end may hold later offsets. */
   readonly endOffset: number
-  /** Of the last valid batch, or -1. */
+  /** The leader epoch of the last valid batch, or -1. */
   readonly leaderEpoch: number
   /** When it was set aside, in ms since the epoch. */
   readonly timeMs: number
   readonly cause: SetAsideCause
 }
 
-/** For the bytes of a journal. */
+/** The placeholder offsets and epoch in the name of a set-aside journal file. */
 export const NO_OFFSETS = { startOffset: 0, endOffset: 0, leaderEpoch: -1 } as const
 
 const NAME = /^(\d{20})-(\d{20})\.(-1|\d{1,10})\.(\d{1,16})\.(torn|corrupt|truncated)\.set-aside$/

@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - A copy is durable, under its final name, before `save` resolves. The caller removes the original afterwards.
- * - Nothing is removed here. The broker bounds the files, because it knows which have another copy (`kept-data.ts`).
+ * - Nothing is removed here. The broker limits the files' total size, because it knows which records have another copy (`kept-data.ts`).
  * - A copy takes at most half of the free space, and never waits for space.
  *
  * Control plane.
@@ -22,7 +22,7 @@ export interface SetAsideFile extends SetAsideName {
   readonly bytes: number
 }
 
-/** Bytes of one file. */
+/** A range of bytes in one file. */
 export interface ByteRange {
   readonly path: string
   readonly startPosition: number
@@ -33,10 +33,10 @@ export type SetAsideRequest = Omit<SetAsideName, 'timeMs'>
 
 export class SetAsideStore {
   readonly #files = new Map<string, SetAsideFile>()
-  /** Each log has at most one request waiting. */
+  /** Serializes the copies. It needs no limit, because each log has at most one request waiting. */
   readonly #queue = new SerialQueue(Infinity)
 
-  /** Counts the set-aside files among the entries of `directory`. */
+  /** Registers the set-aside files among the entries of `directory`. */
   async adopt(files: FileSystem, directory: string, names: readonly string[]): Promise<void> {
     for (const name of names) {
       const parsed = parseSetAsideName(name)
@@ -47,12 +47,12 @@ export class SetAsideStore {
     }
   }
 
-  /** The directory was deleted or renamed with its files. */
+  /** Forgets the files of a directory that was deleted or renamed. */
   forget(directory: string): void {
     for (const path of this.#files.keys()) if (path.startsWith(`${directory}/`)) this.#files.delete(path)
   }
 
-  /** Oldest first, without the files that an operator has removed. */
+  /** Lists the set-aside files, oldest first, omitting those that an operator has removed. */
   async list(files: FileSystem): Promise<SetAsideFile[]> {
     for (const path of [...this.#files.keys()])
       if ((await files.stat(path)) === null) this.#files.delete(path)
@@ -110,12 +110,12 @@ export class SetAsideStore {
     })
   }
 
-  /** Renames a corrupt journal file of `directory`, which needs no space. @throws {FileError} */
+  /** Sets a corrupt journal file aside by renaming it, which needs no disk space. @throws {FileError} */
   keepJournal(ports: LogPorts, directory: string, path: string): Promise<void> {
     return this.keepFile(ports, directory, { ...NO_OFFSETS, cause: 'corrupt' }, path)
   }
 
-  /** @internal Renames a whole file of `directory`, if it exists. That needs no space. @throws {FileError} */
+  /** @internal Sets a whole file aside by renaming it, if it exists. That needs no disk space. @throws {FileError} */
   keepFile(ports: LogPorts, directory: string, request: SetAsideRequest, path: string): Promise<void> {
     const { files } = ports
     return this.#queue.run(async () => {

@@ -18,16 +18,16 @@ import { SmallRolls } from './small-rolls.ts'
 
 /** The reserve is at most this share of the volume: 1 MiB of 8 MiB. */
 const VOLUME_SHARE_MAX = 1 / 8
-/** The warning level is the smaller of these. */
+/** The warning level is this multiple of the reserve, or `WARNING_VOLUME_SHARE` of the volume if that is smaller. */
 const WARNING_RESERVES = 8
 const WARNING_VOLUME_SHARE = 1 / 4
-/** Writes resume only with this share of the reserve to spare, so that the state does not flap. */
+/** Writes resume only when the free space exceeds the reserve by this fraction of it, so that the state does not flap. */
 const RESUME_SHARE = 1 / 8
-/** The space is measured again when logs have written this share of the available space: indexes and the journal are not counted. */
+/** Free space is measured again once logs have written this fraction of it, because the estimate omits indexes and the journal. */
 const REMEASURE_SHARE = 1 / 4
 /** Rejected writes cause a measurement at most this often. */
 const MEASURE_PAUSE_MS = 100
-/** Enough for the checkpoints of 10,000 partitions. */
+/** The maximum size of the reserve file, which is enough for the checkpoints of 10,000 partitions. */
 const FILE_BYTES_MAX = 4 * 2 ** 20
 
 /** `low`: below the warning level. `full`: client writes are rejected. */
@@ -48,11 +48,11 @@ export class DiskReserve {
   readonly #ports: LogPorts
   readonly #directory: string
   readonly #bytesMax: number
-  /** 0 until the first measurement, and if the volume does not report its size. */
+  /** The effective size of the reserve. It is 0 until the first measurement, and if the volume does not report its size. */
   #reserveBytes = 0
   #state: SpaceState = 'ok'
   #fullSinceMs = 0
-  /** The last measurement, less what logs have written since it began. */
+  /** The estimated free space: the last measurement, minus what logs have written since that measurement began. */
   #freeBytes = Infinity
   #remeasureBelowBytes = -Infinity
   #writtenBytes = 0
@@ -96,7 +96,7 @@ export class DiskReserve {
       this.#measureAfterRejection()
       return false
     }
-    // Before this write is counted, because the measurement may not see it.
+    // Start a measurement before counting this write, so that the write is subtracted from a result that may not include it.
     if (this.#freeBytes < this.#remeasureBelowBytes) this.measureSoon()
     this.#freeBytes -= bytes
     this.#writtenBytes += bytes
@@ -109,12 +109,12 @@ export class DiskReserve {
     return this.#measuring
   }
 
-  /** A failure leaves the estimate as it is. */
+  /** Starts a measurement in the background. If it fails, the estimate stays unchanged. */
   measureSoon(): void {
     if (this.#bytesMax > 0 && this.#measuring === null) this.measure().catch(() => undefined)
   }
 
-  /** Measures, and gives the reserve file its size if there is space. @returns A failure of the device, or null. */
+  /** Measures the free space, and grows the reserve file to its full size if there is enough. @returns A device failure, or null. */
   async maintain(): Promise<FileError | null> {
     // Not every file system reports its space; the reserve then stays as it is.
     if (this.#bytesMax > 0 && (await this.measure().catch(() => null)) === null) return null

@@ -2,7 +2,10 @@
 import { type Clock, FileError } from '../../env/index.ts'
 import type { DiskReserve } from './disk-reserve.ts'
 
-/** The pause between two handovers grows with the time that the disk has been full: all replicas may be, and each handover writes metadata. */
+/**
+ * The pause between two leadership handovers, as a fraction of the time that the disk has been full. It grows because all
+ * replicas may be full, and each handover writes metadata.
+ */
 const HANDOVER_PAUSE_SHARE = 1 / 4
 const HANDOVER_PAUSE_MS_MIN = 2000
 const HANDOVER_PAUSE_MS_MAX = 60_000
@@ -10,11 +13,11 @@ const HANDOVER_PAUSE_MS_MAX = 60_000
 export class LogSpace {
   readonly #clock: Clock
   readonly #reserve: DiskReserve
-  /** A coordinator's log, which may use the reserve. */
+  /** Whether this is a coordinator's log, which may use the reserve. */
   readonly #isInternal: boolean
   #isRejecting = false
   #handoverAtMs = -Infinity
-  /** A batch was rejected or rolled back, and none was written since. */
+  /** Whether a batch was rejected or rolled back, and none has been written since. */
   #hasFailed = false
   /** The base offset of the last segment for which `admitsSmallRoll` was true. */
   #smallRollOffset: number | null = null
@@ -56,7 +59,7 @@ export class LogSpace {
     return true
   }
 
-  /** A write of any kind has found the disk full. @internal */
+  /** Records that a write of any kind has found the disk full. @internal */
   diskWasFull(): void {
     this.#reserve.smallRolls.diskWasFull()
   }
@@ -68,7 +71,7 @@ export class LogSpace {
     throw new FileError('FILE_NO_SPACE', `Cannot append to ${path}: the disk is full up to its reserve`, path)
   }
 
-  /** A write has found the disk full. A coordinator's next attempt gets space from the reserve file. */
+  /** Handles a write that found the disk full. For a coordinator's log, it shrinks the reserve file so that the next attempt has space. */
   writeFailed(bytes: number, onFailed: (error: unknown) => void): void {
     this.#hasFailed = true
     this.diskWasFull()

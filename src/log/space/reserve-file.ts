@@ -7,15 +7,18 @@ import { isResourceExhausted, isUnreadable } from '../fs/atomic-file.ts'
 import { RESERVE_FILE } from '../fs/file-names.ts'
 import type { LogPorts } from '../log-config.ts'
 
-/** Beyond the size of the failed write: the file system also allocates blocks of its own. */
+/** Extra space to release beyond the size of the failed write, because the file system also allocates blocks of its own. */
 const SLACK_BYTES = 16 * 2 ** 10
-/** After a release or a failed attempt to grow. A quota is full although the volume reports free space. */
+/**
+ * How long the file must not grow after a release or a failed attempt to grow. A disk quota can be exhausted although the volume
+ * reports free space.
+ */
 const GROWTH_PAUSE_MS = 10_000
 
 export class ReserveFile {
   readonly #ports: LogPorts
   readonly #path: string
-  /** Each writer has at most one request waiting. */
+  /** Serializes changes of the file. It needs no limit, because each writer has at most one request waiting. */
   readonly #queue = new SerialQueue(Infinity)
   /** Null until the file's size has been read. */
   #size: number | null = null
@@ -31,7 +34,10 @@ export class ReserveFile {
     this.#path = `${directory}/${RESERVE_FILE}`
   }
 
-  /** Gives the file this size, if it need not grow by more than `spareBytes`. @returns Whether it changed. @throws {FileError} If the device fails. */
+  /**
+   * Resizes the file to `size`, unless that would grow it by more than `spareBytes`. @returns Whether it changed. @throws
+   * {FileError} If the device fails.
+   */
   resize(size: number, spareBytes: number): Promise<boolean> {
     const { clock, files } = this.#ports
     return this.#run(async (current) => {
@@ -49,7 +55,7 @@ export class ReserveFile {
   /**
    * Frees space for a write of `bytes`.
    *
-   * @param isEssential - The write may take all of the file. Others leave half of it.
+   * @param isEssential - If true, the whole file may be released. Otherwise half of it is kept.
    * @param seenCount - `releaseCount` before the write. Concurrent writes fail together, and one release may suffice for all.
    * @returns Whether anything was freed since then. @throws {FileError} If the device fails.
    */
@@ -72,7 +78,7 @@ export class ReserveFile {
     })
   }
 
-  /** The directory has failed or is about to be unlocked. Resolves when the file is no longer in use. */
+  /** Stops all changes, because the directory has failed or is about to be unlocked. Resolves when the file is no longer in use. */
   stop(): Promise<void> {
     this.#isStopped = true
     return this.#queue.idle()
@@ -106,7 +112,7 @@ export class ReserveFile {
   }
 }
 
-/** A file system that compresses would store zeros in no space. */
+/** Generates pseudo-random content, because zeros would take no space on a compressing file system. */
 function incompressibleBytes(size: number): Uint8Array {
   const words = new Int32Array(Math.ceil(size / 4))
   for (let index = 0, word = size | 1; index < words.length; index++) {

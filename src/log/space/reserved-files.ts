@@ -17,12 +17,15 @@ import type { ReserveFile } from './reserve-file.ts'
 /** `essential` may use all of the reserve file, `useful` half of it. */
 type Priority = 'essential' | 'useful' | null
 
-/** Retention needs a snapshot before it can free space, and a new leader needs its epoch checkpoint and any `restoreEpoch`. */
+/**
+ * The temporary files whose writes have `useful` priority. Retention needs a snapshot before it can free space, and a new leader
+ * needs its epoch checkpoint and any segment that `restoreEpoch` rewrites.
+ */
 const USEFUL_SUFFIXES = [SNAPSHOT_SUFFIX, EPOCH_CHECKPOINT, LOG_SUFFIX].map(
   (suffix) => suffix + TEMPORARY_SUFFIX,
 )
 
-/** @param isRecovering - Whether its logs are being opened. */
+/** @param isRecovering - Whether the data directory's logs are still being opened. */
 export function withReserve(
   files: FileSystem,
   reserve: ReserveFile,
@@ -68,7 +71,7 @@ export function withReserve(
         RetryingFile.wrap(file, mode === 'create', retry),
       )
     },
-    // A rename deletes a log or completes an atomic write. It needs space if its directory must grow.
+    // Renames are essential, because they delete logs and complete atomic writes. A rename needs space if the directory must grow.
     rename: (from, to) => retrying('essential')(0, () => files.rename(from, to)),
     stat: (path) => files.stat(path),
     list: (directory) => files.list(directory),
@@ -82,11 +85,11 @@ export function withReserve(
 
 type Retry = <T>(bytes: number, attempt: () => Promise<T>, undo?: () => Promise<void>) => Promise<T>
 
-/** Changes run one at a time, because a failed append is truncated before it is repeated. */
+/** A file that retries its changes on a full disk. Changes run one at a time, because a failed append is truncated before it is repeated. */
 class RetryingFile implements File {
   readonly #file: File
   readonly #retry: Retry
-  /** Bounded by the callers, which await their writes. */
+  /** Serializes the changes. It needs no limit, because callers await their writes. */
   readonly #changes = new SerialQueue(Infinity)
   #size: number
   /** An append has failed permanently, and the file may be longer than `#size` until it is truncated. */

@@ -1,6 +1,7 @@
 /**
  * Limits how often the logs of one directory roll a small segment that a trim has emptied. Such a roll costs several syncs and
- * frees little, and Kafka Streams trims every partition to its end twice a minute. An operator's occasional trim fits the burst.
+ * frees little, and Kafka Streams trims every partition to its end twice a minute. The limit allows a burst of `BURST_COUNT`
+ * rolls, which covers an operator's occasional trim.
  */
 import type { Clock } from '../../env/index.ts'
 
@@ -29,7 +30,10 @@ export class SmallRolls {
     return true
   }
 
-  /** A directory without a reserve learns of a full disk only from a failed write. */
+  /**
+   * Lifts the limit for `FULL_DISK_MS` after a write has found the disk full. Without a disk reserve, that is the only sign of a
+   * full disk.
+   */
   diskWasFull(): void {
     this.#unlimitedUntilMs = this.#clock.monotonicMs() + FULL_DISK_MS
   }

@@ -12,10 +12,13 @@ import { formatEpochCheckpoint } from '../fs/checkpoint-file.ts'
 import { EPOCH_CHECKPOINT } from '../fs/file-names.ts'
 import type { LeaderEpochCache } from './leader-epoch-cache.ts'
 
-/** `absent`: there is no file, and no epoch to save. `stale`: it is missing or differs from the log. */
+/**
+ * The state of the epoch checkpoint file. `absent`: there is no file, and no epoch to save. `stale`: the file is missing or
+ * differs from the log.
+ */
 export type EpochFileState = 'current' | 'absent' | 'stale'
 
-/** A last batch that alone contradicts the file. */
+/** Describes a log's last batch when it is the only one whose leader epoch contradicts the epoch checkpoint. */
 export interface SuspectEpoch {
   /** The base offset of the batch and of its segment, which holds no other batch. */
   readonly offset: number
@@ -25,7 +28,10 @@ export interface SuspectEpoch {
 
 export class EpochStore {
   readonly cache: LeaderEpochCache
-  /** While it is set, the file is evidence, and only an append or a change of the epochs may replace it. @internal */
+  /**
+   * The batch that contradicts the checkpoint file, if any. While this is set, the file is kept as evidence: only an append or a
+   * change of the epochs may replace it. @internal
+   */
   suspect: SuspectEpoch | null = null
   readonly #files: FileSystem
   readonly #directory: string
@@ -43,7 +49,7 @@ export class EpochStore {
     this.#isDirty = isDirty
   }
 
-  /** The cache has changes that no pending save will write. */
+  /** Whether the cache has changes that no pending save will write. */
   get isDirty(): boolean {
     return this.#isDirty
   }
@@ -75,7 +81,7 @@ export class EpochStore {
   save(): Promise<void> {
     this.#isDirty = false
     this.suspect = null
-    const previous = this.#saving.catch(() => undefined) // Its own caller gets the error.
+    const previous = this.#saving.catch(() => undefined) // The error goes to the caller of that earlier save.
     this.#saving = previous.then(async () => {
       try {
         await this.#lanes.run(() =>
@@ -96,7 +102,7 @@ export class EpochStore {
 
   /** Resolves when no save is pending. */
   async settle(): Promise<void> {
-    await this.#saving.catch(() => undefined) // Its own caller gets the error.
+    await this.#saving.catch(() => undefined) // The error goes to the caller of `save`.
   }
 
   #changed(hasChanged: boolean): boolean {

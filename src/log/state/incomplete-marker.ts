@@ -2,7 +2,7 @@
  * An empty file that marks a log as possibly missing synced records. It has no content to corrupt, and needs no data
  * block.
  *
- * Invariant: it is durable before the evidence of the loss is truncated or renamed. Control plane.
+ * Invariant: the marker is durable before the damaged bytes that revealed the loss are truncated or renamed. Control plane.
  */
 import type { FileSystem } from '../../env/index.ts'
 import { INCOMPLETE_MARKER } from '../fs/file-names.ts'

@@ -33,22 +33,22 @@ export class LogOffsets {
     return this.#end
   }
 
-  /** Records below it may be acknowledged. */
+  /** Records below this offset may be acknowledged. */
   get durableEnd(): number {
     return this.#durableEnd
   }
 
-  /** Records below it are synced, and recovery does not check them. */
+  /** Records below this offset are synced, and recovery does not check them. */
   get recoveryPoint(): number {
     return this.#recoveryPoint
   }
 
-  /** Records below it are compacted; 0 if unknown. A wrong value only costs space: see `compaction-pass.ts`. */
+  /** Records below this offset are compacted; 0 if unknown. A wrong value only costs space: see `compaction-pass.ts`. */
   get cleanedEnd(): number {
     return this.#cleanedEnd
   }
 
-  /** Other replicas may have the records below it, so rolling those back needs a new leader epoch. */
+  /** The end of the records that other replicas may have. Rolling back below this offset requires a new leader epoch. */
   get exposedEnd(): number {
     return this.#exposedEnd
   }
@@ -66,7 +66,7 @@ export class LogOffsets {
     return true
   }
 
-  /** Stops at the log end offset. @returns Whether the offset moved. */
+  /** Advances the log start offset, at most to the log end offset. @returns Whether it moved. */
   advanceStart(offset: number): boolean {
     const start = Math.min(offset, this.#end)
     if (start <= this.#start) return false
@@ -83,7 +83,7 @@ export class LogOffsets {
     this.#check()
   }
 
-  /** A truncation may have overtaken the compaction pass, so this stops at the log end offset. */
+  /** Records how far the log is compacted. Capped at the log end offset, because the log may have been truncated during the pass. */
   cleanedTo(offset: number): void {
     this.#cleanedEnd = Math.min(offset, this.#end)
   }
@@ -101,7 +101,7 @@ export class LogOffsets {
     this.truncateTo(Math.min(this.#end, offset))
   }
 
-  /** Call `lowerRecoveryPoint` first. */
+  /** Lowers the end offsets to `offset`. Call `lowerRecoveryPoint` first. */
   truncateTo(offset: number): void {
     this.#end = offset
     this.#durableEnd = Math.min(this.#durableEnd, offset)

@@ -17,7 +17,10 @@ import {
 import { findBatchFault } from '../../records/batch-validator.ts'
 import type { ProducerState } from './producer-state.ts'
 
-/** @param fetched - Not validated yet. Invalid batches give false, and the append rejects them. */
+/**
+ * Whether the fetched batches show that this replica missed a marker. @param fetched - Not validated yet. For invalid batches the
+ * result is false, and the append rejects them.
+ */
 export function hasMissedMarker(producers: ProducerState, fetched: Uint8Array): boolean {
   if (!hasEmptyBatch(fetched)) return false
   const open = new Set<number>()

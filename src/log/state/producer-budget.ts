@@ -2,9 +2,9 @@
  * Bounds the producer state of a broker's logs without evicting a producer that may still retry
  * (docs/development/faults.md TX-5, X25).
  *
- * Every log is assured a few producers, and takes any more from a shared budget. When a log or the budget nears its
- * limit, logs with more than that evict the producers that have been idle for `RETRY_WINDOW_MS`. If that is not enough,
- * their leaders reject new producers with a retriable error: evicting an active one would store its retry twice.
+ * Every log is guaranteed a few producers, and further ones count against a shared budget. When a log or the budget nears its
+ * limit, logs above the guaranteed count evict the producers that have been idle for `RETRY_WINDOW_MS`. If that is not enough,
+ * their leaders reject new producers with a retriable error: if an active producer were evicted, its retry would be stored twice.
  */
 import type { Clock, Logger } from '../../env/index.ts'
 import type { ProducerState } from './producer-state.ts'
@@ -12,23 +12,30 @@ import type { ProducerState } from './producer-state.ts'
 export interface ProducerLimits {
   readonly baseCount: number
   readonly logCountMax: number
-  /** Producers beyond `baseCount`, of all logs together. */
+  /** The limit on the producers beyond each log's `baseCount`, summed over all logs. */
   readonly sharedCountMax: number
 }
 
 /** The heap that one producer takes in one log: 270 bytes with one batch, 420 with five. It also takes 55 bytes in each snapshot. */
 export const PRODUCER_BYTES = 300
-/** A broker replaces `sharedCountMax` by what fits `memory.producers.max.bytes`. */
+/** The default limits. A broker replaces `sharedCountMax` with the number that fits into `memory.producers.max.bytes`. */
 const LIMITS: ProducerLimits = { baseCount: 8, logCountMax: 200_000, sharedCountMax: 4_000_000 }
-/** Beyond the budget, this part of it is divided evenly, so that a flood of producers stops only the logs that it writes. */
+/**
+ * The fraction of the budget that is divided evenly among the logs as a guarantee on top of the budget, so that a flood of
+ * producers blocks only the logs that it writes to.
+ */
 const ASSURED_SHARE = 0.1
-/** More than twice the default `delivery.timeout.ms` of Kafka's Java client, and librdkafka's default. */
+/**
+ * How long a producer may still retry after its last append. This equals librdkafka's default `delivery.timeout.ms`, and is more
+ * than twice the Java client's.
+ */
 export const RETRY_WINDOW_MS = 300_000
-/** Idle producers are evicted from this fraction of a limit, so that the limit itself is rarely reached. */
+/** Eviction of idle producers starts at this fraction of a limit, so that the limit itself is rarely reached. */
 const TRIM_SHARE = 0.9
 /**
- * The idle time of a loaded producer is unknown, so none can be evicted for `RETRY_WINDOW_MS` after startup. Until then, this part
- * of the budget is free beside them, within a multiple of the budget that repeated restarts cannot exceed.
+ * The fraction of the budget that is kept free for new producers after startup. Loaded producers cannot be evicted for
+ * `RETRY_WINDOW_MS`, because their idle time is unknown. The total is capped at `STARTUP_FACTOR_MAX` times the budget, even after
+ * repeated restarts.
  */
 const STARTUP_FREE_SHARE = 0.25
 const STARTUP_FACTOR_MAX = 3
@@ -38,9 +45,9 @@ export class ProducerBudget {
   readonly #clock: Clock
   readonly #logger: Logger
   #limits: ProducerLimits
-  /** As of the last `trim`. */
+  /** The number of logs at the last `trim`. */
   #logCount = Infinity
-  /** As of the last `trim`, plus the producers that were admitted since. */
+  /** The producers that count against the shared budget: the count at the last `trim`, plus those admitted since. */
   #sharedCount = 0
   #startedAtMs = -Infinity
   #startupExtraCount = 0
@@ -54,7 +61,7 @@ export class ProducerBudget {
   }
 
   /**
-   * @internal Call it at startup, with the state of every log.
+   * @internal Sets the memory budget. Call it at startup, with the state of every log.
    * @param overdraftBytes - What active producers may take beyond the budget before new ones are rejected.
    */
   limitTo(bytes: number, loaded: readonly ProducerState[], overdraftBytes = 0): void {
@@ -67,12 +74,12 @@ export class ProducerBudget {
     this.#startupExtraCount = Math.max(0, Math.floor(neededCount - countMax))
   }
 
-  /** @internal The producers by which the budget is larger while those that were loaded cannot be evicted. */
+  /** @internal How many extra producers the budget allows after startup, while the loaded producers cannot be evicted. */
   get startupExtraCount(): number {
     return this.#startupExtraCount
   }
 
-  /** @internal The producers that each log may have, whatever the others hold. */
+  /** @internal The number of producers that each log may have, regardless of how many the other logs have. */
   get assuredCount(): number {
     const { baseCount, sharedCountMax } = this.#limits
     return Math.max(baseCount, Math.floor((sharedCountMax * ASSURED_SHARE) / this.#logCount))
@@ -99,7 +106,7 @@ export class ProducerBudget {
   }
 
   /**
-   * Call periodically with the state of every log.
+   * Evicts idle producers where a limit is near. Call it periodically with the state of every log.
    *
    * @param isNeeded - Whether to evict idle producers although the budget is not low.
    */

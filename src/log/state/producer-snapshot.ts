@@ -38,13 +38,13 @@ const toSafeNumber = (value: bigint): number | null =>
 export interface SnapshotIdentity {
   readonly topicId: string
   readonly partition: number
-  /** The snapshot covers the batches below it. */
+  /** The snapshot covers the batches below this offset. */
   readonly offset: number
 }
 
 export interface ProducerSnapshot {
   readonly state: ProducerState
-  /** They cover every abort marker below the snapshot. Null in a file that Kafka wrote. */
+  /** Checksums of the transaction indexes, covering every abort marker below the snapshot's offset. Null in a file that Kafka wrote. */
   readonly indexChecksums: readonly IndexChecksum[] | null
 }
 

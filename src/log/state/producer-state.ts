@@ -7,7 +7,7 @@
  * Invariants (P1, P2):
  * - The state is a function of the batches passed to `update`, on every replica and after every recovery. Eviction
  *   depends only on offsets. Expiry by time is the one exception.
- * - `check` changes nothing, and the caller applies the batch in the same turn (TX-3).
+ * - `check` changes nothing, and the caller applies the batch in the same event loop turn (TX-3).
  * - Sequences wrap from 2^31 - 1 to 0.
  *
  * Data plane: a batch allocates nothing unless its producer is new.
@@ -20,10 +20,10 @@ import type { MarkerOutcome } from '../../records/control-batch.ts'
 import type { AbortedTransaction } from '../transactions/aborted-transactions.ts'
 import { OpenTransactions } from '../transactions/open-transactions.ts'
 
-/** The maximum number of in-flight requests of an idempotent Kafka client. */
+/** The number of batches remembered per producer, which is the most requests that an idempotent Kafka client has in flight. */
 export const BATCHES_KEPT = 5
 
-/** Eviction removes one producer in this many, so that its scan is rare. */
+/** Each eviction removes one tenth of the producer limit, so that its scan runs rarely. */
 const EVICTED_SHARE = 10
 const SEQUENCE_MAX = 2 ** 31 - 1
 const EPOCH_MAX = 2 ** 15 - 1
@@ -77,10 +77,10 @@ export class ProducerEntry {
   lastTimestampMs = -1
   /** The monotonic time of its last append, or of startup. It is not replicated or stored. */
   lastSeenMs: number
-  /** @internal The restricted user who is charged for it on this broker. It is not replicated or stored. */
+  /** @internal The restricted user whose limit this producer counts against on this broker. Not replicated or stored. */
   owner: string | null = null
   count = 0
-  /** Grows with `count`, because in a log with very many producers most write only once. */
+  /** The ring of batches, four numbers each. It grows on demand, because in a log with very many producers most write only once. */
   #fields = [NaN, NaN, NaN, NaN]
   /** The slot of the oldest batch. It is 0 until `#fields` has its full size. */
   #oldest = 0
@@ -144,7 +144,7 @@ export class ProducerEntry {
 export class ProducerState {
   readonly transactions = new OpenTransactions()
   readonly #entries = new Map<number, ProducerEntry>()
-  /** Has no entry of 0. */
+  /** The number of producers charged to each restricted user. Users without any have no entry. */
   #countsByOwner: Map<string, number> | null = null
   #countMax: number
 
@@ -296,7 +296,7 @@ export class ProducerState {
     return aborted
   }
 
-  /** Ends the open transactions of an outdated snapshot: their batches up to `offset` are no longer in the log. */
+  /** Ends all open transactions without a marker, because the log no longer has the batches up to `offset` that ended them. */
   forgetTransactions(offset: number): void {
     if (this.transactions.firstOpenOffset === Infinity) return
     for (const entry of this.#entries.values()) this.#endTransaction(entry, offset, null)

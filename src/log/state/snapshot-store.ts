@@ -11,13 +11,16 @@ import { offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 
 const BETWEEN_SEGMENTS_KEPT = 2
 
-/** The default index interval. Recovery already checks this much before the recovery point, so replaying it adds no risk. */
+/**
+ * The most bytes of log that may follow the last snapshot when a checkpoint skips writing one. This is the default index
+ * interval: recovery already checks that much before the recovery point, so replaying it adds no risk.
+ */
 export const DEFERRED_SNAPSHOT_BYTES_MAX = 4096
 
 export class SnapshotStore {
-  /** The last snapshot of a checkpoint in this process, and its position in the segment that was active. @internal */
+  /** The offset of the last snapshot that a checkpoint wrote in this process, and the size of the active segment at that time. @internal */
   checkpointed: { readonly offset: number; readonly position: number } | null = null
-  /** The last checkpoint wrote no snapshot. @internal */
+  /** Whether the last checkpoint skipped its snapshot. @internal */
   isDeferred = false
   readonly #files: FileSystem
   readonly #logger: Logger
@@ -61,7 +64,7 @@ export class SnapshotStore {
     return true
   }
 
-  /** For state that cannot be rebuilt from the log. @throws {FileError} Also if the disk is full. */
+  /** Writes a snapshot whose state cannot be rebuilt from the log. @throws {FileError} Unlike `write`, also if the disk is full. */
   async writeRequired(offset: number, bytes: Uint8Array): Promise<void> {
     await writeAtomically(this.#files, this.#directory, offsetFileName(offset, SNAPSHOT_SUFFIX), bytes)
     this.#offsets.add(offset)
@@ -74,7 +77,7 @@ export class SnapshotStore {
     return removed
   }
 
-  /** Removes the snapshots that recovery no longer needs. @param baseOffsets - Those of the segments. */
+  /** Removes the snapshots that recovery no longer needs. @param baseOffsets - The base offsets of the log's segments. */
   async prune(baseOffsets: ReadonlySet<number>): Promise<void> {
     const between = this.offsets.filter((offset) => !baseOffsets.has(offset)).sort((a, b) => b - a)
     const excess = new Set(between.slice(BETWEEN_SEGMENTS_KEPT))

@@ -2,13 +2,13 @@
  * The offset from which a log's batch headers have a correct `maxTimestamp`. Below it, retention and lookups by time consult
  * `segment/timestamp-audit.ts` (docs/development/faults.md D10).
  *
- * It starts at Infinity, drops to the log end offset once only validated batches can arrive, and drops further as a background
+ * The offset starts at Infinity, drops to the log end offset once only validated batches can arrive, and drops further as a background
  * audit finds segments correct, newest first. It describes the partition's offsets, so truncation does not change it.
  */
 import type { SegmentList } from '../segment/segment-list.ts'
 import type { LogOffsets } from './log-offsets.ts'
 
-/** Limits the background audit to about 50 MiB/s. */
+/** The pause between audit steps, which limits the background audit to about 50 MiB/s. */
 const PAUSE_MS = 20
 
 export class TimestampTrust {
@@ -26,7 +26,7 @@ export class TimestampTrust {
     return this.#trustedFromOffset
   }
 
-  /** Every batch appended from now on has been validated by its leader. */
+  /** Trusts the headers from the current log end offset on. Call it once leaders validate every batch that can arrive. */
   trustNewBatches(): void {
     this.#trustedFromOffset = Math.min(this.#trustedFromOffset, this.#offsets.end)
   }

@@ -12,7 +12,7 @@ export interface AbortedTransaction {
   readonly firstOffset: number
   /** The offset of the abort marker. */
   readonly lastOffset: number
-  /** No transaction that ends later has a record below it. */
+  /** The last stable offset after this abort: no transaction that ends later has a record below it. */
   readonly lastStableOffset: number
 }
 
@@ -64,7 +64,7 @@ export class AbortedTransactions {
   }
 }
 
-/** @param entries - In the order of their markers. */
+/** Counts the transactions whose markers are below `offset`. @param entries - Sorted by marker offset. */
 export function countEndingBelow(entries: readonly AbortedTransaction[], offset: number): number {
   let low = 0
   let high = entries.length

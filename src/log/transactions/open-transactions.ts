@@ -10,9 +10,9 @@ export interface UnreplicatedTransaction {
 }
 
 export class OpenTransactions {
-  /** First offsets, in insertion order, which is ascending. */
+  /** The first offsets of the open transactions, in ascending order. */
   readonly #open = new Set<number>()
-  /** Ascending in both offsets. */
+  /** Ended transactions whose markers may not be replicated yet, in offset order. */
   readonly #unreplicated: UnreplicatedTransaction[] = []
   #firstOpenOffset = Infinity
 
@@ -25,7 +25,7 @@ export class OpenTransactions {
     return this.#unreplicated
   }
 
-  /** @param firstOffset - Above that of every open transaction. */
+  /** @param firstOffset - Must be higher than the first offset of every open transaction. */
   begin(firstOffset: number): void {
     this.#open.add(firstOffset)
     this.#firstOpenOffset = Math.min(this.#firstOpenOffset, firstOffset)
@@ -33,7 +33,8 @@ export class OpenTransactions {
 
   end(firstOffset: number, markerOffset: number): void {
     this.#open.delete(firstOffset)
-    // An older transaction ends later, so it holds the last stable offset back for longer.
+    // Track only the oldest open transaction. If an older one is still open, that one holds back the last stable offset for
+    // longer anyway.
     if (firstOffset !== this.#firstOpenOffset) return
     this.#unreplicated.push({ firstOffset, markerOffset })
     this.#firstOpenOffset = this.#open.values().next().value ?? Infinity
@@ -45,7 +46,7 @@ export class OpenTransactions {
     for (const transaction of unreplicated) this.#unreplicated.push(transaction)
   }
 
-  /** Every transaction with a record below the result has its marker below `highWatermark`. */
+  /** The last stable offset: every transaction with a record below it has its marker below `highWatermark`. */
   stableOffset(highWatermark: number): number {
     const waiting = this.#unreplicated[this.#countReplicated(highWatermark)]
     return Math.min(highWatermark, waiting?.firstOffset ?? this.#firstOpenOffset)

@@ -16,7 +16,7 @@ import type { Segment } from '../segment/segment.ts'
 import type { AbortedTransaction, AbortedTransactions } from './aborted-transactions.ts'
 
 export const TRANSACTION_INDEX_ENTRY_BYTES = 34
-/** In `Segment.transactionIndexCrc`: a file may exist, and its content is unknown. */
+/** The value of `Segment.transactionIndexCrc` when a file may exist and its content is unknown. */
 export const UNKNOWN_CRC = -1
 
 /** The CRC-32C of the entries whose markers are in `[startOffset, endOffset)`. */

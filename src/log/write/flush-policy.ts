@@ -16,7 +16,7 @@ import type { LogConfig } from '../log-config.ts'
 /** The minimum size of a background sync. */
 const STEP_BYTES = 8 * 2 ** 20
 
-/** A log is idle after this long without a sync. Longer than a slow disk needs for one step. */
+/** A log counts as idle after this long without a sync. This is longer than a slow disk needs to sync `STEP_BYTES`. */
 const IDLE_MS = 10_000
 
 /** How long checkpoints skip a log that is in a burst. */

@@ -13,7 +13,7 @@ export interface GatheredWrite {
   readonly endOffset: number
   readonly chunks: readonly Uint8Array[]
   readonly bytes: number
-  /** The chunks are valid until the writer releases these. */
+  /** The batches in this write. `chunks` stay valid until the writer releases them. */
   readonly batches: readonly CachedBatch[]
 }
 

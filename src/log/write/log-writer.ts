@@ -17,8 +17,8 @@
  * - A failed sync or write stops the writer permanently (D4). Lack of disk space or file descriptors only stops it until
  *   `resume`; `LogTruncation` removes the partial write.
  *
- * Data plane. The writers of all logs run back to back at the end of the turn, followed by one journal commit. A write that the
- * file completes within the call makes no promise.
+ * Data plane. The writers of all logs run back to back at the end of the turn, followed by one journal commit. A write that
+ * completes synchronously allocates no promise.
  */
 import { Deque } from '../../base/deque.ts'
 import { Turns } from '../../base/turns.ts'
@@ -61,23 +61,23 @@ const UNSYNCED_BYTES_MAX = 64 * 2 ** 20
 const NO_DESCRIPTOR_PAUSE_MS = 250
 
 export interface LogWriterHost {
-  /** Records below `endOffset` are in the page cache. */
+  /** Called when the records below `endOffset` are in the page cache. */
   written(endOffset: number): void
-  /** More records are durable. */
+  /** Called when more records have become durable. */
   synced(): void
   /**
    * A write lacked disk space or a file descriptor. The writer has stopped; records from the written end on must be rolled
    * back.
    */
   noSpace(error: FileError): void
-  /** The log must go offline. */
+  /** Called when a write or sync has failed. The log must go offline. */
   failed(error: unknown): void
 }
 
 export interface LogWriterOptions {
   readonly directory: string
   readonly topicId: string
-  /** Receives the batches that have `isCopied`. */
+  /** The buffer into which batches with `isCopied` are copied. */
   readonly tailBuffer: TailBuffer
   readonly config: LogConfig
   readonly endOffset: number
@@ -93,17 +93,17 @@ export class LogWriter {
   readonly #host: LogWriterHost
   readonly #directory: string
   readonly #tailBuffer: TailBuffer
-  /** Sync every write, not only on request. */
+  /** Whether every write is synced, and not only on request. */
   #syncsWrites = false
   readonly #flushLimits: FlushLimits
   #state: State = 'open'
   readonly #queue = new Deque<CachedBatch>()
   /** The step that the write loop waits for, if any. The loop continues before this resolves. */
   #writing: Promise<void> | null = null
-  /** The write loop is on the stack, so a callback of the host must not enter it again. */
+  /** Whether the write loop is on the call stack. It keeps callbacks of the host from re-entering the loop. */
   #isInLoop = false
   #isScheduled = false
-  /** The queue is written when the journal's commit ends. */
+  /** Whether writing the queue is postponed until the journal's current commit ends. */
   #isHeld = false
   #syncing: Promise<void> | null = null
   #wantsSync = false
@@ -118,7 +118,7 @@ export class LogWriter {
   #active: Segment | null = null
   #closing: Segment[] = []
   #isDirectoryDirty = false
-  /** No sync has begun since a segment's first write, which must not go to the journal. */
+  /** Whether no sync has begun since the segment's first write. That write must not go to the journal. */
   #isSegmentNew = false
   /**
    * The callers to wake after each write and sync. They cannot wait for the write loop or the sync loop to
@@ -206,7 +206,7 @@ export class LogWriter {
   configure(config: LogConfig): void {
     this.#syncsWrites = config.durability === 'disk'
     this.#flushLimits.configure(config)
-    // A stopped writer is being truncated, which syncs what remains.
+    // Skip this if the writer is stopped: the log is being truncated, which syncs the remaining writes.
     if (!this.isOpen() || this.#unsyncedSegments.length === 0) return
     if (this.#awaitsSync()) this.#requestSync()
     else this.#flushLimits.startTimer()
@@ -221,7 +221,10 @@ export class LogWriter {
     this.#clock.endOfTurn(this.#writeScheduled)
   }
 
-  /** Makes the next write wait for `ready`. A rejection counts as a failed write. It replaces an earlier save that lacked space. */
+  /**
+   * Makes the next write wait for `ready`. A rejection counts as a failed write. If an earlier `ready` failed for lack of disk
+   * space, this one supersedes it.
+   */
   writeAfter(ready: Promise<void>): void {
     const before = this.#barrier
     const barrier =
@@ -231,8 +234,8 @@ export class LogWriter {
             () => ready,
             (error: unknown) => (isResourceExhausted(error) ? ready : before),
           )
-    barrier.catch(() => undefined) // reported by the write that awaits it, or by the caller
-    ready.catch(() => undefined) // never awaited if `before` rejects
+    barrier.catch(() => undefined) // Reported by the write that awaits the barrier, or by the caller.
+    ready.catch(() => undefined) // Avoid an unhandled rejection: `ready` is never awaited if `before` rejects.
     this.#barrier = barrier
   }
 
@@ -242,7 +245,7 @@ export class LogWriter {
     while (this.#state === 'open' && this.#writtenTotal < total) await this.#nextWrite()
   }
 
-  /** Resolves when all below `endOffset` is synced, or the writer has stopped: compare `syncedEndOffset`. */
+  /** Resolves when all records below `endOffset` are synced, or the writer has stopped. Check `syncedEndOffset` to tell which. */
   async flushTo(endOffset: number): Promise<void> {
     while (this.#state === 'open' && this.#syncedEndOffset < endOffset) {
       if (this.#writtenEndOffset < endOffset) {
@@ -339,13 +342,13 @@ export class LogWriter {
   async close(): Promise<void> {
     this.stop()
     await this.settle()
-    // A failure has taken the data directory offline, which leaves the entries for the next startup.
+    // Ignore a failure: it has taken the data directory offline, and the journal entries stay for the next startup.
     await this.leaveJournal().catch(() => undefined)
     this.#flushLimits.cancelTimer()
     this.#unsyncedBytes.remove(this.#unsyncedBytes.bytes)
   }
 
-  /** A method, so that the compiler does not assume that the state survives an `await`. */
+  /** A method rather than a getter, so that TypeScript does not keep a narrowed result across an `await`. */
   isOpen(): boolean {
     return this.#state === 'open'
   }
@@ -530,7 +533,8 @@ export class LogWriter {
 
   #requestSync(): void {
     this.#wantsSync = true
-    // Unless the writer has failed, `#sync` awaits before it ends, and so clears the field after this has set it.
+    // `#sync` clears `#syncing` when it ends. Unless the writer has failed, it awaits first, so that always happens after this
+    // assignment.
     if (!this.hasFailed) this.#syncing ??= this.#sync()
   }
 
@@ -598,7 +602,7 @@ export class LogWriter {
   }
 
   /**
-   * Syncs a rolled segment's indexes, so that startup need not rebuild them. On a full disk, the next checkpoint does that
+   * Closes a rolled segment and syncs its indexes, so that startup need not rebuild them. On a full disk, the next checkpoint does that
    * before the recovery point passes the segment. `appendFile` stays set until the end, which prevents the segment's
    * deletion.
    */

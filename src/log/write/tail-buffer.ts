@@ -3,7 +3,8 @@
  * needs its own buffer, whose overhead would be several times its size.
  *
  * Invariants:
- * - A range is not reused while its buffer is held. Each batch in it holds the buffer, and so does this class until it takes another.
+ * - A range is not reused while its buffer is held. Each batch in it holds the buffer, and so does this class until it allocates
+ *   the next buffer.
  * - A buffer is about twice as long as the previous one and at most about `BYTES_MAX`, unless a single range is longer. A log
  *   with little traffic therefore holds little memory.
  * - The unused end of a buffer is shorter than the range that did not fit, so at most half of the memory is wasted.

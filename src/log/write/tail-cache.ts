@@ -31,7 +31,7 @@ export class CachedBatch {
   /** Last offset + 1. */
   readonly endOffset: number
   readonly segment: Segment
-  /** The writer copies it into the tail buffer, because it is small or would retain a much larger buffer. */
+  /** Whether the writer copies the batch into the tail buffer, because it is small or would keep a much larger buffer alive. */
   readonly isCopied: boolean
   /** When the batch was cached: monotonic time, wrapped to 32 bits. @internal */
   addedMs = 0
@@ -59,7 +59,7 @@ export class CachedBatch {
     this.holders = holdersOf(bytes)?.hold()
   }
 
-  /** Its bytes were copied to `start` of `bytes`. @internal */
+  /** Points the batch at a copy of its bytes, which begins at `start` in `bytes`. @internal */
   movedTo(bytes: Uint8Array, start: number): void {
     this.holders?.release()
     this.holders = holdersOf(bytes)?.hold()
@@ -125,15 +125,12 @@ export class TailCacheBudget {
   }
 }
 
-/**
- * Evicted slots that may precede the first batch before the array is compacted: shifting on each eviction would be
- * quadratic.
- */
+/** How many evicted slots may precede the first batch before the array is compacted. Shifting on each eviction would take quadratic time. */
 const SLACK = 1024
 
 /**
- * Uncommitted batches may take this multiple of `bytesMax`: by default, five full batches in flight from each of three
- * producers.
+ * Uncommitted batches may use this multiple of `bytesMax`. With default settings, that holds five full batches in flight from
+ * each of three producers.
  */
 const KEPT_SHARES_MAX = 4
 
@@ -143,13 +140,16 @@ const KEPT_SHARES_MAX = 4
  * budget.
  */
 const AGE_MS_MAX = 500
-/** A log with little traffic keeps this much, for consumers that poll rarely. */
+/** The newest bytes of a log that are never evicted by age, so that a quiet log can serve consumers that poll rarely. */
 const AGELESS_BYTES = 64 * 2 ** 10
 
 export class TailCache {
   /** Holds small batches once they are written. */
   readonly buffer: TailBuffer
-  /** A leader's high watermark: its followers are about to fetch the batches above it. Infinity on a follower. */
+  /**
+   * Batches from this offset on are evicted last. On a leader it is the high watermark, because followers are about to fetch
+   * those batches. Infinity on a follower.
+   */
   keptFromOffset = Infinity
   /** Its node in the budget's list. Only the budget uses it. @internal */
   place: ListNode<TailCache> | null = null

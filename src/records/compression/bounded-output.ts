@@ -1,6 +1,6 @@
 /**
- * Where a decoder of the LZ77 family (snappy, LZ4) puts what it inflates: a byte array that grows up to a bound and copies
- * from its own past. Data plane.
+ * The output buffer of an LZ77-family decoder (Snappy, LZ4): a byte array that grows up to a limit, and can repeat earlier
+ * output. Data plane.
  *
  * Invariant: `size <= sizeMax` after every call, and memory is at most twice the size reached plus the first capacity.
  */
@@ -13,16 +13,16 @@ const STEP_BYTES = 8
 const WORD_BYTES = 4
 const EMPTY = new Uint8Array(0)
 const NO_WORDS = new DataView(EMPTY.buffer)
-/** It covers the default limit of a batch. */
+/** The size of the shared output buffer, which covers the default batch size limit. */
 const SHARED_BYTES = 2 ** 20
 
-/** Of all borrowed outputs of the thread. */
+/** The buffer that all outputs with `isBorrowed` share within this thread. */
 let shared: Uint8Array | null = null
 
 export class BoundedOutput {
   readonly #source: Uint8Array
   readonly #sourceWords: DataView
-  /** Allocated on first use, because `appendDecoded` may bring its own. */
+  /** The output buffer. It is allocated on first use, because `appendDecoded` may supply one. */
   #bytes: Uint8Array = EMPTY
   #words: DataView = NO_WORDS
   readonly #firstCapacity: number
@@ -35,7 +35,7 @@ export class BoundedOutput {
    * @param source - The compressed bytes.
    * @param capacity - The initial capacity; a good guess saves copies. The caller has made sure that the
    *   input can need it.
-   * @param sizeMax - Bytes that may ever come out.
+   * @param sizeMax - The limit on the output size.
    * @param isBorrowed - The result need only be valid until the next borrowed output, so it can use shared memory.
    */
   constructor(codec: string, source: Uint8Array, capacity: number, sizeMax: number, isBorrowed = false) {
@@ -47,7 +47,7 @@ export class BoundedOutput {
     this.#firstCapacity = capacity
   }
 
-  /** Bytes put out so far. */
+  /** The number of bytes written so far. */
   get size(): number {
     return this.#size
   }
@@ -59,7 +59,7 @@ export class BoundedOutput {
 
   /** Appends a block that native code has decoded, and takes ownership of it. */
   appendDecoded(block: Uint8Array): void {
-    // A full buffer is never written to: the next append grows it.
+    // Adopt a first block as the buffer. It is never modified, because it is full and the next append moves to a larger one.
     if (this.#size === 0 && block.length <= this.#sizeMax) this.#bytes = block
     else {
       this.#reserve(block.length)
@@ -68,12 +68,12 @@ export class BoundedOutput {
     this.#size += block.length
   }
 
-  /** What came out, without a copy. */
+  /** Returns the output, without copying it. */
   finish(): Uint8Array {
     return this.#bytes.subarray(0, this.#size)
   }
 
-  /** What came out from `start` on, as a view that the next call may detach. */
+  /** The output from `start` on, as a view that may become stale with the next call. */
   since(start: number): Uint8Array {
     return this.#bytes.subarray(start, this.#size)
   }
@@ -105,7 +105,7 @@ export class BoundedOutput {
     } else if (length <= LOOP_BYTES_MAX) {
       for (; position < end; position++) bytes[position] = bytes[position - distance]!
     } else {
-      // Each round copies all of the pattern there is, so that its length doubles: a long run costs few calls.
+      // Copy everything repeated so far in each round, so that the length doubles and a long run takes few calls.
       const from = position - distance
       while (position < end) {
         const count = Math.min(position - from, end - position)
@@ -146,7 +146,7 @@ function copyWords(source: DataView, from: number, target: DataView, to: number,
   }
 }
 
-/** The error of every codec for output past its bound. */
+/** The error that every codec throws when its output would exceed the limit. */
 export function tooLarge(codec: string, sizeMax: number, options?: ErrorOptions): RecordError {
   return new RecordError(
     'RECORDS_TOO_LARGE',
@@ -155,7 +155,7 @@ export function tooLarge(codec: string, sizeMax: number, options?: ErrorOptions)
   )
 }
 
-/** The error of every codec for input that it cannot read. */
+/** The error that every codec throws for malformed input. */
 export function malformed(codec: string, fault: string, options?: ErrorOptions): RecordError {
   return new RecordError(
     'RECORDS_COMPRESSED_MALFORMED',

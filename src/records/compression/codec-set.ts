@@ -12,16 +12,16 @@ import { codecFromNative } from './from-native.ts'
 import { findNativeCodec, nativeBlockLoaders } from './native-codecs.ts'
 
 export interface LoadOptions {
-  /** False spares what only compressing needs (zstd's writer). Default true. */
+  /** Whether to load the code that only compression needs (zstd's encoder). Default true. */
   readonly canWrite?: boolean
 }
 
-/** Portable codecs with a module to load, for the process. */
+/** The portable codecs whose modules are loaded or loading, cached for the whole process. */
 const loaded = new Map<string, Promise<Codec>>()
 
 /**
- * Loads a codec: the runtime's own where `env` has lent one, else the portable form. What has been loaded once is there
- * within the turn, which a simulation counts on.
+ * Loads a codec: the runtime's native one if it is installed, else the portable one. A codec that was loaded before resolves
+ * within the same event loop turn, which simulations rely on.
  */
 export async function loadCodec(name: CodecName, options: LoadOptions = {}): Promise<Codec> {
   switch (name) {
@@ -60,7 +60,7 @@ function once(key: string, load: () => Promise<Codec>): Promise<Codec> {
   return loading
 }
 
-/** What a reader or a producer has loaded so far. */
+/** The codecs that a reader or a producer has loaded so far. */
 export class CodecSet {
   readonly #options: LoadOptions
   readonly #ready = new Map<number, Codec>()
@@ -70,7 +70,7 @@ export class CodecSet {
     this.#options = options
   }
 
-  /** Loads a codec into the set; at once when it is there. A failed load may be tried again. */
+  /** Loads a codec into the set, unless it is already there. A failed load may be tried again. */
   async load(name: CodecName): Promise<Codec> {
     const underWay = this.#loading.get(name)
     if (underWay !== undefined) return underWay

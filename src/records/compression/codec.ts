@@ -1,6 +1,6 @@
 /**
- * What a compression codec is to a record batch: two synchronous functions over whole blocks, the second one bounded.
- * A batch is at most some megabytes, so whole blocks are simpler than streams and cost no more.
+ * The interface of a compression codec: synchronous functions that compress and decompress whole blocks, with a limit on the
+ * decompressed size. A batch is at most a few megabytes, so whole blocks are simpler than streams and cost no more.
  */
 
 /** Codecs by their id in the batch's attributes; id 0 is no codec. */
@@ -23,7 +23,7 @@ export interface Codec {
   /**
    * Decompresses a block.
    *
-   * @param sizeMax - Bytes that may come out. Decompression stops there: memory taken is at most this, plus
+   * @param sizeMax - The limit on the decompressed size. Memory use is at most this, plus
    *   the codec's window, whatever the input claims.
    * @throws {RecordError} `RECORDS_TOO_LARGE` past `sizeMax`; `RECORDS_COMPRESSED_MALFORMED` for input that
    *   is truncated, damaged or not of this codec.

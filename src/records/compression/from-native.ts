@@ -1,12 +1,12 @@
-/** Makes a codec of a native one: same results, our errors. */
+/** Wraps a native codec as a `Codec`, translating its errors to `RecordError`. */
 import { malformed, tooLarge } from './bounded-output.ts'
 import type { Codec } from './codec.ts'
 import type { NativeCodec } from './native-codecs.ts'
 import { measureZstd, fitWindows, sizedFramesOf, type ZstdSize } from './zstd-frames.ts'
 
-/** Assumed for a frame that does not declare its size. */
+/** The compression ratio that is assumed for a frame that does not declare its size. */
 const RATIO_TYPICAL = 8
-/** The most that `widened` keeps. It covers the default limit of a batch. */
+/** The largest input copy that `widened` keeps for reuse. It covers the default batch size limit. */
 const REUSED_INPUT_BYTES_MAX = 2 ** 20
 
 let reusedInput = new Uint8Array(0)
@@ -16,7 +16,7 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
     // This also rejects incomplete frames and trailing bytes, which some versions of Node ignore.
     const measured = name === 'zstd' ? measureZstd(bytes) : undefined
     const sizeHint = measured && expectedZstdSize(measured, bytes.length, sizeMax)
-    // Only a total can be compared with the content, so check the frames that declare a size by themselves.
+    // If only some frames declare a size, verify those frames separately, because only a total size can be compared with the output.
     if (measured?.isPartlyClaimed === true) decompress(sizedFramesOf(bytes), sizeMax, true)
     const input = measured === undefined ? bytes : widened(bytes, measured, sizeMax)
     const borrowed = native.tryBorrow?.(input, sizeMax, sizeHint) ?? null
@@ -27,7 +27,7 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
       if (!hasClaimedSize(content, measured)) throw new Error('a frame holds less than it declares')
       return content
     } catch (error) {
-      // By name: under Jest, errors of the runtime belong to another realm.
+      // Compare the name rather than use `instanceof`: under Jest, the runtime's errors belong to another realm.
       if ((error as Error).name === 'RangeError') throw tooLarge(name, sizeMax, { cause: error })
       throw malformed(name, error instanceof Error ? error.message : 'it is corrupt', { cause: error })
     }
@@ -42,8 +42,9 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
 }
 
 /**
- * The frames with windows that hold their whole content. With a smaller window the decoder reuses its memory, and a match from just
- * beyond the window would copy whatever that memory holds by then. A valid frame has the same content with any larger window.
+ * Returns the zstd frames with their windows enlarged to hold the whole content. With a smaller window the decoder reuses its
+ * memory, and a match from just beyond the window would copy whatever that memory holds by then. A valid frame has the same
+ * content with any larger window.
  *
  * @returns `frames`, or a copy that is valid until the next call.
  */
@@ -59,7 +60,10 @@ function widened(frames: Uint8Array, measured: ZstdSize, sizeMax: number): Uint8
   return copy
 }
 
-/** Node's decoder does not check the size after an empty last block. Other clients do, and could not read past such a batch. */
+/**
+ * Whether the output has the size that the zstd frames declare. Node's decoder skips that check after an empty last block, but
+ * other clients make it, and could not read past such a batch.
+ */
 function hasClaimedSize({ length }: Uint8Array, measured: ZstdSize | undefined): boolean {
   return length === (measured?.sizeClaimed ?? length)
 }

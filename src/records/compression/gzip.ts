@@ -1,6 +1,6 @@
 /**
- * Gzip where the runtime has none to lend, that is in browsers: `pako`, a port of zlib. It verifies the checksum, reads
- * several members in a row and hands out chunks, so that the bound is checked every 64 KiB.
+ * Gzip for runtimes without a native codec (browsers), using `pako`, a port of zlib. It verifies the checksum, reads concatenated
+ * members and emits chunks, so that the size limit is checked every 64 KiB.
  *
  * @see RFC 1952.
  */

@@ -1,13 +1,16 @@
 /**
- * Our decoders accept more than those of other Kafka clients. A broker must not store such a block, because their consumers
- * could not read past it.
+ * Checks that other Kafka clients can decode a compressed block. Our decoders accept more than theirs, and a broker must not
+ * store a block that their consumers could not read past.
  */
 import { malformed } from './bounded-output.ts'
 import type { CodecName } from './codec.ts'
 import { isSingleIndependentFrame } from './lz4.ts'
 import { measureZstd, WINDOW_BYTES_MAX } from './zstd-frames.ts'
 
-/** @param block - Has decompressed without error. @throws {RecordError} `RECORDS_COMPRESSED_MALFORMED`. */
+/**
+ * Throws if other Kafka clients could not decode the block. @param block - Must have decompressed without error. @throws
+ * {RecordError} `RECORDS_COMPRESSED_MALFORMED`.
+ */
 export function assertInteroperable(codec: CodecName, block: Uint8Array): void {
   if (codec === 'lz4' && !isSingleIndependentFrame(block)) {
     throw malformed('lz4', 'Kafka requires one frame of independent blocks')

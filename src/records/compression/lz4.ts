@@ -12,8 +12,8 @@
  *     15 in a size field continues in the bytes after it, up to the first below 255; a block's last sequence ends
  *     with its literal.
  *
- * Reading takes every variant: several frames, all block sizes, linked blocks, stored blocks, skippable frames; it
- * verifies each checksum that is there. Dictionaries are refused. Writing emits independent blocks of 64 KiB without
+ * The decoder accepts every variant: several frames, all block sizes, linked blocks, stored blocks, skippable frames; it
+ * verifies each checksum that is there. Dictionaries are rejected. Writing emits independent blocks of 64 KiB without
  * checksums (the batch has its CRC-32C): Kafka's Java client refuses linked blocks.
  *
  * Native code handles the blocks where it is installed (docs/development/decisions/0002-compression-libraries.md).
@@ -60,7 +60,10 @@ const MATCH_FREE_BYTES = 12
 export const LZ4_FAST_LEVEL = 9
 const SEARCH_DEPTH_PER_LEVEL = 4
 
-/** A block does not declare its size, and native code allocates its limit. One that expands more is decoded here. */
+/**
+ * The largest expansion ratio for which native code is used. A block does not declare its size, so native code must allocate the
+ * limit up front. A block that expands more is decoded in JavaScript.
+ */
 const NATIVE_RATIO_MAX = 16
 
 export function createLz4(native: NativeBlocks | null): Codec {
@@ -184,7 +187,7 @@ function checksum(bytes: Uint8Array, native: NativeBlocks | null): number {
   return hash?.(bytes) ?? xxHash32(bytes, 0, bytes.length)
 }
 
-/** Inflates the sequences of one block. Matches reach back to `historyStart`, output must end by `outputEndMax`. */
+/** Decompresses the sequences of one block. Matches may reach back to `historyStart`, and the output must end by `outputEndMax`. */
 function inflateBlock(
   bytes: Uint8Array,
   start: number,
@@ -311,7 +314,7 @@ function compressBlock(
   return writeLiteral(source, literalStart, end, target, targetPosition, 0)
 }
 
-/** Writes a token with its literal. @param matchField - Match size - 4; its rest past 15 follows the distance. */
+/** Writes a token with its literal. @param matchField - The match size minus 4. The caller writes any part above 15 after the distance. */
 function writeLiteral(
   source: Uint8Array,
   start: number,

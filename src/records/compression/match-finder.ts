@@ -1,6 +1,6 @@
 /**
- * Finds repeats for the compressors of snappy and LZ4: a hash table from four bytes to the last place where they
- * were, greedy, no chains. Data plane.
+ * Finds repeats for the compressors of snappy and LZ4: a greedy search, without chains, in a hash table that maps four bytes to
+ * their last position. Data plane.
  *
  * One table serves the process: compressing is synchronous, and every block begins by clearing what it will use.
  */
@@ -8,10 +8,13 @@
 /** Repeats are found at most this far back: both formats hold distances in 16 bits. */
 export const BLOCK_BYTES = 65_536
 
-/** Shorter repeats cost as much as they save. */
+/** The shortest match that is used. Shorter ones cost as many bytes as they save. */
 export const MATCH_BYTES_MIN = 4
 
-/** 2^14 entries of 4 bytes stay in the first cache levels; more entries compress hardly better for 64 KiB. */
+/**
+ * The largest hash table: 2^14 entries of 4 bytes fit the CPU's first cache levels, and more entries hardly improve compression
+ * of 64 KiB.
+ */
 const HASH_BITS_MAX = 14
 const HASH_BITS_MIN = 8
 
@@ -91,7 +94,10 @@ export class DeepMatchFinder {
   }
 }
 
-/** How many bytes from `position` on, below `end`, equal those from `earlier` on; the first four are known to. */
+/**
+ * The length of the match between the bytes at `earlier` and those at `position`, up to `end`. The first four bytes are already
+ * known to match.
+ */
 export function matchLength(source: Uint8Array, earlier: number, position: number, end: number): number {
   let length = MATCH_BYTES_MIN
   while (position + length < end && source[earlier + length] === source[position + length]) length++

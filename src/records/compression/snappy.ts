@@ -10,8 +10,8 @@
  *     10  copy: size - 1 in 6 bits, distance in 16 bits, little-endian
  *     11  copy: size - 1 in 6 bits, distance in 32 bits, little-endian
  *
- * Reading sniffs: no raw block begins with xerial's magic, for its third byte would be a copy with nothing before it to
- * copy. Writing emits raw: every client reads it, librdkafka, Sarama and franz-go
+ * The decoder detects the format: no raw block begins with xerial's magic, because its third byte would be a copy with nothing
+ * before it to copy. Writing emits raw: every client reads it, librdkafka, Sarama and franz-go
  * write it too, and it has one size field where xerial has one for every 32 KiB.
  *
  * Native code handles the blocks where it is installed (docs/development/decisions/0002-compression-libraries.md).
@@ -27,10 +27,10 @@ import { NATIVE_BYTES_MIN, type NativeBlocks } from './native-codecs.ts'
 const XERIAL_MAGIC = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00]
 const XERIAL_HEADER_BYTES = 16
 
-/** Three bytes can copy 64: no block inflates more than 22 times, so a size claimed beyond that is a lie. */
+/** The largest possible expansion ratio, since three bytes can copy 64. A block that declares a larger size is malformed. */
 const EXPANSION_MAX = 22
 
-/** A tag that says how many bytes hold the size begins here. */
+/** Literal tag values from this one on give the number of size bytes that follow, instead of the size itself. */
 const LITERAL_SIZE_INLINE_MAX = 60
 const COPY_BYTES_MAX = 64
 
@@ -104,7 +104,7 @@ function claimedSize(bytes: Uint8Array, start: number, end: number): number {
   throw malformed('snappy', 'its size is truncated or too long')
 }
 
-/** Inflates one raw block. Copies reach back to the block's own start only. */
+/** Decompresses one raw block. Copies reach back to the block's own start only. */
 function inflateBlock(
   bytes: Uint8Array,
   start: number,
@@ -169,7 +169,8 @@ function littleEndian(bytes: Uint8Array, position: number, count: number): numbe
 }
 
 function compress(source: Uint8Array): Uint8Array {
-  // Worst case: the size, and a literal's tag with 2 bytes of size, for each block of noise or between two short matches.
+  // Allocate for the worst case: the size prefix, plus a literal tag with 2 size bytes for each incompressible block and between
+  // any two short matches.
   const target = new Uint8Array(32 + source.length + Math.ceil(source.length / 6))
   let position = 0
   let size = source.length
@@ -206,7 +207,7 @@ function compressBlock(
   return writeLiteral(source, literalStart, end, target, targetPosition)
 }
 
-/** A literal is at most a block long, so two bytes always hold its size - 1. */
+/** Writes a literal. It is at most one block long, so its size minus 1 always fits into two bytes. */
 function writeLiteral(
   source: Uint8Array,
   start: number,
@@ -232,7 +233,7 @@ function writeLiteral(
   return position + end - start
 }
 
-/** Long matches take several copies; none of them may be left shorter than the short form allows. */
+/** Writes a match as one or more copy elements. A long match is split so that no part is shorter than the minimum of 4 bytes. */
 function writeCopies(target: Uint8Array, position: number, distance: number, length: number): number {
   while (length > 0) {
     const size =

@@ -1,14 +1,14 @@
 /**
- * How large can a run of zstd frames become? Walks frame and block headers without inflating anything.
+ * Bounds the decompressed size of zstd frames by walking their frame and block headers, without decompressing them.
  *
  *   frame := 28 b5 2f fd | descriptor: 8 | [window: 8] | [dictionary id] | [content size] | block … | [XXH64: 32]
  *   descriptor := dictionary id size code: 2 bits | content check | 0 | unused | single segment | content size code: 2 bits
  *   block := last: 1 bit | type: 2 bits | size: 21 bits | bytes                                   little-endian
  *   skippable frame := 5x 2a 4d 18 | size: 32 | bytes
  *
- * Block types: 0 stored, 1 one byte repeated `size` times, 2 compressed, which inflates to at most 128 KiB. Frames
- * may leave out their content size (streaming writers do); the sum over the blocks bounds them all the same. So
- * one-shot inflating into memory of a known size takes no trust in what a frame claims.
+ * Block types: 0 stored, 1 one byte repeated `size` times, 2 compressed, which expands to at most 128 KiB. Frames
+ * may leave out their content size (streaming writers do); the sum over the blocks bounds them all the same. The frames can
+ * therefore be decompressed in one call into a buffer of known size, without trusting a declared size.
  *
  * @see RFC 8878, sections 3.1.1 and 3.1.2.
  */
@@ -19,14 +19,14 @@ const FRAME_MAGIC = 0xfd2f_b528
 /** The lowest four bits of a skippable frame's magic are free. */
 const SKIPPABLE_MAGIC = 0x184d_2a50
 
-/** No compressed block inflates to more, whatever the window. */
+/** The most that one compressed block can decompress to, whatever the window size. */
 const BLOCK_CONTENT_BYTES_MAX = 131_072
 const BLOCK_HEADER_BYTES = 3
 const BLOCK_RESERVED_TYPE = 3
 const BLOCK_REPEAT_TYPE = 1
 const BLOCK_COMPRESSED_TYPE = 2
 
-/** Of 128 MiB, the largest window that decoders accept by default. */
+/** The descriptor of a 128 MiB window, the largest that decoders accept by default. */
 const WINDOW_DESCRIPTOR_MAX = 17 << 3
 export const WINDOW_BYTES_MAX = windowOf(WINDOW_DESCRIPTOR_MAX)
 
@@ -36,7 +36,7 @@ const CONTENT_SIZE_BYTES = [0, 2, 4, 8] as const
 export interface ZstdSize {
   /** Bytes that the frames can hold at most. */
   readonly sizeMax: number
-  /** Bytes that the frames say they hold; null when one does not say. */
+  /** The total content size that the frames declare, or null if any frame declares none. */
   readonly sizeClaimed: number | null
   /** Some frames declare their size, and others do not. */
   readonly isPartlyClaimed: boolean
@@ -46,7 +46,7 @@ export interface ZstdSize {
   readonly largestWindowBytes: number
   /** The stored size of the largest block. A valid block fits into the window of its frame. */
   readonly largestBlockBytes: number
-  /** A single segment has a block that is larger than its content. Only old decoders accept that. */
+  /** Whether a single-segment frame has a block that is larger than the frame's content. Only old decoders accept that. */
   readonly hasOversizedBlock: boolean
 }
 
@@ -126,7 +126,7 @@ export function measureZstd(bytes: Uint8Array, visitor?: FrameVisitor): ZstdSize
   }
 }
 
-/** Only the frames that declare their size. */
+/** Concatenates the frames that declare their content size, omitting the others. */
 export function sizedFramesOf(bytes: Uint8Array): Uint8Array {
   const frames: Uint8Array[] = []
   measureZstd(bytes, { onSized: (start, end) => frames.push(bytes.subarray(start, end)) })
@@ -148,7 +148,7 @@ function windowOf(descriptor: number): number {
   return 2 ** (7 + (descriptor >> 3)) * (8 + (descriptor & 7))
 }
 
-/** An unsigned integer of 0 to 8 bytes; past 2^53 it is rounded, which no comparison here minds. */
+/** Reads an unsigned integer of 0 to 8 bytes. Values above 2^53 are rounded, which does not affect the comparisons here. */
 function littleEndian(bytes: Uint8Array, position: number, count: number): number {
   if (position + count > bytes.length) throw malformed('zstd', 'it is truncated')
   let value = 0

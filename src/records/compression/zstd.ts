@@ -1,5 +1,5 @@
 /**
- * Zstandard where the runtime has none to lend: browsers, and Node before 22.15. The reference implementation as
+ * Zstandard for runtimes without a native codec: browsers, and Node before 22.15. The reference implementation as
  * WebAssembly, from two packages: `zstddec` reads (fast, small), `@hpcc-js/wasm-zstd` writes (its reading copies byte by
  * byte). Each is loaded when it is needed; the writer takes some 15 MiB of memory.
  *
@@ -46,7 +46,7 @@ export async function loadZstd(canWrite: boolean): Promise<Codec> {
   }
 }
 
-/** What a page must allow: the code is WebAssembly, which one of the packages gets out of a `data:` URL. */
+/** The Content-Security-Policy that a web page needs, because the codec is WebAssembly and one package loads it from a `data:` URL. */
 const NEEDED_OF_A_PAGE = `its Content-Security-Policy must allow 'wasm-unsafe-eval' in script-src and data: in connect-src`
 
 async function loadModules(canWrite: boolean) {
