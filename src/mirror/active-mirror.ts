@@ -31,15 +31,18 @@ import type { Positions } from './positions.ts'
 
 const TOPICS_INTERVAL_MS = 5000
 const POSITIONS_INTERVAL_MS = 2000
-/** What a broker that hangs costs each round. */
+/** The timeout for reading positions, which bounds how much a hanging broker delays each round. */
 const POSITIONS_TIMEOUT_MS = 5000
 const STATE_INTERVAL_MS = 10_000
 const COORDINATORS_INTERVAL_MS = 60_000
-/** A command that takes longer has probably been interrupted. */
+/** An operator command that has run for longer than this has probably been interrupted. */
 const COMMAND_MS = 60_000
-/** Until the first comparison of topics has succeeded. */
+/** The poll interval of a task that is not ready, as before the first comparison of topics has succeeded. */
 const START_POLL_MS = 200
-/** The longest rests of a large mirror in which nothing changes. Only those that can miss a change delay anything. */
+/**
+ * The longest time for which each task may skip rounds in a large, idle mirror. A detected change ends the pause, so only
+ * undetected changes are delayed.
+ */
 const REST_MS = { topics: 60_000, positions: 10_000, status: 6000, leaders: 60_000 }
 
 export interface RunOptions {
@@ -47,12 +50,12 @@ export interface RunOptions {
   readonly filter: TopicFilter
   readonly isConsistent: boolean
   readonly replicationFactor?: number | undefined
-  /** Of records, as the source stores them. */
+  /** The rate limit, in record bytes as the source stores them. */
   readonly bytesPerSecond: number
   readonly copiesPositions: boolean
-  /** Called each time the instance becomes active. */
+  /** Creates the state copiers. Called each time the instance becomes active. */
   readonly stateCopiers: () => readonly StateCopier[]
-  /** Null: it stands by. */
+  /** Called with each new status, or with null while this instance is on standby. */
   readonly onStatus: (status: MirrorStatus | null) => void
 }
 
@@ -62,7 +65,7 @@ export class ActiveMirror {
   readonly #copier: Copier
   readonly #covered = new CoveredPositions()
   readonly #stop = new AbortController()
-  /** By task. */
+  /** The latest findings, by task name. */
   readonly #findings = new Map<string, readonly MirrorFinding[]>()
   #defect: { readonly error: unknown } | null = null
   #linked: LinkedTopics | null = null
@@ -71,7 +74,7 @@ export class ActiveMirror {
   #followed: readonly FollowedTopic[] = []
   #status: MirrorStatus | null = null
   #cutMs: number | null = null
-  /** By task. */
+  /** Decides which rounds are skipped while the mirror is idle, by task name. */
   readonly #paces = new Map(Object.entries(REST_MS).map(([name, restMs]) => [name, new IdlePace(restMs)]))
   /** The source's positions in the last round, as JSON. */
   #positions = ''
@@ -110,7 +113,7 @@ export class ActiveMirror {
     try {
       for (;;) {
         const findings = await task().catch((error: unknown) =>
-          // A command has the lock.
+          // An operator command holds the lock, so treat the task as not ready.
           hasCode(error, 'LOCK_BUSY') || hasCode(error, 'LOCK_LOST') ? null : findingsOf(error, name),
         )
         if (findings !== null) this.#findings.set(name, findings)
@@ -135,7 +138,10 @@ export class ActiveMirror {
     this.#positions = text
   }
 
-  /** Without a revision, as from Kafka, a changed config is noticed only after the rest. */
+  /**
+   * Reads a value that changes when the source's topics do. A source without a metadata revision, such as Kafka, reveals a
+   * changed config only after the task's idle pause.
+   */
   async #readSourceState(): Promise<unknown> {
     const { source, signal } = this.#sides
     if (source.revision === '') return [...(await source.listTopics(signal)).values()]
@@ -149,7 +155,7 @@ export class ActiveMirror {
     this.#stop.abort()
   }
 
-  /** Stops copying what a command has taken over. */
+  /** Reloads the mirror states from the target, and stops copying the topics that an operator command has taken over. */
   async #followTarget(sides = this.#sides): Promise<void> {
     const links = await sides.target.listLinks(sides.signal)
     this.#links = [...links.values()].filter(
@@ -164,7 +170,7 @@ export class ActiveMirror {
   }
 
   async #linkTopics(): Promise<readonly MirrorFinding[]> {
-    // After an error, the comparison itself finds out what the source is.
+    // After an error, always compare the topics again, because the comparison also identifies the source.
     const isSound = this.#findings.get('topics')?.some(isError) === false
     if (!isSound || this.#linked === null || this.#isDue('topics', await atSource(this.#readSourceState())))
       this.#linked = await linkTopics(this.#sides, this.#options)
@@ -211,7 +217,7 @@ export class ActiveMirror {
         ? cursor.copiedEndOffset
         : null
     }
-    // The position of a log that may have diverged says nothing about the copy.
+    // Write positions only for verified partitions. An offset in a log that may have diverged means nothing in the copy.
     const isVerified = ({ topic, partition }: TopicPartition): boolean =>
       this.#copier.find(topic, partition)?.isVerified === true
     const write = async (held: Sides): Promise<MirrorFinding[]> => {
@@ -245,11 +251,14 @@ export class ActiveMirror {
     return cut?.findings ?? null
   }
 
-  /** It ends with the switch of the last topic. The target's state is then its own. */
+  /**
+   * Copies state other than records, such as ACLs and schemas. It stops once the last topic is switched, because the target then
+   * owns its state.
+   */
   async #copyState(copiers: readonly StateCopier[]): Promise<readonly MirrorFinding[] | null> {
     const linked = this.#linked
     if (linked === null) return null
-    // The address may lead to another cluster by now.
+    // Check the cluster ID, because the source's address may lead to another cluster by now.
     if ((await identify(this.#sides)).sourceId !== linked.sourceId) return null
     await this.#followTarget()
     const isFollowing = this.#links.some(
@@ -261,7 +270,10 @@ export class ActiveMirror {
     return isFollowing || !isBlocked ? copyState(this.#sides, copiers, linked.sourceLevel > 0) : []
   }
 
-  /** Applications need them after a failover, when a broker may be down. The other tasks report a target that fails. */
+  /**
+   * Creates the target's coordinator topics in advance: applications need them after a failover, when a broker may be down.
+   * Errors are ignored, because other tasks report a failing target.
+   */
   async #createCoordinators(): Promise<readonly MirrorFinding[]> {
     const { mirror, target, signal } = this.#sides
     await target.createCoordinators(mirror, signal).catch((error: unknown) => {

@@ -9,21 +9,24 @@ import type { RecordView } from '../records/record-reader.ts'
 import { atSource } from './findings.ts'
 import type { Side, Sides } from './side.ts'
 
-/** The first window in which a common end is searched, in offsets. Each further one is 16 times as large. */
+/** The size of the first window that is searched for a common end, in offsets. Each further window is 16 times as large. */
 const WINDOW_OFFSETS = 256
-/** About 50 MB. Beyond it, a compacted partition's other keys are not followed. */
+/** The most keys tracked for a compacted partition, about 50 MB. Further keys are ignored. */
 const KEYS_MAX = 1_000_000
 
 const codecs = new CodecSet()
 
 export interface OffsetRange extends TopicPartition {
   readonly startOffset: number
-  /** At most the last stable offset of each side that is read. */
+  /** The end of the range. It must not exceed the last stable offset of any side that is read. */
   readonly endOffset: number
 }
 
 export interface Comparison {
-  /** The records that both sides have, equal or not, and a checksum over those and the others that count. */
+  /**
+   * The number of offsets at which both sides have a record, equal or not. Each side's checksum also covers its one-sided records
+   * that count as differences.
+   */
   readonly recordCount: number
   readonly sourceChecksum: number
   readonly targetChecksum: number
@@ -31,7 +34,10 @@ export interface Comparison {
   readonly difference: number | null
   /** The offset of the first record that is equal, or null. */
   readonly firstMatch: number | null
-  /** Of a compacted partition: the keys, by hash, whose last value only one side has. Negative, -1 - offset, for the target's. */
+  /**
+   * For a compacted partition: the keys, by hash, whose last value exists on only one side. The map holds the record's offset for
+   * the source, and -1 - offset for the target.
+   */
   readonly oneSidedKeys: ReadonlyMap<number, number>
 }
 
@@ -49,8 +55,9 @@ export function readRange(side: Side, range: OffsetRange, signal: AbortSignal): 
 }
 
 /**
- * @param isCompacted - A record that only one side has is then no difference by itself.
- * @param doubtOffset - From here on, one that only the target has is: the source may have aborted it.
+ * @param isCompacted - If true, a record that only one side has is not a difference by itself.
+ * @param doubtOffset - From this offset on, a record that only the target has is always a difference, because the source may have
+ * aborted it.
  */
 export async function compareRange(
   { source, target, signal }: Sides,
@@ -70,7 +77,7 @@ export async function compareRange(
     const [original, copy] = [ours.take(offset), theirs.take(offset)]
     const { key, isTombstone } = (original ?? copy)!
     const isOneSided = original === null || copy === null
-    // Retention may pass the reader.
+    // Ignore records that retention deleted on one side during the comparison.
     if (isOneSided && offset < Math.max(ours.missedEndOffset, theirs.missedEndOffset)) continue
     if (isOneSided && isCompacted && (copy === null || offset < doubtOffset)) {
       noteOneSided(oneSidedKeys, key, offset, isTombstone, original === null)
@@ -87,7 +94,8 @@ export async function compareRange(
 }
 
 /**
- * A tombstone that one side has removed is harmless if that side has also removed the value. The sign says which side has a live value.
+ * Tracks a key of a compacted partition whose record exists on only one side. A one-sided tombstone is harmless if the other side
+ * has also removed the value. The stored offset's sign says which side has the live value.
  */
 function noteOneSided(
   keys: Map<number, number>,
@@ -155,7 +163,7 @@ class DigestReader {
     return !this.#isDone && this.#index === this.#digests.length
   }
 
-  /** Of the next record; Infinity after the last. */
+  /** The offset of the next record; Infinity after the last. */
   get offset(): number {
     return this.#digests[this.#index]?.offset ?? Infinity
   }
@@ -186,7 +194,7 @@ function digestOf({ offset, timestamp, key, value, headers }: RecordView): Diges
   let checksum = extend(keyChecksum ^ timestamp ^ (timestamp / 2 ** 32), value)
   for (const header of headers)
     checksum = extend(extend(checksum, new TextEncoder().encode(header.key)), header.value)
-  // A second hash makes 53 bits.
+  // Combine the key's checksum with a second hash, to get 53 bits.
   const spread = key?.reduce((hash, byte) => Math.imul(hash ^ byte, 16_777_619), 0) ?? 0
   return {
     offset,

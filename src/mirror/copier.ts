@@ -25,13 +25,13 @@ import { SourceSession } from './source-session.ts'
 const MIB = 2 ** 20
 const FETCH_BYTES = 4 * MIB
 const FETCH_WAIT_MS = 200
-/** While a partition is left out of a fetch, which would delay its next one. */
+/** The fetch wait while some partition is left out of the fetch. A long wait would delay that partition's next fetch. */
 const SHORT_WAIT_MS = 10
 const WRITE_BYTES = 4 * MIB
-/** No fetch starts above these. One batch can exceed them. */
+/** The limits on queued bytes, per partition and in total. No fetch starts above them, but one batch can exceed them. */
 const PARTITION_QUEUE_BYTES = 2 * MIB
 const QUEUE_BYTES = 24 * MIB
-/** A partition whose replicas are slow holds up the others of its request for this long. */
+/** The write timeout, which bounds how long a partition with slow replicas delays the other partitions in its request. */
 const WRITE_TIMEOUT_MS = 3000
 const LOOKUP_TIMEOUT_MS = 3000
 /** After a small response, a fetch waits this long for each partition in it, so that a trickle does not keep a core busy. */
@@ -39,9 +39,9 @@ const LINGER_MS_PER_PARTITION = 0.05
 const LINGER_MS_MAX = 50
 const SMALL_RESPONSE_BYTES = 256 * 1024
 const RETRY_MS = 100
-/** For a problem that is reported. */
+/** The retry delay once a problem is being reported as a finding. */
 const SLOW_RETRY_MS = 2000
-/** A leader change is no finding. */
+/** How long a retriable problem must last before it is reported, so that a leader change causes no finding. */
 const REPORT_AFTER_MS = 10_000
 
 export class Copier {
@@ -62,7 +62,11 @@ export class Copier {
   #rateReadyMs = 0
   #turn = 0
 
-  /** It stops when the signal aborts. @param isDryRun - It only verifies that each partition can continue. */
+  /**
+   * The copier stops when the signal aborts.
+   *
+   * @param isDryRun - If true, it only verifies that each partition can continue.
+   */
   constructor(sides: Sides, bytesPerSecond: number, onDefect: (error: unknown) => void, isDryRun = false) {
     this.#isDryRun = isDryRun
     this.#sides = sides
@@ -80,7 +84,7 @@ export class Copier {
     return this.#cursors.get(nameOf({ topic, partition }))
   }
 
-  /** Those that have lasted, or that a retry cannot cure. */
+  /** The problems that have persisted, or that a retry cannot fix. */
   get findings(): MirrorFinding[] {
     return this.cursors.flatMap((cursor) => (this.isStuck(cursor) ? cursor.problem!.finding : []))
   }
@@ -96,7 +100,7 @@ export class Copier {
     const before = this.#cursors
     this.#cursors = new Map()
     for (const link of topics) {
-      // This keeps its metadata fresh while nothing is written.
+      // Looking the topic up keeps its metadata fresh while nothing is written.
       target.cluster.findTopic(link.name)
       for (let partition = 0; partition < link.partitionCount; partition++) {
         const name = nameOf({ topic: link.name, partition })
@@ -130,7 +134,7 @@ export class Copier {
       const kind = cursor.phase === 'copy' ? 'fetch' : cursor.phase
       if (cursor.notBeforeMs > nowMs) this.#alarm.set(cursor.notBeforeMs)
       else if (cursor.queuedBytes >= PARTITION_QUEUE_BYTES) isAnyLeftOut = true
-      // An earlier write would move the end that is described.
+      // Do not describe the log end while a write is in flight, because the write would move it.
       else if (!cursor.busy.has(kind) && !(kind === 'describe' && cursor.busy.has('write')))
         ready[kind].push(cursor)
       if (cursor.hasWrite && !cursor.busy.has('write')) ready.write.push(cursor)
@@ -145,7 +149,7 @@ export class Copier {
       this.#start('fetch', ready.fetch, (link, cursors) => this.#fetch(link, cursors, waitMs))
   }
 
-  /** @param send - May return how long its broker rests afterwards, in ms. */
+  /** @param send - May resolve with the pause before the next request to that broker, in ms. */
   #start(
     kind: Kind,
     ready: readonly Cursor[],
@@ -208,7 +212,7 @@ export class Copier {
       currentLeaderEpoch: source.leaderEpochOf(cursor),
     }))
     const epochEnds = await describeEpochs(link, queries, signal).catch((error: unknown) => {
-      // Before Kafka 2.1, only the comparison of batches is left.
+      // Brokers before Kafka 2.1 cannot report epoch ends, so rely on the comparison of batches alone.
       if (error instanceof ClientError && error.code === 'CLIENT_UNSUPPORTED_BY_BROKER')
         return queries.map(() => -1)
       throw error
@@ -303,7 +307,10 @@ export class Copier {
   }
 }
 
-/** A new leader's high watermark can be low for a moment, so this is reported only if it lasts. */
+/**
+ * The error for a source log that ends too early. It is reported only if it persists, because a new leader's high watermark can
+ * be low for a moment.
+ */
 function isShort(cursor: Cursor): ClientError {
   return new ClientError('OFFSET_OUT_OF_RANGE', `Cannot read ${nameOf(cursor)}: the offset is out of range`)
 }
@@ -330,6 +337,6 @@ function findingFor(cursor: Cursor, sideName: 'source' | 'target', error: Client
 }
 
 function refreshQuietly({ cluster }: Side, doubted: BrokerLink | null): void {
-  // A failure shows in the next attempt.
+  // Ignore a failure, which the next attempt will run into.
   cluster.refresh(doubted).catch(() => undefined)
 }

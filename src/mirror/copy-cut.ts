@@ -1,6 +1,6 @@
 /**
- * One round of a consistent mirror: takes a cut at the source, waits until it is copied, shows it to readers, and then writes its
- * positions. In that order, no position is ever ahead of its output (docs/development/faults.md MR5).
+ * One round of a consistent mirror: takes a cut at the source, waits until it is copied, makes it visible to consumers, and then
+ * writes its positions. In that order, no position is ever ahead of its output (docs/development/faults.md MR5).
  */
 import { groupBy } from '../base/group-by.ts'
 import { releaseCut, renewCut, takeCut } from '../client/backup/take-cut.ts'
@@ -24,7 +24,7 @@ import type { StateCopier } from './state-copier.ts'
 import { findEntangled } from './entangled-topics.ts'
 
 const POLL_MS = 50
-/** A sixth of the lease of the pins. */
+/** How often the source's compaction pins are renewed: a sixth of their lease. */
 const RENEWAL_MS = 10_000
 const LOCK_WAIT_MS = 2000
 
@@ -50,7 +50,7 @@ export async function copyCut(
 } | null> {
   const { source, signal } = sides
   const { links, sourceTopics } = work.linked()
-  // A transaction may span it and the others.
+  // Find the mirrored topics that are not being copied. A transaction may span such a topic and the others, so it blocks the cut.
   const uncopied = [...links.values()].filter(
     (link) =>
       link.mirror === sides.mirror &&
@@ -76,7 +76,7 @@ export async function copyCut(
     const recreated = uncopied.map(({ name }) => name)
     const waiting = await findEntangled(sides, recreated, [...topics])
     if (waiting.size > 0) {
-      // Any position may belong to output in the topics that wait.
+      // Publish no positions, because any of them may belong to output in the topics that must wait.
       const rest = {
         ...cut,
         ranges: cut.ranges.filter(({ topic }) => !waiting.has(topic)),
@@ -105,7 +105,7 @@ async function take(
 ): Promise<Cut<Positions>> {
   let topics = new Set<string>()
   const sources: Parameters<typeof takeCut<Positions>>[1] = {
-    // A transaction may have written to a topic that is not linked yet.
+    // Include topics that are not linked yet, because a transaction may have written to one.
     async topics(options) {
       const added = (await source.admin.listTopics(options))
         .map(({ name }) => name)
@@ -123,7 +123,11 @@ async function take(
   return cut
 }
 
-/** @returns Null when all is copied; else a range that is stuck. */
+/**
+ * Waits until the cut is copied.
+ *
+ * @returns Null when all is copied, `overtaken` if a change has invalidated the cut, or else a range that is stuck.
+ */
 async function awaitCopy(
   { source, signal }: Sides,
   { copier, linked }: CutWork,
@@ -136,7 +140,7 @@ async function awaitCopy(
       const cursor = copier.find(range.topic, range.partition)
       if (cursor !== undefined && copier.isStuck(cursor)) return range
       if (cursor === undefined && linked() !== before) return 'overtaken'
-      // Another leader may have other records at the offsets of the cut.
+      // A new leader invalidates the cut, because it may have other records at the cut's offsets.
       if (cursor?.isVerified === true && cursor.leaderEpoch > range.leaderEpoch) return 'overtaken'
       isComplete &&= isCopied(copier, range)
     }

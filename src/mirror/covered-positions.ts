@@ -21,14 +21,17 @@ export interface CopyProgress {
 interface Reading {
   readonly position: Position
   readonly cancelledCount: number
-  /** Read after the position, so the replacements of all its cancelled jobs lie below it. */
+  /** The source's end offset. It is read after the position, so the replacements of all the position's cancelled jobs lie below it. */
   readonly endOffset: number
 }
 
 interface Coverage {
-  /** The copy has the replacements of this many cancellations. */
+  /** The number of cancellations whose replacements are known to be in the copy. */
   coveredCount: number
-  /** The oldest reading that the copy has not reached. It is kept, so that steady replacements cannot stop the positions. */
+  /**
+   * The oldest reading whose end offset the copy has not reached. Newer readings do not replace it, so that constant job
+   * replacements cannot stall the positions.
+   */
   waiting: Reading | null
 }
 
@@ -36,7 +39,10 @@ export class CoveredPositions {
   /** By group, partition and generation. Only partitions with cancellations have an entry. */
   #coverages = new Map<string, Coverage>()
 
-  /** Replaces each position that is not covered by an earlier one that is, or lists it as held. */
+  /**
+   * Selects the positions that are safe to write. A position whose replacements are not copied yet gives way to an earlier, safe
+   * position, or is listed as held.
+   */
   async select(positions: Positions, copy: CopyProgress): Promise<Positions> {
     const coverages = positions.isComplete ? new Map<string, Coverage>() : this.#coverages
     const changed = positions.groups.flatMap(({ groupId, offsets, cancelledCounts }) =>

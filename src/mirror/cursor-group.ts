@@ -1,4 +1,4 @@
-/** The cursors of one request. One that has restarted since the request began is left alone. */
+/** The cursors that take part in one request. The response is ignored for any cursor that has restarted since the request began. */
 import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import type { Cursor } from './cursor.ts'

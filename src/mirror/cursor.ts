@@ -1,9 +1,9 @@
 /**
- * The copy of one partition. It does no I/O.
+ * The state of copying one partition. It does no I/O.
  *
  *   describe ─► validate ─► copy        any error, or a new leader epoch at the source, leads back to `describe`
  *
- * The target's log end offset is the only checkpoint. Before a cursor continues there, it shows that the source still has the history
+ * The target's log end offset is the only checkpoint. Before a cursor continues there, it verifies that the source still has the history
  * that was copied (docs/development/faults.md MR4): the leader epoch of the last copied batch must not end early, and the source must
  * have the same batch, and no other up to that offset.
  */
@@ -26,13 +26,13 @@ import { historyOf, nameOf, partitionOf, sinceMsOf } from './side.ts'
 import type { History, Link, LogEnd } from './side.ts'
 import type { FetchResult } from './source-fetch.ts'
 
-/** A shorter wait for a transaction is routine. */
+/** How long the copy may wait for an open transaction before that is reported. Shorter waits are routine. */
 const HELD_BACK_MS = 30_000
 
 /** A topic that is being copied. */
 export interface FollowedTopic extends Link {
   readonly partitionCount: number
-  /** Either side may lack records that the other has. */
+  /** Whether the topic is compacted, so that either side may lack records that the other has. */
   readonly isCompacted: boolean
   /** The source's `delete.retention.ms`. */
   readonly tombstoneMs: number
@@ -55,16 +55,19 @@ export class Cursor {
   /** Rises with each restart, so that responses to earlier requests are ignored. */
   attempt = 0
   notBeforeMs = 0
-  /** When a fetch last returned records. Others go first, so that each partition gets its turn for a large batch. */
+  /**
+   * When a fetch last returned records for this partition. The longest-waiting partitions go first in a fetch, so that each gets
+   * its turn for a large batch.
+   */
   servedMs = 0
   /** The kinds of request in flight. */
   readonly busy = new Set<string>()
-  /** It lasts until the copy advances or is complete. */
+  /** The current problem, and when to report it. It is cleared when the copy advances or catches up. */
   problem: { readonly finding: MirrorFinding; readonly reportMs: number } | null = null
-  /** The source's, when the cursor was validated. */
+  /** The source's leader epoch when the cursor was validated. */
   leaderEpoch = -1
   fetchOffset = 0
-  /** The target has committed the records below it. */
+  /** The offset below which the target has committed the records. */
   copiedEndOffset: number | null = null
   sourceEndOffset: number | null = null
   /** Whether the copied records are known to be the source's. */
@@ -72,11 +75,14 @@ export class Cursor {
   queuedBytes = 0
   /** Offsets that the source deleted before they were copied. They must be recorded before the copy passes them. */
   expired: { readonly startOffset: number; readonly endOffset: number } | null = null
-  /** As `expired`. */
+  /**
+   * Whether compaction at the source may have removed tombstones before they were copied. Like `expired`, it must be recorded
+   * before the copy continues.
+   */
   mayLackTombstones = false
-  /** The target's, when its end was described. Another leader may have less. */
+  /** The target's leader epoch when its log end was described. Another leader may have a shorter log. */
   targetEpoch = -1
-  /** As the target's end was described, as is the next. */
+  /** Whether the target had an open transaction when its log end was described. `history` is from the same response. */
   hasOpenTransaction = false
   history: History = { leaderEpoch: -1, endOffset: 0 }
   #queue: Chunk[] = []
@@ -84,12 +90,12 @@ export class Cursor {
   #writeOffset = 0
   #sourceStartOffset = 0
   #targetStartOffset = 0
-  /** The source's first transaction that cannot be copied yet, or -1. */
+  /** The offset of the source's first open transaction, which cannot be copied yet; -1 if there is none. */
   #openOffset = -1
-  /** The last copied batch, until the source has shown it. */
+  /** The last copied batch, until a fetch confirms that the source has the same batch. */
   #tail: LogEnd | null = null
 
-  /** @param caughtUpMs - As an earlier instance reported it. */
+  /** @param caughtUpMs - When the copy last caught up, as an earlier instance reported it. */
   constructor(link: FollowedTopic, partition: number, nowMs: number, caughtUpMs: number | null) {
     this.link = link
     this.topic = link.name
@@ -109,7 +115,10 @@ export class Cursor {
     return this.isVerified && (this.#queue.length > 0 || this.#logStartFor(this.#writeOffset) > 0)
   }
 
-  /** What the copy lacks although it continues. Both causes usually pass by themselves. */
+  /**
+   * Notes on records that the copy lacks although it is running: a later start offset, or an open transaction. Both usually
+   * resolve themselves.
+   */
   notes(nowMs: number): MirrorFinding[] {
     if (!this.isVerified) return []
     const name = nameOf(this)
@@ -141,7 +150,11 @@ export class Cursor {
     this.queuedBytes = 0
   }
 
-  /** @returns Why the copy cannot continue, as do the next two. */
+  /**
+   * Applies the description of the target's log end.
+   *
+   * @returns Why the copy cannot continue, or null. `validated` and `fetched` return the same.
+   */
   described(end: LogEnd): MirrorFinding | null {
     const linkOffset = this.stored.offset
     const hasOwnTail = end.recordCount > 0 && end.lastOffset >= linkOffset
@@ -178,7 +191,7 @@ export class Cursor {
     return null
   }
 
-  /** @param result - From `fetchOffset` on. Its batches are handed over. */
+  /** @param result - The fetch result from `fetchOffset` on. The cursor takes ownership of its batches. */
   fetched({
     batches,
     endOffset,
@@ -193,7 +206,8 @@ export class Cursor {
       if (!this.#wasCopied(batch))
         return this.#diverged(`it has another record at offset ${baseOffsetAt(batch, 0)}`)
     }
-    // The source's log may start inside a batch, which would not fit after a copy that ends there.
+    // If the fetch made no progress, wait for a batch. The source's log may start inside a batch, which would not fit after a
+    // copy that ends there.
     const awaitsBatch = endOffset === this.fetchOffset && endOffset < highWatermark
     this.fetchOffset = endOffset
     if (endOffset < startOffset) return null
@@ -219,7 +233,10 @@ export class Cursor {
     return null
   }
 
-  /** Call before `fetched` if compaction has removed some of the fetched offsets. One may have been the tombstone of a copied value. */
+  /**
+   * Call before `fetched` if compaction has removed some of the fetched offsets. A removed record may have been the tombstone of
+   * a copied value.
+   */
   skippedCompacted(endOffset: number, nowMs: number): void {
     const { tombstoneMs } = this.link
     const isAfterCopy = this.#writeOffset > this.#targetStartOffset && endOffset > this.#writeOffset
@@ -249,27 +266,35 @@ export class Cursor {
     this.problem = null
   }
 
-  /** @returns 0 if the target's log start offset stays. */
+  /**
+   * The log start offset to set on the target.
+   *
+   * @returns 0 if the target's log start offset stays unchanged.
+   */
   #logStartFor(endOffset: number): number {
     const visibleEnd = this.link.isConsistent ? this.stored.cutStableOffset : Infinity
     const offset = Math.min(this.#sourceStartOffset, endOffset, visibleEnd)
     return offset > this.#targetStartOffset ? offset : 0
   }
 
-  /** @param batch - Of the source. It begins below the end of the copy. */
+  /**
+   * Whether a batch of the source matches what was copied.
+   *
+   * @param batch - Must begin below the end of the copy.
+   */
   #wasCopied(batch: Uint8Array): boolean {
     const tail = this.#tail
     if (lastOffsetAt(batch, 0) >= this.#writeOffset) return false
     if (isControl(attributesAt(batch, 0))) return true
     const baseOffset = baseOffsetAt(batch, 0)
     const { isCompacted } = this.link
-    // A batch that a log start offset cuts through cannot be compared.
+    // A batch that contains a log start offset is partly deleted, and cannot be compared.
     if (tail === null) return isCompacted || baseOffset < this.fetchOffset
-    // The target's cleaner may have removed it.
+    // Compaction at the target may have removed this batch.
     if (isCompacted && baseOffset > tail.lastOffset) return true
     const { lastOffset, checksum, windowlessChecksum, isOriginal } = summarizeBatch(batch)
     this.#tail = null
-    // Compaction keeps a batch's offsets and leader epoch.
+    // If compaction may have rewritten either batch, compare only its offsets and leader epoch, which compaction preserves.
     const isComparable = !isCompacted || (isOriginal && tail.isOriginal)
     const isSameZstd = windowlessChecksum !== 0 && windowlessChecksum === tail.windowlessChecksum
     const isSame = isComparable

@@ -1,4 +1,7 @@
-/** Finds the topics whose cut must wait for one that the source has recreated (docs/development/faults.md MR5). */
+/**
+ * Finds the topics that must stay at the last cut because they share transactions with a topic that the source has recreated
+ * (docs/development/faults.md MR5).
+ */
 import { atSource } from './findings.ts'
 import { partitionsOf } from './side.ts'
 import type { Sides } from './side.ts'
@@ -6,7 +9,8 @@ import type { Sides } from './side.ts'
 /**
  * Call after taking the cut, so that the source knows the producer of each transaction in it.
  *
- * @returns The topics, also of `recreated`, that share a transactional producer with one of those, directly or through others.
+ * @returns The topics that share a transactional producer with a `recreated` topic, directly or indirectly. They can include
+ * recreated topics.
  */
 export async function findEntangled(
   { source, signal }: Sides,

@@ -1,5 +1,6 @@
 /**
- * Opens mirrored topics without their source. Each step is stored, so the command can be repeated after an interruption.
+ * Fails over: makes mirrored topics writable without contacting their source. Each step is stored, so the command can be repeated
+ * after an interruption.
  *
  *   FOLLOWING ─► SEALED ─────────────────────────────► SWITCHED
  *                   └─► REWINDING ─► ABORTING ──────────┘          in consistent mode
@@ -43,12 +44,12 @@ export interface FailoverReport {
   /** Whatever the source accepted after this time may be lost too. Null if that is unknown. */
   readonly sourceSeenMs: number | null
   readonly partitions: readonly (TopicPartition & {
-    /** The source's records from here on are lost. */
+    /** The offset from which the source's records are lost. */
     readonly keptEndOffset: number
-    /** As last reported. */
+    /** The source's end offset, as the mirror last reported it. */
     readonly sourceEndOffset: number | null
   })[]
-  /** What the mirror had reported, and the failover does not cure. */
+  /** The findings that the mirror had reported, and that the failover does not resolve. */
   readonly findings: readonly MirrorFinding[]
 }
 
@@ -98,7 +99,7 @@ async function run(
     ],
   })
   const expired = links.flatMap(findGaps)
-  /** Moves some of the links to a state, with the ends that `endOf` gives. */
+  /** Moves the links that are due to a new state, after `prepare` has set their offsets. */
   const step = async (
     state: number,
     isDue: (link: Link) => boolean,
@@ -175,7 +176,10 @@ async function raiseNumbers(
     })
 }
 
-/** The source may have responded for some partitions long after the last news of another. */
+/**
+ * The time up to which all these topics are known to be copied. The source may have responded for some partitions long after it
+ * last did for another.
+ */
 function seenMsOf(
   { sourceSeenMs, updatedMs, partitions }: MirrorStatus,
   links: readonly Link[],
@@ -187,7 +191,10 @@ function seenMsOf(
     .reduce((ms, { lagMs }) => Math.min(ms, updatedMs - lagMs), sourceSeenMs)
 }
 
-/** Opens the topics that a switch or a return has made read-only, for when their successor is lost. @returns Their names. */
+/**
+ * Makes topics writable again that a switch or a return made read-only. Used when the cluster that took over is lost. @returns
+ * Their names.
+ */
 export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boolean): Promise<string[]> {
   return exclusively(sides, async ({ mirror, target, signal }) => {
     const fenced = [...(await target.listLinks(signal)).values()].filter(
@@ -196,7 +203,8 @@ export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boole
     const links = selectLinks(fenced, filter, `the topics that mirror ${mirror} has made read-only`)
     const topics = await target.listTopics(signal)
     const ends = await target.getEnds(linkedPartitions(links, topics), signal)
-    // It takes over from its successor, whose term is at most one higher. A return finds where their logs part.
+    // Raise the term by 2 to take over from the successor, whose term is at most one higher. A later return finds where their
+    // logs diverge.
     const opened = links.map((link) => ({
       ...withPartitions(link, topics, () => ({ ...NEW_MIRRORED_PARTITION, offset: ends.shift()!.endOffset })),
       term: link.term + 2,
@@ -229,7 +237,10 @@ async function afterTruncation(
   )
 }
 
-/** A partition whose last batch is no copy of this link keeps the epoch that is stored. */
+/**
+ * Sets each partition's offset and source epoch from its log end. If the last batch was not copied by this link, the stored epoch
+ * is kept.
+ */
 function withEnds(
   links: readonly Link[],
   topics: ReadonlyMap<string, Topic>,

@@ -96,7 +96,7 @@ export function finding(code: FindingCode, subject: string, message: string): Mi
   return { code, severity, subject, message, remedy }
 }
 
-/** An old primary may have deleted more than the cluster that took over. */
+/** Reports a copy that starts later than its source. An old primary may have deleted more than the cluster that took over. */
 export function findLateStart(name: string, sourceStart: number, targetStart: number): MirrorFinding[] {
   if (targetStart <= sourceStart) return []
   return [
@@ -108,13 +108,16 @@ export function findLateStart(name: string, sourceStart: number, targetStart: nu
   ]
 }
 
-/** A topic cannot lose partitions, and its keys would move at a switch. */
+/**
+ * Reports a copy that has more partitions than its source. Partitions cannot be removed, and keys would map to other partitions
+ * after a switch.
+ */
 export function findExtraPartitions(name: string, sourceCount: number, targetCount: number): MirrorFinding[] {
   const message = `Topic ${name} has ${sourceCount} partitions at the source, and more at the target`
   return targetCount > sourceCount ? [finding('partition-count', name, message)] : []
 }
 
-/** A request to one cluster has failed. */
+/** The finding for a failed request to one of the clusters. */
 export function failureAt(side: 'source' | 'target', subject: string, error: Error): MirrorFinding {
   const { code, retriable } = error instanceof ClientError ? error : { code: '', retriable: false }
   if (code.includes('AUTHENTICATION_FAILED'))
@@ -147,7 +150,7 @@ export function throwIfAny(findings: readonly MirrorFinding[]): void {
   if (findings.some(isError)) throw new MirrorError(findings.filter(isError))
 }
 
-/** Marks a failure as the source's. */
+/** Attributes a request's failure to the source cluster. */
 export function atSource<T>(request: Promise<T>): Promise<T> {
   return request.catch((error: unknown) => {
     if (!(error instanceof ClientError) || error.code === 'CLIENT_ABORTED') throw error
@@ -155,7 +158,11 @@ export function atSource<T>(request: Promise<T>): Promise<T> {
   })
 }
 
-/** Any failure that is not marked is the target's. @throws What is no failure of either cluster. */
+/**
+ * Converts an error to findings. A failure that `atSource` has not marked is attributed to the target.
+ *
+ * @throws The error itself if it is not a failure of either cluster.
+ */
 export function findingsOf(error: unknown, subject: string): readonly MirrorFinding[] {
   if (error instanceof MirrorError) return error.findings
   if (error instanceof ClientError) return [failureAt('target', subject, error)]

@@ -1,6 +1,6 @@
 /** Lets a task whose cost grows with the number of partitions skip rounds while nothing changes. It does no I/O. */
 
-/** From this size on, a task rests for its whole limit. A small mirror skips no round. */
+/** From this many partitions on, an idle task pauses for its full limit. Smaller mirrors pause proportionally less. */
 const LARGE_PARTITION_COUNT = 1000
 
 export class IdlePace {
@@ -12,7 +12,11 @@ export class IdlePace {
     this.#restMsMax = restMsMax
   }
 
-  /** A change makes two rounds due, because the first may read from a broker that lags. @param state - Null if it is unknown. */
+  /**
+   * Whether the task must run now. A change makes two rounds due, because the first may read from a lagging broker.
+   *
+   * @param state - The state that the task depends on; null if unknown.
+   */
   isDue(state: string | null, partitionCount: number, nowMs: number): boolean {
     const isSame = state !== null && state === this.#state
     const restMs = this.#restMsMax * Math.min(1, partitionCount / LARGE_PARTITION_COUNT)

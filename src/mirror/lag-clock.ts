@@ -1,4 +1,4 @@
-/** How long ago the source had no record that the copy lacks now. */
+/** Measures a partition's lag in time: how long ago the copy last had everything that the source had. */
 
 const SAMPLES_MAX = 64
 
@@ -15,15 +15,15 @@ export class LagClock {
     this.#startMs = nowMs
   }
 
-  /** Until the copy has caught up once, the timestamp of its last record stands in. */
+  /** Notes the timestamp of a copied record. Until the copy has caught up once, lag is estimated from it. */
   saw(timestampMs: number): void {
     this.#timestampMs = timestampMs
   }
 
-  /** @param atMs - No later than the source had that end offset. */
+  /** @param atMs - A time no later than when the source had that end offset. */
   sample(atMs: number, endOffset: number): void {
     if (this.#samples.at(-1)?.endOffset === endOffset) this.#samples.pop()
-    // The older half loses resolution.
+    // When the list is full, drop every second sample of the older half.
     if (this.#samples.length >= SAMPLES_MAX)
       this.#samples = this.#samples.filter((_, index) => index % 2 === 0 || index >= SAMPLES_MAX / 2)
     this.#samples.push({ atMs, endOffset })

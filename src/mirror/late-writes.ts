@@ -29,7 +29,7 @@ export async function findLateWrites(
   return partitions.flatMap((partition, index) => {
     const end = ends[index]!
     const link = seen.links.get(partition.topic)!
-    // A forgotten producer can create a deleted topic again.
+    // A producer that still uses the old cluster can recreate a deleted topic. All its records are then late writes.
     const isRecreated = seen.sourceTopics.get(link.name)!.topicId !== link.sourceTopicId
     const offset = isRecreated ? 0 : partitionOf(link, partition.partition).offset
     if (typeof end !== 'number' || end <= offset) return []

@@ -1,4 +1,4 @@
-/** Finds the source's topics that have no copy. Only those that the mirror leaves out on purpose are no error. Pure. */
+/** Finds the source's topics that have no copy. Each is an error unless the mirror omits it on purpose. Pure. */
 import type { MirrorFinding, MirrorStatus } from '../health/mirror-status.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { finding } from './findings.ts'
@@ -6,7 +6,7 @@ import { isSelected } from './topic-filter.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import type { LinkedTopics } from './topic-links.ts'
 
-/** @param seen - From a comparison that links no topics. */
+/** @param seen - The result of a comparison that linked no new topics. */
 export function findLeftBehind(
   seen: LinkedTopics,
   status: MirrorStatus | null,

@@ -58,7 +58,10 @@ export function findObstacle(
   return findChainObstacle(name, upstream, link.isConsistent)
 }
 
-/** A copy's partitions end wherever they were copied to, so its cuts are not whole. */
+/**
+ * Rejects consistent mirroring of a topic that is itself a copy. Its partitions end at arbitrary offsets, so a cut of it could
+ * split transactions.
+ */
 function findChainObstacle(
   name: string,
   upstream: Link | undefined,

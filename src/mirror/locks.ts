@@ -1,10 +1,10 @@
-/** The locks of a mirror, in the target's key store. The records need neither: they keep instances from doing the same work. */
+/** The locks of a mirror, in the target's key store. Copying records is safe without them; they keep instances from duplicating work. */
 import { MIRROR_KEY_PREFIX } from '../base/mirror-keys.ts'
 import type { Side } from './side.ts'
 import { hasCode } from '../client/keys/coordination-error.ts'
 import { finding, MirrorError } from './findings.ts'
 
-/** Longer than a round of positions usually takes. */
+/** How long to wait for the change lock: longer than a round of copying positions usually takes. */
 const WAIT_MS = 60_000
 
 interface Holder {
@@ -13,7 +13,7 @@ interface Holder {
   readonly signal: AbortSignal
 }
 
-/** The active instance holds it. */
+/** Runs `work` while holding the lock that makes this instance the active one. */
 export function whileActive<T>(
   { mirror, target, signal }: Holder,
   instance: string,
@@ -25,7 +25,10 @@ export function whileActive<T>(
   })
 }
 
-/** Held while positions or a cut are written, and by a command that changes the state of topics. So no old position follows a switch. */
+/**
+ * Runs `work` under the mirror's change lock. The lock is held while positions or a cut are written, and while a command changes
+ * the state of topics, so that no stale position is written after a switch.
+ */
 export function exclusively<H extends Holder, T>(
   holder: H,
   work: (holder: H) => Promise<T>,

@@ -1,8 +1,10 @@
 /**
- * How far the mirror has set each position at the target. A position above that is the group's own: it has moved to the copy. Without
- * this record, that looks like a group that was rewound at the source. Control plane.
+ * Records a ceiling for each group position: how far the mirror has set it at the target. A higher position was committed by the
+ * group itself, which has therefore moved to the target. Without the ceiling, that would look like a group that was rewound at
+ * the source. Control plane.
  *
- * Invariant (docs/development/faults.md MR11): a ceiling is stored before its position. Where there is none, the source's position counts.
+ * Invariant (docs/development/faults.md MR11): a ceiling is stored before its position. Where there is none, the source's
+ * position counts.
  * Each topic has one key, whose JSON maps a hash of the group's ID to its ceilings by partition.
  */
 import { mapConcurrently } from '../base/map-concurrently.ts'
@@ -36,7 +38,7 @@ export class PositionCeilings {
     await mapConcurrently(topics, WRITES_AT_ONCE, (topic) => target.keys().delete(PREFIX + topic, { signal }))
   }
 
-  /** Infinity if there is none. */
+  /** The stored ceiling, or Infinity if there is none. */
   get(groupId: string, { topic, partition }: TopicPartition): number {
     const ceiling = this.#stored.get(topic)?.[hashOf(groupId)]?.[partition]
     return typeof ceiling === 'number' ? ceiling : Infinity
@@ -59,14 +61,15 @@ export class PositionCeilings {
       try {
         await target.keys().put(PREFIX + topic, text, options)
       } catch {
-        // A full store or a large value must not stop the positions. Any other cause fails this request too.
+        // Delete the key instead, so that a full store or an oversized value does not stop the positions. Any other cause makes
+        // the deletion fail too.
         await target.keys().delete(PREFIX + topic, options)
       }
     })
   }
 }
 
-/** Those who may read the key need not be allowed to list the groups. */
+/** Hashes a group ID, because users who may read the key may not be allowed to list groups. */
 function hashOf(groupId: string): string {
   const bytes = new TextEncoder().encode(groupId)
   return [bytes, bytes.toReversed()].map((each) => (crc32c(each) >>> 0).toString(36)).join('-')
@@ -77,7 +80,7 @@ function parse(value: Uint8Array): ByGroup {
     const entries = Object.entries(JSON.parse(new TextDecoder().decode(value)) as ByGroup)
     return Object.fromEntries(entries.filter(([, ceilings]) => Array.isArray(ceilings)))
   } catch {
-    // The next round replaces it.
+    // Treat a malformed value as empty. The next round replaces it.
     return {}
   }
 }

@@ -8,9 +8,9 @@ import type { AdminOptions } from '../client/admin/admin-types.ts'
 import { ClientError } from '../client/client-error.ts'
 
 const RETENTION = 'offsets.retention.minutes'
-/** A third of the shortest retention that a broker accepts. */
+/** The shortest renewal interval: a third of the shortest retention that a broker accepts. */
 const INTERVAL_MS_MIN = 20_000
-/** A broker may restart with a shorter retention, so the setting is read this often too. */
+/** The longest renewal interval. The retention setting is also read this often, because a broker may restart with a shorter one. */
 const INTERVAL_MS_MAX = 3_600_000
 
 const byTarget = new WeakMap<Admin, PositionRenewals>()
@@ -34,7 +34,7 @@ export class PositionRenewals {
     const described = await target
       .describeConfigs(brokers, { ...options, keys: [RETENTION] })
       .catch((error: unknown) => {
-        // The shortest interval suits any retention.
+        // If the setting cannot be read, use the shortest interval, which suits any retention.
         if (error instanceof ClientError && options.signal?.aborted !== true) return []
         throw error
       })

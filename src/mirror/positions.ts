@@ -24,28 +24,31 @@ import { PositionCeilings } from './position-ceilings.ts'
 
 export interface Positions {
   readonly groups: readonly GroupPositions[]
-  /** Whether `groups` lacks nothing. */
+  /** Whether `groups` has all positions, with none missing because of an error. */
   readonly isComplete: boolean
-  /** What could not be read. `writePositions` does not repeat them. */
+  /** The failures to read positions. `writePositions` does not include them in its own findings. */
   readonly findings: readonly MirrorFinding[]
-  /** Those of `groups` that must not replace a position at the target yet. */
+  /** The positions in `groups` that must not replace a position at the target yet. */
   readonly held?: ReadonlySet<Position>
 }
 
-/** The copied end, or null for a partition that must be left alone. */
+/** Returns a partition's copied end offset, or null if its positions must not be changed. */
 export type EndOf = (topic: string, partition: number) => number | null
 
-/** For `writePositions` while the source is unreachable: the target's positions are kept from expiring. */
+/** The value to pass to `writePositions` while the source is unreachable. The target's positions are then only kept from expiring. */
 export const UNKNOWN_POSITIONS: Positions = { groups: [], isComplete: false, findings: [] }
 
-/** Enough for a coordinator that has just moved. The next round asks again. */
+/** The number of attempts to read positions, which is enough for a coordinator that has just moved. The next round tries again. */
 const READ_ATTEMPTS_MAX = 3
 const GROUPS_AT_ONCE = 32
-/** For a group whose coordinator on the target may be unavailable, so that it delays the others little. */
+/**
+ * The write timeout for a group whose coordinator on the target may be unavailable. It is short, so that other groups are not
+ * delayed much.
+ */
 const UNCERTAIN_WRITE_MS = 1000
 const PARTITIONS_NAMED_MAX = 3
 
-/** The positions in `topics`. Those in open transactions are not awaited. */
+/** Reads the source's group positions in `topics`. It does not wait for offsets in open transactions. */
 export async function readPositions(
   source: Client,
   topics: ReadonlySet<string>,
@@ -53,7 +56,7 @@ export async function readPositions(
 ): Promise<Positions> {
   const positions = await read(source, 'source', ({ topic }) => topics.has(topic), options)
   const { cluster } = Admin.requestsOf(source.admin())
-  // An unavailable partition would pass for an added one.
+  // Add the newly created partitions only if all partitions are available, because an unavailable one would be mistaken for a new one.
   const groups = positions.groups.map((group) =>
     group.type === 'share' && group.unavailable.length === 0
       ? { ...group, offsets: withAddedPartitions(group.offsets, (topic) => cluster.countPartitions(topic)) }
@@ -86,7 +89,7 @@ export async function writePositions(
     const isReset = isTruncated && type === 'share'
     if (existing?.hasMembers === true)
       return plan.isOfSource || isReset || differing.length > 0 ? [activeOnTarget(plan)] : []
-    // The offsets of share groups do not expire.
+    // Only consumer groups need renewal, because the offsets of share groups do not expire.
     const isRenewed =
       type === 'consumer' && (plan.isOfSource || !positions.isComplete) && renewals.isDue(groupId)
     const offsets = isRenewed || isReset ? wanted : differing
@@ -162,7 +165,7 @@ export async function findActiveGroups(
   const isMirrored = ({ topic }: TopicPartition): boolean => topics.has(topic)
   const active = await mapConcurrently(listed, GROUPS_AT_ONCE, async ({ groupId, kind }) => {
     try {
-      // This client cannot describe other kinds, such as the groups of Kafka Streams.
+      // This client cannot describe other kinds of group, such as those of Kafka Streams.
       const [group] = kind === 'other' ? [] : await admin.describeGroups([groupId], options)
       if (group?.members.length === 0) return []
       if (group?.members.some(({ assignment }) => assignment?.some(isMirrored)) === true) return [groupId]
@@ -179,7 +182,10 @@ export async function findActiveGroups(
   return active.flat()
 }
 
-/** Writes nothing. A difference is a note while the group has members on the source, whose positions keep moving. */
+/**
+ * Compares the group positions of both clusters, and writes nothing. A difference is only a note while the group has members on
+ * the source, because its positions keep moving.
+ */
 export async function comparePositions(
   source: Client,
   target: Client,
@@ -205,16 +211,16 @@ export async function comparePositions(
 
 interface GroupPlan extends Pick<GroupPositions, 'groupId' | 'type'> {
   readonly isOfSource: boolean
-  /** It has read further on the target than at the source. */
+  /** Whether the group has read further on the target than on the source. */
   readonly hasMoved: boolean
-  /** On the target. */
+  /** The group's current positions on the target, or null if it has none. */
   readonly existing: GroupPositions | null
-  /** All that the target should have in the copied partitions. */
+  /** All positions that the target should have in the copied partitions. */
   readonly wanted: readonly Position[]
   readonly differing: readonly Position[]
 }
 
-/** @param ceilings - Gets those that must be stored before the plans are carried out. */
+/** @param ceilings - Receives the new ceilings, which must be stored before the plans are carried out. */
 function planGroups(
   positions: Positions,
   current: Positions,
@@ -305,7 +311,7 @@ async function read(
     failed('position-unreadable', item, side, error),
   )
   return {
-    // An empty group of the target still says whether it has members.
+    // Keep the target's groups even without offsets, because they show whether a group has members.
     groups: side === 'target' ? groups : groups.filter(({ offsets }) => offsets.length > 0),
     isComplete: findings.length === 0,
     findings,

@@ -1,4 +1,4 @@
-/** For a dry run: finds what would stop the copy of some topics where it ends now. It writes nothing. */
+/** For a dry run: finds what would stop the copy of some topics from continuing at its current end. It writes nothing. */
 import type { MirrorFinding, MirrorStatus } from '../health/mirror-status.ts'
 import { Copier } from './copier.ts'
 import type { FollowedTopic } from './cursor.ts'
@@ -10,7 +10,7 @@ import { findGaps } from './status.ts'
 
 const POLL_MS = 20
 
-/** @param topics - All in the same mode, with the partitions that the target has. */
+/** @param topics - Must all be in the same mode, with the target's partition counts. */
 export async function probeCopies(
   sides: Sides,
   topics: readonly FollowedTopic[],

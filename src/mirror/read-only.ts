@@ -22,7 +22,7 @@ const ORDINARY = {
 interface Successor {
   readonly mirror: string
   readonly successorId: string
-  /** Its topics. */
+  /** The successor cluster's topics. */
   readonly successors: ReadonlyMap<string, Topic>
 }
 

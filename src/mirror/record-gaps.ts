@@ -10,7 +10,11 @@ type Gap = Pick<Cursor, 'expired' | 'mayLackTombstones'> & { readonly cursor: Cu
 
 const POSITIONS_TIMEOUT_MS = 5000
 
-/** Repeating it counts nothing twice. @throws {ClientError} */
+/**
+ * Stores the cursors' gaps in the target's mirror state. Repeating the call counts nothing twice.
+ *
+ * @throws {ClientError}
+ */
 export async function recordGaps(sides: Sides, cursors: readonly Cursor[]): Promise<void> {
   const gaps = gapsOf(cursors)
   await sides.target.changeLinks(await linksWith(sides, gaps), sides.signal)
@@ -40,7 +44,7 @@ async function linksWith(sides: Sides, gaps: readonly Gap[]): Promise<Link[]> {
   return [...groupBy(gaps, ({ cursor }) => cursor.topic)].flatMap(([topic, some]) => {
     const link = links.get(topic)
     const { generation, link: followed } = some[0]!.cursor
-    // The write will be refused.
+    // Skip a topic whose generation has changed; the cursor's next write will be rejected anyway.
     if (link?.generation !== generation) return []
     const length = Math.max(link.partitions.length, followed.partitionCount)
     const partitions = Array.from({ length }, (_, index) => partitionOf(link, index))
@@ -61,9 +65,12 @@ async function linksWith(sides: Sides, gaps: readonly Gap[]): Promise<Link[]> {
   })
 }
 
-/** The gaps that every group of the partition has read, as when Kafka Streams purges a repartition topic. No group needs them. */
+/**
+ * Finds the gaps that every group of the partition has already read, as when Kafka Streams purges a repartition topic. No group
+ * needs those records.
+ */
 async function findConsumed({ source, target, signal }: Sides, gaps: readonly Gap[]): Promise<Set<Cursor>> {
-  // The gap may have had the marker of a transaction that is open in the copy.
+  // A gap is never harmless while the copy has an open transaction, because it may have contained that transaction's marker.
   const candidates = gaps.filter(({ cursor, expired }) => expired !== null && !cursor.hasOpenTransaction)
   if (candidates.length === 0) return new Set()
   const topics = new Set(candidates.map(({ cursor }) => cursor.topic))

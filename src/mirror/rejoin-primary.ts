@@ -1,4 +1,4 @@
-/** The steps of rejoin.ts for topics that take writes: an old primary's, or those of a takeover that is undone. */
+/** The steps of rejoin.ts for writable topics: those of an old primary, or of a takeover that is being undone. */
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { finding, throwIfAny } from './findings.ts'
@@ -14,7 +14,7 @@ interface RejoinPlan {
   readonly names: readonly string[]
   /** Topics whose truncation an earlier attempt has ordered. */
   readonly interrupted: readonly Link[]
-  /** For open transactions to end. */
+  /** How long to wait for open transactions to end. */
   readonly timeoutMs: number
   /** Called once the topics are read-only. */
   readonly findBounds: () => Promise<PrefixBound[]> | PrefixBound[]

@@ -1,5 +1,5 @@
 /**
- * Makes topics follow a source whose log has parted from theirs: an old primary after a switch or failover (a return), or a copy whose
+ * Makes topics follow a source whose log has diverged from theirs: an old primary after a switch or failover (a return), or a copy whose
  * source was truncated or recreated (a resync).
  *
  *   fence ─► find the common prefix ─► copy the tail to a topic of its own ─► report ─► truncate ─► follow
@@ -38,14 +38,14 @@ const TAIL_CONFIGS = {
 }
 
 export interface Tail extends TopicPartition {
-  /** Both logs are equal below it. */
+  /** The offset below which both logs are equal. */
   readonly commonEndOffset: number
   readonly endOffset: number
-  /** The committed records from `commonEndOffset` on. */
+  /** The number of committed records from `commonEndOffset` on. */
   readonly recordCount: number
-  /** Has them at their offsets; null if there are none, or in a dry run. */
+  /** The topic that preserves these records at their original offsets; null if there are none, or in a dry run. */
   readonly keptIn: string | null
-  /** It is compacted, tiered or has overlapping transactions, so a tail can make the truncation empty it. */
+  /** Whether the truncation may empty the partition. That can happen if it is compacted, is tiered, or has overlapping transactions. */
   readonly mayBeEmptied: boolean
 }
 
@@ -63,15 +63,19 @@ export interface RejoinOptions {
   readonly beforeTruncation: (tails: readonly Tail[]) => Promise<void>
 }
 
-/** What is known of the end of a partition's common prefix. */
+/** The known bounds on where the common prefix of a partition's two logs ends. */
 export interface PrefixBound extends TopicPartition {
-  /** It ends here at the latest. */
+  /** The latest offset at which the common prefix can end. */
   readonly endOffset: number
-  /** The logs may differ from here on, although later records are equal. */
+  /** The offset from which the logs may differ, even if later records are equal. */
   readonly doubtOffset: number
 }
 
-/** @param fenced - The target's states of the topics; in a dry run, none. */
+/**
+ * Finds where each log diverges, and copies the target's records after that point to a tail topic.
+ *
+ * @param fenced - The mirror states of the topics at the target; empty in a dry run.
+ */
 export async function setTailsAside(
   sides: Sides,
   seen: Survey,
@@ -110,7 +114,7 @@ export async function setTailsAside(
     const { partitionCount } = seen.targetTopics.get(topic)!
     let name = link === undefined ? null : tailTopicOf(link, '')
     const recordCount = await copyTail(sides, tail, name, partitionCount)
-    // An earlier attempt may have begun that topic at a later offset.
+    // If the tail topic lacks records, use a new one: an earlier attempt may have started it at a later offset.
     if (
       link !== undefined &&
       recordCount > 0 &&
@@ -141,7 +145,10 @@ async function mayOverlap({ target, signal }: Sides, partition: TopicPartition):
   )
 }
 
-/** The generation makes the name the same for each attempt, and another for each return. */
+/**
+ * The name of the topic that preserves a tail. It includes the generation, so it is the same for each attempt but differs for
+ * each return.
+ */
 function tailTopicOf({ name, generation, topicId }: Link, variant: string): string {
   const suffix = `.tail-${generation}${variant}`
   if (name.length + suffix.length <= TOPIC_NAME_LENGTH_MAX) return name + suffix
@@ -168,13 +175,18 @@ async function createTailTopic(
     await create(replicaCount)
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'INVALID_REPLICATION_FACTOR') throw error
-    // A broker that is down gets no replica if it is being removed, or if the controller runs 0.3.0.
+    // Retry with fewer replicas. A broker that is down gets no replica if it is being removed, or if the controller runs 0.3.0.
     const { brokers } = await admin.describeCluster({ signal })
     await create(Math.min(replicaCount, brokers.filter(({ isFenced }) => !isFenced).length))
   }
 }
 
-/** @param topic - Null only counts. @returns The number of records. */
+/**
+ * Copies a tail's records to another topic.
+ *
+ * @param topic - The destination; null only counts the records.
+ * @returns The number of records.
+ */
 async function copyTail(
   { target, signal }: Sides,
   tail: OffsetRange,

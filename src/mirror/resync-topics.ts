@@ -1,4 +1,4 @@
-/** Lets a copy follow its source again after that was truncated or recreated, and accepts gaps that were reported. See rejoin.ts. */
+/** Lets a copy follow its source again after the source was truncated or recreated, and accepts gaps that were reported. See rejoin.ts. */
 import { groupBy } from '../base/group-by.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, throwIfAny } from './findings.ts'
@@ -24,7 +24,7 @@ export interface ResyncOptions extends RejoinOptions {
   readonly isFromStart: boolean
   /** Acts on switched topics, even if they have records of their own. */
   readonly undoesSwitch?: boolean
-  /** Called before open topics become read-only without `undoesSwitch`. It throws to decline. */
+  /** Called before writable topics become read-only without `undoesSwitch`. It throws to decline. */
   readonly beforeUndo?: (topics: readonly string[]) => Promise<void>
 }
 
@@ -67,7 +67,8 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
         .filter((tail, index) => options.isFromStart || isStale(seen, ends[index]!, tail.endOffset))
         .map(nameOf),
     )
-    // A consistent mirror hides its last records. They are the source's if nothing before them, and no leader epoch, says otherwise.
+    // A consistent mirror hides its records after the last cut, so they cannot be compared. Assume that they match the source if
+    // the visible records and the leader epochs do.
     const tails = found.map((tail, index): Tail => {
       const { endOffset } = ends[index]!
       const isIntact = tail.commonEndOffset === tail.endOffset && bounds[index]!.endOffset === endOffset

@@ -1,4 +1,4 @@
-/** Makes an old primary, the target, the mirror of the cluster that took over from it. See rejoin.ts. */
+/** Performs a return: makes the old primary (the target) a mirror of the cluster that took over from it. See rejoin.ts. */
 import { pushAll } from '../base/arrays.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
@@ -22,7 +22,7 @@ const LOOKUP_TIMEOUT_MS = 5000
 export interface ReturnOptions extends RejoinOptions {
   readonly filter: TopicFilter
   readonly isConsistent: boolean
-  /** For the old primary's open transactions to end. */
+  /** How long to wait for the old primary's open transactions to end. */
   readonly timeoutMs: number
 }
 
@@ -65,7 +65,7 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
   })
 }
 
-/** What a return cannot repair, and the mirror will report as errors. They do not stop the return. */
+/** Finds the problems that a return cannot repair, and that the mirror will later report as errors. They do not stop the return. */
 async function findLasting(
   { source, target, signal }: Sides,
   seen: Survey,
@@ -108,7 +108,10 @@ function findObstacle(seen: Survey, { name, topicId, sourceTopicId }: Link): Mir
     : finding('not-switched', name, `Cannot return ${name}: the target has taken over from the source since`)
 }
 
-/** The old primary may itself have lost records that were copied. Its leader epochs show that. */
+/**
+ * Finds the bounds on each partition's common prefix. The old primary may itself have lost records that were copied, which its
+ * leader epochs reveal.
+ */
 export async function boundsOf(
   oldPrimary: Side,
   seen: Survey,
@@ -127,7 +130,7 @@ export async function boundsOf(
       }
     }),
   )
-  // The old primary may lack the other partitions.
+  // Query only the partitions that have copied records, because the old primary may lack the others.
   const copied = stored.filter(({ endOffset }) => endOffset > 0)
   const epochEnds = await oldPrimary.getEpochEnds(copied, signal)
   const endByBound = new Map(copied.map((bound, index) => [bound, epochEnds[index]!]))

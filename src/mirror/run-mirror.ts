@@ -8,7 +8,7 @@ import type { Sides } from './side.ts'
 
 const RETRY_MS = 1000
 
-/** @throws {ClientError} If the target refuses the lock. Outages of either cluster are outlasted. */
+/** @throws {ClientError} If the target refuses the lock. An outage of either cluster is retried until it ends. */
 export async function runMirror(sides: Sides, options: RunOptions): Promise<void> {
   const { target, signal } = sides
   const isStopped = (): boolean => signal.aborted
@@ -30,7 +30,7 @@ export async function runMirror(sides: Sides, options: RunOptions): Promise<void
     } finally {
       options.onStatus(null)
     }
-    // Only an abort ends it early.
+    // The pause rejects only on abort, which the loop condition handles.
     await target.pause(RETRY_MS, signal).catch(() => undefined)
   }
 }

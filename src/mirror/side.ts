@@ -17,9 +17,12 @@ import { DESCRIBE_END, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirro
 import type { MirroredPartition, MirroredTopic } from '../protocol/messages/mirrors.ts'
 
 const NO_RECORDS: readonly Uint8Array[] = []
-/** Groups and transactions. */
+/** The FindCoordinator key types of groups and transactions. */
 const COORDINATOR_KEY_TYPES = [0, 1]
-/** Kafka does not mark it as internal. Its brokers write to it, which would refuse a switch and count as late writes. */
+/**
+ * Kafka's tiering metadata topic, which is not mirrored although Kafka does not mark it as internal. Its brokers keep writing to
+ * it, which would block a switch and count as late writes.
+ */
 const KAFKA_TIERING_TOPIC = '__remote_log_metadata'
 
 /** A topic's mirror state in one cluster. */
@@ -63,7 +66,7 @@ export class Side {
     this.clock = this.cluster.ports.clock
   }
 
-  /** Asks each time, because another cluster can appear at the same address. */
+  /** Reads the cluster ID. It is not cached, because another cluster can appear at the same address. */
   async readClusterId(signal: AbortSignal): Promise<string> {
     const { clusterId } = await this.requests.ask(
       'Metadata',
@@ -83,7 +86,7 @@ export class Side {
     return features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
   }
 
-  /** Without internal topics, and without those that the user may not describe. */
+  /** Lists the topics, except internal ones and those that the user may not describe. */
   async listTopics(signal: AbortSignal): Promise<Map<string, Topic>> {
     const topics = await this.admin.listTopics({ signal })
     return new Map(
@@ -96,7 +99,10 @@ export class Side {
     )
   }
 
-  /** Looking for a coordinator creates its internal topic, if the user may look and enough brokers are live. */
+  /**
+   * Creates the coordinators' internal topics by looking up a coordinator. That works if the user is authorized and enough
+   * brokers are live.
+   */
   async createCoordinators(key: string, signal: AbortSignal): Promise<void> {
     for (const keyType of COORDINATOR_KEY_TYPES)
       await this.requests.ask('FindCoordinator', 'Cannot find a coordinator', { signal }, () => ({
@@ -105,7 +111,7 @@ export class Side {
       }))
   }
 
-  /** By topic name. */
+  /** The mirror states of the cluster's topics, by topic name. */
   async listLinks(signal: AbortSignal): Promise<Map<string, Link>> {
     const known = this.#listing
     const listing = await this.#manage([], 'Cannot list the mirrored topics', signal, known.revision)
@@ -113,19 +119,22 @@ export class Side {
     return new Map(this.#listing.topics.map((link) => [link.name, link]))
   }
 
-  /** Of the cluster's metadata at the last `listLinks`. Empty if the cluster does not report it. */
+  /** The revision of the cluster's metadata at the last `listLinks`. Empty if the cluster does not report it. */
   get revision(): string {
     return this.#listing.revision
   }
 
-  /** Applies all changes or none. @throws {ClientError} `INVALID_UPDATE_VERSION` if one is not based on the current version. */
+  /**
+   * Changes the mirror states of topics atomically. @throws {ClientError} `INVALID_UPDATE_VERSION` if one is not based on the
+   * current version.
+   */
   async changeLinks(changes: readonly MirroredTopic[], signal: AbortSignal): Promise<Link[]> {
     return changes.length === 0
       ? []
       : (await this.#manage(changes, 'Cannot change the mirror state', signal)).topics
   }
 
-  /** Also starts a new generation if the state is another. */
+  /** Moves topics to a mirror state. A change of state also starts a new generation. */
   enter(state: number, links: readonly MirroredTopic[], signal: AbortSignal): Promise<Link[]> {
     const enteredMs = Math.floor(this.clock.wallTimeMs())
     return this.changeLinks(
@@ -134,7 +143,7 @@ export class Side {
     )
   }
 
-  /** In the order of `partitions`. An error is a result. */
+  /** Reads log offsets, in the order of `partitions`. A failed partition has its error in place of the offset. */
   async readOffsets(
     partitions: readonly TopicPartition[],
     bound: 'start' | 'end' | 'stable',
@@ -164,7 +173,7 @@ export class Side {
     return (await this.readOffsets(partitions, bound, { signal })).map(orThrow)
   }
 
-  /** Waits until each log is fully replicated in that generation. @throws {ClientError} */
+  /** Describes the log ends, after waiting until each log is fully replicated in the given generation. @throws {ClientError} */
   getEnds(partitions: readonly LinkedPartition[], signal: AbortSignal): Promise<LogEnd[]> {
     return this.#atLeaders(partitions, signal, (link, some) => describeEnds(link, some, signal))
   }
@@ -234,7 +243,10 @@ export interface History {
   readonly endOffset: number
 }
 
-/** If the source still has what was copied, its log has at least `endOffset` offsets up to the end of `leaderEpoch`. */
+/**
+ * The leader epoch and end offset of the copied records. If the source still has those records, that epoch ends at or after
+ * `endOffset` in its log.
+ */
 export function historyOf(end: LogEnd, { offset, sourceEpoch }: MirroredPartition): History {
   return end.lastEpochEndOffset > offset
     ? { leaderEpoch: end.lastEpoch, endOffset: end.lastEpochEndOffset }
@@ -255,7 +267,7 @@ export function noLeader(partition: TopicPartition): ClientError {
   })
 }
 
-/** One request. The results are in the order of `partitions`, as are those of `describeEpochs`. */
+/** Describes log ends in one request. The results are in the order of `partitions`, as are those of `describeEpochs`. */
 export async function describeEnds(
   link: BrokerLink,
   partitions: readonly LinkedPartition[],

@@ -22,7 +22,7 @@ import { errorByCode } from '../protocol/errors.ts'
 import { nameOf } from './side.ts'
 import type { SourceSession } from './source-session.ts'
 
-/** Every message format has its version within this many bytes. */
+/** Every message format has its magic (version) byte within this many bytes from the start of a batch. */
 const MAGIC_END = 17
 
 interface FetchPosition extends TopicPartition {
@@ -35,7 +35,7 @@ export interface FetchResult {
   readonly batches: readonly Uint8Array[]
   readonly bytes: number
   readonly endOffset: number
-  /** The leader epoch of the last fetched batch, kept or not; -1 if that was empty. */
+  /** The leader epoch of the last fetched batch, even if that batch was filtered out; -1 if the batch was empty. */
   readonly endEpoch: number
   /** Whether some offsets below `endOffset` have no record. */
   readonly hasGap: boolean
@@ -45,7 +45,10 @@ export interface FetchResult {
   readonly readableEndOffset: number
 }
 
-/** @param cursors - All in the same mode. @returns The results in their order, or null if the fetch was throttled or lost its session. */
+/**
+ * @param cursors - Must all be in the same mode. @returns The results in their order, or null if the fetch was throttled or lost
+ * its session.
+ */
 export async function fetchBatches(
   link: BrokerLink,
   session: SourceSession,
@@ -64,7 +67,7 @@ export async function fetchBatches(
       topicId: sourceTopicId,
     }),
   )
-  // With IDs, a topic that was recreated under the same name is refused.
+  // Fetch by topic ID if the source has IDs, so that a topic recreated under the same name is rejected.
   const versionMax = positions.some(({ topicId }) => topicId === ZERO_UUID)
     ? LAST_VERSION_WITH_NAMES
     : Infinity
@@ -105,7 +108,7 @@ export async function fetchBatches(
   return results
 }
 
-/** The first message format, 0 or 1, from before Kafka 0.11. */
+/** The magic byte of the first batch in message format 0 or 1 (from before Kafka 0.11), or null if there is none. */
 function findOldFormat(records: Uint8Array): number | null {
   for (
     let at = 0;

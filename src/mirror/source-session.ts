@@ -4,7 +4,10 @@ import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { RequestInputOf } from '../protocol/apis.ts'
 import { nameOf } from './side.ts'
 
-/** Fewer than `BATCHES_MAX` batches fit. A larger batch arrives when its partition is the first with records. */
+/**
+ * The fetch size per partition, which holds fewer than `BATCHES_MAX` batches. A larger batch is returned when its partition is
+ * the first with records.
+ */
 const PARTITION_BYTES = 2 ** 20
 const EPOCH_MAX = 2 ** 31 - 1
 
@@ -19,10 +22,10 @@ export interface SessionPosition extends TopicPartition {
 
 export class SourceSession {
   #id = 0
-  /** Of the next request. 0, also while a response is outstanding, replaces the session. */
+  /** The session epoch of the next request. 0 starts a new session, and is also set while a response is outstanding, in case it is lost. */
   #epoch = 0
   #sentEpoch = 0
-  /** What the broker has, by partition name. */
+  /** The fetch positions that the broker's session has, by partition name. */
   #positions = new Map<string, SessionPosition>()
   /** The last response for each partition, without its records. */
   readonly #known = new Map<string, Fetched>()

@@ -8,7 +8,7 @@ import { MirrorState } from '../protocol/messages/mirrors.ts'
 
 export type StateCopier = KindCopier
 
-/** One copier's failure stops no other. */
+/** Copies or compares each kind of state. If one copier fails, the others still run. */
 export async function copyState(
   sides: Sides,
   copiers: readonly StateCopier[],

@@ -1,4 +1,4 @@
-/** Builds the status that the active instance stores. What it has not learned yet comes from its predecessor's. */
+/** Builds the status that the active instance stores. Values that it has not learned yet come from the previous status. */
 import { MIRROR_STATUS_PREFIX, parseMirrorStatus, serializeMirrorStatus } from '../health/mirror-status.ts'
 import type { MirrorFinding, MirrorPartitionStatus, MirrorStatus } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
@@ -24,7 +24,10 @@ export async function readStatus({
   return entry && parseMirrorStatus(new TextDecoder().decode(entry.value))
 }
 
-/** Otherwise a mirror whose instances are gone would be reported as down although it has nothing left to copy. */
+/**
+ * Removes switched topics from the stored status. Otherwise a mirror whose instances are gone would be reported as down, although
+ * it has nothing left to copy.
+ */
 export async function dropFromStatus(
   sides: Omit<Sides, 'source'>,
   topics: ReadonlySet<string>,
@@ -47,7 +50,7 @@ export async function dropFromStatus(
       .keys()
       .put(MIRROR_STATUS_PREFIX + sides.mirror, serializeMirrorStatus(rest), { signal: sides.signal })
   } catch (error) {
-    // The topics are open, which matters more than the status.
+    // Ignore cluster errors: the topics are already writable, which matters more than the status.
     if (!(error instanceof ClientError || error instanceof CoordinationError)) throw error
   }
 }

@@ -12,7 +12,7 @@ import { readFounding } from '../transfer/cluster-queries.ts'
 
 const CLUSTER_IDS_MAX = 8
 
-/** Both clusters at one moment. */
+/** The topics and mirror states of both clusters at one moment. */
 export interface Survey {
   readonly mirror: string
   readonly sourceId: string
@@ -56,7 +56,10 @@ export async function survey({ mirror, source, target, signal }: Sides): Promise
   }
 }
 
-/** The cluster IDs. If they are equal, as for two installs of the chart with one name, each is followed by a dot and its founding. */
+/**
+ * The IDs of both clusters. If they are equal, as for two Helm installs with the same name, each gets a dot and the ID of its
+ * quorum bootstrap appended.
+ */
 export async function identify({
   source,
   target,
@@ -71,7 +74,7 @@ export async function identify({
   return { sourceId: `${sourceId}.${theirs}`, targetId: `${targetId}.${ours}` }
 }
 
-/** The state of a topic that follows its namesake at the source. */
+/** The initial mirror state of a topic that follows the source's topic of the same name. */
 export function newLink(seen: Survey, name: string, topicId: string, isConsistent: boolean): MirroredTopic {
   const upstream = seen.sourceLinks.get(name)
   return {

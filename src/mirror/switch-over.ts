@@ -19,7 +19,7 @@ import { isCopy } from '../metadata/mirrored-topics.ts'
 import { Switch } from './switch-steps.ts'
 import type { SwitchOptions, SwitchReport } from './switch-steps.ts'
 
-/** @throws {MirrorError | ClientError} The switch is then undone, as far as both clusters respond. */
+/** @throws {MirrorError | ClientError} If the switch fails. It is then undone, as far as both clusters respond. */
 export function switchOver(sides: Sides, options: SwitchOptions): Promise<SwitchReport> {
   return exclusively(sides, async (held) => {
     const linked = await linkTopics(held, { filter: null, isConsistent: null, isDryRun: options.isDryRun })
@@ -38,7 +38,7 @@ export function switchOver(sides: Sides, options: SwitchOptions): Promise<Switch
     try {
       return await run.complete(report)
     } catch (error) {
-      // Also after Ctrl-C. Each request has a timeout.
+      // Undo with a new signal, so that this also runs after Ctrl-C. Each request still has a timeout.
       await undoSwitch({ ...sides, signal: new AbortController().signal }, names).catch((cause: unknown) => {
         const message = `Cannot undo the switch: ${findingsOf(cause, 'the target')[0]!.message}`
         const remedy = 'Repeat the switch, or undo it with "millrace mirror switch --cancel"'
@@ -67,11 +67,11 @@ export function cancelSwitch(sides: Sides, filter: TopicFilter): Promise<string[
   })
 }
 
-/** Lets sealed copies follow again, and opens the read-only sources of those that follow. */
+/** Returns sealed copies to the FOLLOWING state, then makes the read-only source topics of following copies writable again. */
 export async function undoSwitch(sides: Sides, names: ReadonlySet<string>): Promise<string[]> {
   const { source, target, signal } = sides
   const links = [...(await target.listLinks(signal)).values()].filter(({ name }) => names.has(name))
-  // The new version also refuses a late request that would open them.
+  // This raises the states' version, which also rejects any late request that would make the copies writable.
   const sealed = links.filter(({ state }) => state === MirrorState.SEALED)
   await target.enter(MirrorState.FOLLOWING, sealed, signal)
   const seen = await survey(sides)

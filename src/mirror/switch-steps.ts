@@ -27,16 +27,16 @@ import { isCopy } from '../metadata/mirrored-topics.ts'
 import { probeCopies } from './probe-copies.ts'
 import { findUnderMinIsr } from './under-min-isr.ts'
 
-/** The ends of a source that cannot be made read-only must stay unchanged for this long. */
+/** If the source cannot be made read-only, its end offsets must stay unchanged for this long before the switch. */
 const QUIET_MS = 2000
 const POLL_MS = 20
-/** The notes of the check that still hold after the switch. */
+/** The codes of the pre-switch notes that still apply after the switch. */
 const LASTING_NOTES = ['not-selected', 'config-left-out', 'jobs-may-repeat', 'group-moved']
 
 export interface SwitchOptions {
   readonly filter: TopicFilter
   readonly isDryRun: boolean
-  /** For the copy to catch up, and for open transactions to end. */
+  /** How long to wait for the copy to catch up, and for open transactions to end. */
   readonly timeoutMs: number
   readonly copiesPositions: boolean
   readonly stateCopiers: readonly StateCopier[]
@@ -49,7 +49,10 @@ export interface SwitchReport {
     readonly copiedEndOffset: number
   })[]
   readonly makesSourceReadOnly: boolean
-  /** An error means, in a dry run, that the switch would fail; otherwise that something needs attention although the topics are open. */
+  /**
+   * In a dry run, an error means that the switch would fail. Otherwise it means that the topics are switched, but something needs
+   * attention.
+   */
   readonly findings: readonly MirrorFinding[]
 }
 
@@ -72,7 +75,7 @@ export class Switch {
     this.#canFence = linked.sourceLevel >= VersionLevel.MIRRORS
   }
 
-  /** Changes nothing. */
+  /** Checks whether the switch can succeed. It changes nothing. */
   async check(): Promise<SwitchReport> {
     const { source, target, signal } = this.#sides
     const { findings: all, sourceLinks, targetTopics } = this.#linked
@@ -97,7 +100,7 @@ export class Switch {
     if (this.#options.isDryRun) pushAll(findings, await findUnderMinIsr(this.#sides, existing))
     const copiedEnds = await target.getOffsets(existing, 'end', signal)
     const copied = new Map(existing.map((each, index) => [each, copiedEnds[index]!]))
-    // The target first, because its start follows the source's.
+    // Read the target's start offsets first, because they follow the source's.
     const copiedStarts = await target.getOffsets(existing, 'start', signal)
     const starts = await atSource(source.getOffsets(existing, 'start', signal))
     for (const [index, each] of existing.entries())
@@ -169,7 +172,7 @@ export class Switch {
     return { ...checked, partitions, findings: [...notes, ...activity, ...stateFindings, ...late] }
   }
 
-  /** @param firstEnds - Copied before the source becomes read-only, which keeps that time short. */
+  /** @param firstEnds - The end offsets to reach before the source becomes read-only, which keeps the read-only period short. */
   async #copyAll(
     sealed: readonly Link[],
     firstEnds: readonly number[],
@@ -249,15 +252,18 @@ export class Switch {
       target.client,
       await atSource(readPositions(source.client, this.#names, { signal })),
       (topic, partition) => endByName.get(nameOf({ topic, partition })) ?? null,
-      // Brokers take the delivery state since the release that reports a revision.
+      // A target that reports a metadata revision is recent enough to accept a queue's delivery state.
       target.revision !== '',
       { signal },
     )
-    // The switch itself judges the last positions.
+    // In a real switch, keep only the notes here; the final positions are checked later.
     return findings.filter(({ severity }) => isDryRun || severity === 'note')
   }
 
-  /** A dry run copies nothing. It relies on what the active instance has met, or else checks the end of each copy. */
+  /**
+   * For a dry run, finds the partitions whose copy cannot continue. It uses the active instance's findings, or else checks the
+   * end of each copy.
+   */
   async #findStuck(status: MirrorStatus | null): Promise<MirrorFinding[]> {
     const isActive = status !== null && !isStale(status, this.#sides.target.clock.wallTimeMs())
     const findings = isActive ? this.#findReported(status) : []
@@ -273,7 +279,7 @@ export class Switch {
       const some = topics.filter(({ isConsistent }) => isConsistent === mode)
       pushAll(findings, await probeCopies(this.#sides, some, status, this.#options.timeoutMs))
     }
-    // The end of a copy cannot be described while the active instance keeps writing to it.
+    // Ignore an unavailable target while an instance is active, because a copy's end cannot be described during its writes.
     return findings.filter(({ code }) => !isActive || code !== 'target-unavailable')
   }
 
@@ -284,7 +290,10 @@ export class Switch {
     return status.findings.filter(({ subject }) => stuck.has(subject))
   }
 
-  /** Whatever the switch could not copy stops it before the source is fenced. Other differences are only not copied yet. */
+  /**
+   * Checks state other than records, so that anything that cannot be copied stops the switch before the source is fenced. Mere
+   * differences are ignored, because the switch copies them.
+   */
   async #checkState(): Promise<MirrorFinding[]> {
     const findings = await copyState(
       this.#sides,
@@ -295,7 +304,10 @@ export class Switch {
     return findings.filter(({ code }) => code !== 'state-differs')
   }
 
-  /** The last positions belong to these ends. Should the switch fail, a failover must not go back behind them. */
+  /**
+   * Stores the final end offsets as the last cut. The final positions belong to these offsets, so if the switch fails, a failover
+   * must not truncate below them.
+   */
   async #storeCut(sealed: readonly Link[], ends: ReadonlyMap<string, number>): Promise<void> {
     const { target, signal } = this.#sides
     if (!sealed.some(({ isConsistent }) => isConsistent)) return
@@ -312,7 +324,10 @@ export class Switch {
     await target.changeLinks(changes, signal)
   }
 
-  /** The offsets of a transaction may become visible a moment after its records. */
+  /**
+   * Reads the source's final positions. It first waits for pending offsets, because a transaction's offsets may become visible a
+   * moment after its records.
+   */
   async #readFinalPositions(): Promise<Positions> {
     const { source, signal } = this.#sides
     const { groups } = await readPositions(source.client, this.#names, { signal })
@@ -323,7 +338,11 @@ export class Switch {
     return readPositions(source.client, this.#names, { signal })
   }
 
-  /** @param ends - As read before. */
+  /**
+   * Finds signs that the source is still in use.
+   *
+   * @param ends - The source's end offsets, as read earlier.
+   */
   async #findActivity(ends: readonly number[]): Promise<MirrorFinding[]> {
     const { source, signal } = this.#sides
     const groups = this.#options.copiesPositions

@@ -1,6 +1,6 @@
 /**
- * Remembers, in the target's key store, the topics that a mirror has switched. A topic's mirror state ends with the topic, and without this a
- * running instance would bring a deleted topic back from the retired source.
+ * Remembers, in the target's key store, the topics that a mirror has switched. A topic's mirror state ends with the topic, and
+ * without this record a running instance would bring a deleted topic back from the retired source.
  */
 import { MIRROR_KEY_PREFIX } from '../base/mirror-keys.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
@@ -19,7 +19,10 @@ export async function readSwitchedTopics({ mirror, target, signal }: Target): Pr
   )
 }
 
-/** Call before a switch opens the topics. The next `updateSwitchedTopics` corrects it if that fails. */
+/**
+ * Records topics as switched. Call it before the switch makes them writable. If the switch then fails, the next
+ * `updateSwitchedTopics` removes them.
+ */
 export async function addSwitchedTopics(
   { mirror, target, signal }: Target,
   links: readonly Link[],
@@ -29,7 +32,7 @@ export async function addSwitchedTopics(
   )
 }
 
-/** Forgets the topics that follow a source again. @param links - Read while the caller holds the mirror's lock. */
+/** Forgets the topics that follow a source again. @param links - Must have been read while the caller holds the mirror's lock. */
 export async function updateSwitchedTopics(
   { mirror, target, signal }: Target,
   known: ReadonlyMap<string, string>,

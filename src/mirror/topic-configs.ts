@@ -6,11 +6,11 @@ import { sourceConfigsOf } from '../transfer/described-configs.ts'
 const MINIMUM = 'min.insync.replicas'
 
 export interface ConfigPlan {
-  /** Null removes the target's value. */
+  /** The config changes for the target. A null value removes the config. */
   readonly changes: readonly (readonly [string, string | null])[]
   /** Tiering configs, which need a bucket. A mirror never turns tiering off, because that deletes records. */
   readonly tiering: readonly (readonly [string, string])[]
-  /** Set at the source, and not copied. */
+  /** The configs that are set at the source but not copied. */
   readonly leftOut: readonly string[]
   readonly isCompacted: boolean
 }

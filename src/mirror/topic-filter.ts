@@ -1,7 +1,7 @@
 /** Selects topics by name. In a pattern, `*` stands for any characters. */
 
 export interface TopicFilter {
-  /** Empty: all. */
+  /** The patterns to include; empty selects all topics. */
   readonly topics: readonly string[]
   readonly excluded: readonly string[]
 }

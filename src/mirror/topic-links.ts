@@ -21,22 +21,22 @@ import { isSelected } from './topic-filter.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { chooseReplicas, findFewerReplicas } from '../transfer/replicas.ts'
 
-/** Per request, which keeps a response with all configs small and a creation within the controller's bounds. */
+/** The most topics per request. This keeps a response with all configs small, and a creation within the controller's limits. */
 const TOPICS_AT_ONCE = 200
 const LOOKUP_TIMEOUT_MS = 5000
 
 export interface LinkOptions {
-  /** The topics to link. Null: none. Topics that are linked already are followed regardless. */
+  /** Selects the new topics to link; null links none. Topics that are already linked are followed regardless. */
   readonly filter: TopicFilter | null
-  /** Null: each link's own setting applies. */
+  /** Whether to mirror in consistent mode. Null keeps each link's own setting. */
   readonly isConsistent: boolean | null
-  /** For new topics. Default: see `chooseReplicas`. */
+  /** The replication factor of new topics. For the default, see `chooseReplicas`. */
   readonly replicationFactor?: number | undefined
   readonly isDryRun?: boolean
 }
 
 export interface LinkedTopics extends Survey {
-  /** Those in the states FOLLOWING and SEALED that can be copied. */
+  /** The topics in state FOLLOWING or SEALED that can be copied. */
   readonly followed: readonly FollowedTopic[]
   readonly findings: readonly MirrorFinding[]
 }
@@ -79,7 +79,7 @@ export async function linkTopics(sides: Sides, options: LinkOptions): Promise<Li
   return { ...seen, followed, findings }
 }
 
-/** Takes some topics through the steps. One that fails a step gets a finding, and drops out. */
+/** Runs the linking steps for a batch of topics. A topic that fails a step gets a finding, and skips the later steps. */
 class LinkRound {
   readonly #sides: Sides
   readonly #seen: Survey
@@ -177,7 +177,7 @@ class LinkRound {
     })
   }
 
-  /** @returns Whether each topic is compacted. It lacks a new topic whose configs were refused, because that could lose records. */
+  /** @returns Whether each topic is compacted. A new topic whose configs were rejected is omitted, because copying it could lose records. */
   async #copyConfigs(
     topics: readonly Topic[],
     wanted: ReadonlyMap<string, readonly ConfigEntry[]>,
@@ -240,7 +240,8 @@ class LinkRound {
       const topicId = created.get(name)?.topicId
       const upstream = this.#seen.sourceLinks.get(name)
       const isCurrent = source.cluster.findTopic(name)?.topicId === this.#seen.sourceTopics.get(name)!.topicId
-      // What the source deleted before the mirror began, or never got from its own source, is not missed. An unknown start errs towards a report.
+      // Records that the source deleted before the mirror began, or never got from its own source, do not count as lost. If the
+      // start offset is unknown, assume 0, so that any gap is reported.
       const stored = starts.splice(0, partitionCount).map((start, index) => ({
         ...NEW_MIRRORED_PARTITION,
         sourceEpoch: isCurrent ? source.leaderEpochOf({ topic: name, partition: index }) : -1,

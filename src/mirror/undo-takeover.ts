@@ -17,7 +17,7 @@ import type { Survey } from './survey.ts'
 import { undoSwitch } from './switch-over.ts'
 
 const { SWITCHED, READ_ONLY, RETURNING } = MirrorState
-/** Twice the default timeout of a transaction. */
+/** How long to wait for open transactions to end: twice the default transaction timeout. */
 const TRANSACTIONS_MS = 120_000
 
 /** Whether the topic took over from the source. An interrupted `undoTakeover` leaves it read-only. */
@@ -27,7 +27,7 @@ export function hasTakenOver({ sourceId }: Survey, { state, clusterIds }: Link):
   )
 }
 
-/** A source that was made read-only has handed over on purpose, even if nothing was written since. */
+/** Reports a topic that was switched on purpose, as its read-only source shows, even if nothing was written since. */
 export function findPlannedSwitch({ sourceLinks }: Survey, { name }: Link): MirrorFinding | [] {
   if (sourceLinks.get(name)?.state !== READ_ONLY) return []
   return {
@@ -36,7 +36,7 @@ export function findPlannedSwitch({ sourceLinks }: Survey, { name }: Link): Mirr
   }
 }
 
-/** @param isForced - Also if the topics have records of their own. */
+/** @param isForced - Whether to undo the takeover even if the topics have records of their own. */
 export async function undoTakeover(
   held: Sides,
   seen: Survey,

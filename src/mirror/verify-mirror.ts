@@ -30,7 +30,7 @@ export interface VerifiedPartition extends TopicPartition {
   readonly recordCount: number
   readonly sourceChecksum: number
   readonly targetChecksum: number
-  /** The source's offsets after the range. */
+  /** The number of source offsets after the compared range. */
   readonly uncopiedCount: number
   readonly isEqual: boolean
 }
@@ -104,7 +104,7 @@ export async function verifyMirror(
   return { partitions, findings }
 }
 
-/** What was not compared must at least be on its way. */
+/** Reports the partitions that are behind and are not being copied. Records that were not compared must at least be on their way. */
 async function findStuck(sides: Sides, behind: readonly VerifiedPartition[]): Promise<MirrorFinding[]> {
   const status = await readStatus(sides)
   const isRunning = status !== null && !isStale(status, sides.target.clock.wallTimeMs())
@@ -132,7 +132,7 @@ async function verifyPartition(
   const name = nameOf(partition)
   const read = async (side: Side, bound: 'start' | 'stable' | 'end'): Promise<number> =>
     (await side.getOffsets([partition], bound, signal))[0]!
-  // The target first, so that it is not ahead by the records that arrive in between.
+  // Read the target first, so that records arriving in between cannot make it seem ahead of the source.
   const [targetStart, targetEnd] = [await read(target, 'start'), await read(target, 'stable')]
   const [sourceStart, sourceEnd] = [
     await atSource(read(source, 'start')),
@@ -157,7 +157,7 @@ async function verifyPartition(
   if (difference !== null) problems.push(`The record at offset ${difference} of ${name} differs`)
   if (copiedEnd > sourceEnd)
     problems.push(`The copy of ${name} ends at offset ${copiedEnd}, after the source’s end at ${sourceEnd}`)
-  // A later record may have superseded the value at the side that lacks it.
+  // Ignore keys that have a later record, which may have superseded the value on the side that lacks it.
   const keys = new Map(oneSidedKeys)
   for (const side of keys.size === 0 ? [] : [source, target]) {
     const later = { ...partition, startOffset: endOffset, endOffset: await read(side, 'stable') }

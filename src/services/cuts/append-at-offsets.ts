@@ -70,7 +70,7 @@ export async function appendAtOffsets(
     logEndOffset <= endOffset &&
     (await holdsPrefix(partition, batches, otherCrcs, logEndOffset))
 
-  // From here to the last append there is no await.
+  // Check again after the awaits. From here to the last append there must be no await, so the log cannot change.
   if (!partition.isLeader || partition.leaderEpoch !== leaderEpoch || log.logEndOffset !== logEndOffset)
     return CHANGED
   if (partition.findRefusal(writer) !== null) return CHANGED
@@ -94,7 +94,7 @@ export async function appendAtOffsets(
     partition.whenAcked(endOffset, ACKS_ALL, deadlineMs, settle),
   )
   if (failure !== null) return outcomeOf(failure, null)
-  // The records of the last complete cut stay until the next one.
+  // Trim the log up to the requested start offset, but keep the records of the last complete cut until the next one.
   const offset = Math.min(logStartOffset, partition.visibleEndOffset)
   if (offset <= 0) return SUCCESS
   if (partition.findRefusal(writer) !== null) return CHANGED
@@ -145,7 +145,7 @@ async function validate(
     const requiresKeys = cleanupPolicy.includes('compact') && !isMirror
     const result = await validation.validate({
       batch,
-      // The flag is an error only in a batch from a producer.
+      // Clear the log-append-time flag for validation: it is an error only in a batch from a producer.
       header: { ...header, attributes: header.attributes & ~LOG_APPEND_TIME },
       rules: {
         usesAppendTime,
@@ -181,7 +181,7 @@ function correctWindows(batch: Uint8Array, windowBytes: number, isAllowed: boole
   return isAllowed ? originalCrc : crcAt(corrected, 0)
 }
 
-/** Whether the log, from the first of the batches to `endOffset`, consists of them. */
+/** Whether the log, from the first batch's offset up to `endOffset`, consists of exactly a prefix of these batches. */
 async function holdsPrefix(
   { log }: Partition,
   batches: readonly Uint8Array[],

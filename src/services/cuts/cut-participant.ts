@@ -1,4 +1,7 @@
-/** This broker's part in a cut that any broker drives: it holds its transaction shards and marks the partitions that it leads. */
+/**
+ * This broker's part in a consistent cut, which any broker may drive. It holds commits in its transaction shards, and marks the
+ * partitions that it leads.
+ */
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'

@@ -32,7 +32,7 @@ import type { Mark } from './mark.ts'
 const METADATA_WAIT_MS = 500
 const METADATA_POLL_MS = 10
 
-/** Its timeout is longer than a shard waits for markers. */
+/** The call that holds or releases commits. Its timeout is longer than a shard waits for markers. */
 export const HOLD_COMMITS: PeerCall<'HoldCommits', { readonly cuts: Cuts }> = {
   api: 'HoldCommits',
   connection: 'cut',
@@ -41,7 +41,7 @@ export const HOLD_COMMITS: PeerCall<'HoldCommits', { readonly cuts: Cuts }> = {
   handle: ({ cuts }, request) => cuts.participant.holdCommits(request),
 }
 
-/** Two phases that both time out still fit into one hold. */
+/** The call that marks partitions. Its timeout is short enough that two phases that both time out still fit into one hold. */
 export const MARK_PARTITIONS: PeerCall<'MarkPartitions', { readonly cuts: Cuts }> = {
   api: 'MarkPartitions',
   connection: 'cut',
@@ -59,15 +59,18 @@ export interface CutPartition {
   readonly stableOffset: number
   readonly endOffset: number
   readonly dropped: readonly DroppedTransaction[]
-  /** Whether `renew` keeps its cleaner pinned. Never with `uploads`, where the receiver of the mark does that. */
+  /**
+   * Whether the partition's compaction is held back for as long as `renew` is called. Always false with `uploads`, where the
+   * receiver of the mark renews it.
+   */
   readonly isPinned: boolean
 }
 
 export interface Cut {
   readonly id: string
-  /** Has every partition that a transaction in the cut wrote to. */
+  /** The metadata image, which includes every partition that a transaction in the cut wrote to. */
   readonly image: ClusterImage
-  /** Wall clock, before the first mark. */
+  /** The wall-clock time just before the first mark. */
   readonly timestampMs: number
   readonly partitions: readonly CutPartition[]
 }
@@ -82,15 +85,15 @@ export interface Hold {
 export type CutPhases = (image: ClusterImage) => readonly (readonly string[])[]
 
 export interface CutOptions {
-  /** An unavailable partition of any other topic is left out. */
+  /** Whether the cut fails if a partition of this topic is unavailable. Unavailable partitions of other topics are left out. */
   isRequired(topic: string): boolean
   /** Whether leaders pass their marks to `onMarked`. */
   readonly uploads: boolean
-  /** The principal that may renew the pins, without `uploads`. */
+  /** The principal that may renew the compaction pins. Used only if `uploads` is false. */
   readonly owner?: string
 }
 
-/** One attempt failed. Another may succeed. */
+/** The failure of one attempt to take a cut. A retry may succeed. */
 export class CutError extends Error {
   override readonly name = 'CutError'
   readonly code = 'CUT_FAILED'
@@ -121,16 +124,16 @@ export class Cuts {
     this.participant = new CutParticipant(parts, (partition, mark) => this.onMarked(partition, mark))
   }
 
-  /** One attempt, which holds all transactions. @throws {CutError} */
+  /** Makes one attempt to take a cut, holding the commits of all transactions. @throws {CutError} */
   async take(phases: CutPhases, options: CutOptions): Promise<Cut> {
     return this.finish(await this.hold(null, options.uploads), phases, options)
   }
 
   /**
-   * The first step. Call `finish` or `abandon` next.
+   * The first step of a cut: holds commits. Call `finish` or `abandon` next.
    *
-   * @param topics - Null: all.
-   * @param tenant - The principal, unless it operates the cluster.
+   * @param topics - The topics whose commits are held; null for all.
+   * @param tenant - The requesting principal, or empty for a cluster operator.
    * @throws {CutError}
    */
   async hold(topics: readonly string[] | null, uploads: boolean, tenant = ''): Promise<Hold> {
@@ -151,7 +154,7 @@ export class Cuts {
     }
   }
 
-  /** Marks and releases. @throws {CutError} */
+  /** The remaining steps of a cut: marks the partitions, and releases the hold. @throws {CutError} */
   async finish({ id, metadataOffset }: Hold, phases: CutPhases, options: CutOptions): Promise<Cut> {
     try {
       const image = await this.#awaitImage(metadataOffset)
@@ -166,7 +169,7 @@ export class Cuts {
     }
   }
 
-  /** Ends the holds and pins of a cut, in the background. Those that it misses expire. */
+  /** Ends the holds and pins of a cut, in the background. Any that it fails to reach expire by themselves. */
   abandon(cutId: string, owner: string): void {
     const image = this.#parts.image()
     const onFailure = (error: unknown): void => {
@@ -242,7 +245,7 @@ export class Cuts {
       const failures = response?.failures ?? partitions.map((target) => ({ ...target, cause: silence }))
       for (const { topicId, partition, cause } of failures) fail(topicId, partition, cause)
       if (response === null) return []
-      // A shard that this image lacks is not held.
+      // Transaction shards that this image lacks were not held, so the cut is invalid.
       if (response.transactionShardCount > shardCountOf(image))
         throw new CutError(`${TRANSACTION_STATE_TOPIC} was created meanwhile`)
       return response.marks.map((mark) => ({ ...mark, leaderId }))

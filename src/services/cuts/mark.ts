@@ -1,5 +1,5 @@
 /**
- * Where a cut passes through one partition, as its leader recorded it in one turn.
+ * A mark: the position of a consistent cut in one partition, which its leader records in a single event-loop turn.
  *
  *   startOffset ──── all transactions have ended ──── stableOffset ──── committed, or in `dropped` ──── endOffset
  *
@@ -21,7 +21,7 @@ export class Mark {
   readonly #partition: Partition
   readonly #pin: CleanerPin
 
-  /** @param partition - Led here, with a certain end, while commits are held. */
+  /** @param partition - Must be led by this broker, with a settled high watermark, while commits are held. */
   constructor(cutId: string, partition: Partition) {
     this.cutId = cutId
     this.leaderEpoch = partition.leaderEpoch
@@ -33,7 +33,7 @@ export class Mark {
     this.#pin = partition.log.compaction.pin(this.stableOffset)
   }
 
-  /** Whether this broker has led and kept the pin since the mark. Check it after reading. */
+  /** Whether this broker has led and kept the pin since the mark. Check it after reading the records. */
   get isValid(): boolean {
     return this.#pin.isValid && this.#partition.isLeader && this.#partition.leaderEpoch === this.leaderEpoch
   }

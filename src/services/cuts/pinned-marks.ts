@@ -1,9 +1,12 @@
-/** The marks of compacted partitions that clients are still reading, by cut. Lapsed ones are removed when a cut begins. */
+/**
+ * Keeps the marks of compacted partitions that clients are still reading, by cut. Each mark holds back compaction. Expired marks
+ * are removed when a cut begins.
+ */
 import type { Mark } from './mark.ts'
 
-/** A further cut of the same principal ends the pins of its oldest. */
+/** The most pinned cuts per principal. A further cut releases the pins of that principal's oldest cut. */
 const CUTS_PER_OWNER_MAX = 8
-/** About 30 MiB. */
+/** The limit on the total weight of all pinned cuts, which is about 30 MiB of memory. */
 const WEIGHT_MAX = 100_000
 
 export interface PinnedMark {
@@ -15,12 +18,12 @@ export interface PinnedMark {
 interface PinnedCut {
   readonly owner: string
   readonly marks: readonly PinnedMark[]
-  /** Its marks and their dropped transactions. */
+  /** The number of the cut's marks and their dropped transactions, as a measure of its memory. */
   readonly weight: number
 }
 
 export class PinnedMarks {
-  /** Oldest first. */
+  /** The pinned cuts by ID, oldest first. */
   readonly #cuts = new Map<string, PinnedCut>()
 
   /** @returns False, after releasing the marks, if there is no capacity for them. */

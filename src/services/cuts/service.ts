@@ -22,7 +22,7 @@ export const cutService: ServiceDefinition<
       cuts: new Cuts({ ...env, clock: node.retention.clock }, { ...node, nodeId: node.config.nodeId }),
     },
     coordinator: null,
-    // Holds and pins have budgets of their own.
+    // No state is accounted here, because holds and compaction pins have their own budgets.
     stateKinds: [],
     metrics: () => [],
     close: null,

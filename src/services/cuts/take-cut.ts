@@ -15,7 +15,10 @@ import { BY_STATE } from '../../broker/handlers/api-limits.ts'
 type Request = RequestOf<'TakeCut'>
 type Response = ResponseInputOf<'TakeCut'>
 
-/** Any of these on the cluster. Ordinary producers have IDEMPOTENT_WRITE, and many applications CREATE or DESCRIBE. */
+/**
+ * The cluster permissions of which any one makes a client an operator. Others do not qualify: ordinary producers have
+ * IDEMPOTENT_WRITE, and many applications have CREATE or DESCRIBE.
+ */
 const OPERATOR_RIGHTS = operationBit('DESCRIBE_CONFIGS') | operationBit('ALTER')
 
 const EMPTY: Response = {
@@ -64,7 +67,7 @@ async function handleTakeCut(
       ...EMPTY,
       ...outcomeOf('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.TIERED_STORAGE)),
     }
-  // This also bounds what a hold keeps in memory.
+  // Rejecting unknown topics also bounds the memory of a hold.
   const missing = request.topics.find((topic) => !image.topicsByName.has(topic))
   if (missing !== undefined)
     return { ...EMPTY, ...outcomeOf('UNKNOWN_TOPIC_OR_PARTITION', `topic ${nameOf(missing)} does not exist`) }
@@ -114,7 +117,7 @@ async function runStep(
   }
 }
 
-/** A client can send a name that is too long for an error message. */
+/** Truncates a topic name for an error message, because a client can send a name of any length. */
 function nameOf(topic: string): string {
   return topic.slice(0, 249)
 }

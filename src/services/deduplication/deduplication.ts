@@ -1,11 +1,12 @@
 /**
  * Refuses records whose ID a partition already has within the topic's window. The log is the only stored state: a new leader reads
- * the window before it accepts an ID, and so does one that has missed an append or a rollback.
+ * the window before it accepts an ID, and so does a leader that has missed an append or a rollback.
  *
  * Invariants (docs/development/jobs-design.md J1):
  * - Two records of a partition with the same ID have append times at least a window apart, unless the first was deleted.
  * - A record is reported as a duplicate only once its original is committed.
- * - A fingerprint never decides: a duplicate's whole ID is compared with the original's, which is recent or is read from the log.
+ * - A matching fingerprint is never enough: a duplicate's whole ID is compared with the original's, which is recent or is read
+ *   from the log.
  *
  * Data plane: one lookup and one entry for each ID.
  */
@@ -38,11 +39,17 @@ import { lookUpIds, readStoredIds } from './stored-ids.ts'
 import type { IdPorts } from './stored-ids.ts'
 import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'
 
-/** Later batches of a writer's connection wait as long for a table. After that, the writer retries. */
+/**
+ * How long an append waits for the ID table to load, in ms. Later batches of the same connection wait with it. After that, the
+ * producer must retry.
+ */
 const LOAD_WAIT_MS = 1000
-/** A batch starts no further read after this time. The duplicates that are confirmed by then refuse it, and the rest is sent again. */
+/**
+ * The time after which a batch's lookups start no further log read, in ms. The duplicates confirmed by then reject the batch, and
+ * the producer resends the other records.
+ */
 const LOOKUPS_MS = 1000
-/** For one slow read, as from the bucket. Its result is kept for the writer's retry. */
+/** How long a batch waits for one slow read, such as from the bucket, in ms. The read's result is kept for the producer's retry. */
 const LOOKUP_WAIT_MS = 4000
 /** How often expired IDs are freed, and a table that could not be read may be tried again. */
 const SWEEP_MS = 2000
@@ -53,7 +60,7 @@ export interface DeduplicationParts extends Pick<NodeParts, 'partitions' | 'imag
   readonly clock: Clock
   readonly logger: Logger
   readonly remote: RemotePort
-  /** For the tables of all partitions that this broker leads. */
+  /** The memory limit for the ID tables of all partitions that this broker leads. */
   readonly bytesMax: number
   /** Chooses the secret of the fingerprints. */
   readonly random?: Pick<Random, 'below'>
@@ -66,7 +73,7 @@ interface Window {
   readonly durationMs: number
   readonly table: IdTable
   readonly account: Account
-  /** The last of its lookups, which run one at a time. */
+  /** The end of the window's chain of lookups, which run one at a time. */
   lookups: Promise<void>
   /** The leader's `dataBatchCount` that the table reflects. */
   batchCount: number
@@ -118,7 +125,7 @@ export class Deduplication implements DeduplicationPort {
   }
 
   findFailure(partition: Partition, batch: IdentifiedBatch): ConditionFailure | null {
-    // The log appends neither a retry of a success nor a batch out of sequence, and its result for those comes first.
+    // Skip retried and out-of-sequence batches. The log appends neither, and its own result for them takes precedence.
     if (partition.log.producers().check(batch.header).kind !== 'new') return null
     const misuse = this.#findMisuse(partition, batch)
     if (misuse !== null)
@@ -190,7 +197,7 @@ export class Deduplication implements DeduplicationPort {
     const { partitions, image } = this.#parts
     if (acks !== -1) return `a failover can lose a write with acks=${acks}. Set acks=all`
     if (isTransactional(header.attributes)) return 'it is in a transaction, which may be aborted'
-    // The cluster's default policy can change after the topic was validated.
+    // Check the policy again, because the cluster's default can change after the topic was validated.
     if (partitions.topicConfig(topic).cleanupPolicy.includes('compact'))
       return 'the topic is compacted. Set cleanup.policy=delete'
     if (ids.lacksKey && !isPlacedById && image().topicsByName.get(topic)?.partitions.length !== 1)
@@ -211,12 +218,16 @@ export class Deduplication implements DeduplicationPort {
     return batch
   }
 
-  /** @returns Undefined if only the log can tell. */
+  /**
+   * The full ID of the record at this offset.
+   *
+   * @returns Undefined if the ID must be read from the log.
+   */
   #textAt({ window, texts }: Batch, fingerprint: number, offset: number): string | null | undefined {
     return texts.has(offset) ? texts.get(offset) : this.#recent.find(fingerprint, window.table, offset)
   }
 
-  /** Finds the IDs of the records that have a fingerprint of the batch. @returns Null if none needs a read. */
+  /** Finds the full IDs of the earlier records whose fingerprints match one in the batch. @returns Null if none needs a read. */
   #lookUp(partition: Partition, window: Window, ids: BatchIds): Promise<void> | null {
     const { clock, onDefect } = this.#parts
     const batch = this.#batchOf(window, ids)
@@ -302,14 +313,14 @@ export class Deduplication implements DeduplicationPort {
     return window
   }
 
-  /** No batch with an ID is appended meanwhile, so the table stays in offset order. */
+  /** Reads the window's IDs from the log into its table. No batch with an ID is appended meanwhile, so the table stays in offset order. */
   async #load(partition: Partition, window: Window): Promise<Window['state']> {
     const { clock } = this.#parts
     const sinceMs = this.#startOf(partition, window).timestamp
     try {
       for await (const ids of readStoredIds(this.#ports, partition, sinceMs)) {
         if (this.#windows.get(partition) !== window) break
-        // The stamp of a clock that was far ahead would keep every later ID in memory.
+        // Clamp timestamps to the present. One from a clock that was far ahead would keep every later ID in memory.
         const latestMs = Math.floor(clock.wallTimeMs()) + CLOCK_TOLERANCE_MS
         for (const { text, offset, timestamp } of ids)
           window.table.add(this.#fingerprintOf(text), offset, Math.min(timestamp, latestMs))
@@ -317,7 +328,7 @@ export class Deduplication implements DeduplicationPort {
           this.#budget.noteRefusal(partition.topic, clock.wallTimeMs())
           return { kind: 'failed', cause: FULL }
         }
-        // Reads from the cache would otherwise keep the event loop.
+        // Yield between reads. Reads served from the page cache would otherwise block the event loop.
         await sleep(clock, 0)
       }
       return { kind: 'ready' }
@@ -359,7 +370,7 @@ export class Deduplication implements DeduplicationPort {
   }
 }
 
-/** Every client retries this error. */
+/** Builds a failure with an error code that every client retries. */
 function retriable(cause: string): ConditionFailure {
   return { error: 'NOT_ENOUGH_REPLICAS', message: `Cannot append a record with an ID: ${cause}` }
 }

@@ -11,21 +11,21 @@ const FIXED_POINTS = [40_503_277, 25_165_843] as const
 export class Fingerprints {
   readonly #points: readonly [number, number]
 
-  /** @param random - Without it, the points are fixed. */
+  /** @param random - Chooses the secret evaluation points. Without it, fixed points are used. */
   constructor(random?: Pick<Random, 'below'>) {
     this.#points = random ? [1 + random.below(PRIME - 1), 1 + random.below(PRIME - 1)] : FIXED_POINTS
   }
 
   of(text: string): number {
     const [highPoint, lowPoint] = this.#points
-    // From 0, leading NUL characters would change nothing.
+    // Start at 1. Starting at 0, leading NUL characters would not change the hash.
     let high = 1
     let low = 1
     for (let index = 0; index < text.length; index++) {
       const code = text.charCodeAt(index)
       high = (high + code) * highPoint
       low = (low + code) * lowPoint
-      // The remainder operator is several times slower on doubles.
+      // Reduce modulo the prime by division, because `%` is several times slower on doubles.
       high -= Math.floor(high / PRIME) * PRIME
       low -= Math.floor(low / PRIME) * PRIME
     }

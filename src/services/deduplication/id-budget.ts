@@ -1,16 +1,17 @@
 /**
  * The memory for the IDs of all partitions that a broker leads, and the health findings about it.
  *
- * A topic may hold as much as stays free, so a busy one leaves memory for the others. The partitions of which the broker is the
- * preferred leader and those that it has taken over are counted apart, so a failover does not take a topic past its limit.
+ * A topic may use as much memory as remains free, so a busy topic always leaves some for other topics. The partitions of which
+ * the broker is the preferred leader and those that it has taken over are counted apart, so a failover does not take a topic past
+ * its limit.
  */
 import { humanCount } from '../../base/human-count.ts'
 import type { AppendNote } from '../../broker/produce/deduplication-port.ts'
 import { sizeOfId } from './id-table.ts'
 
-/** From this part of a topic's limit on, health has a note. */
+/** The fraction of a topic's limit from which the health check reports a note. */
 const NEARLY_FULL = 0.7
-/** How long health reports a refusal. Senders retry far sooner. */
+/** How long the health check reports a rejected append, in ms. Producers retry far sooner than that. */
 const REFUSAL_MS = 60_000
 const ADVICE = "Lower its deduplication.window.ms, or raise the brokers' heap limit (--max-old-space-size)"
 
@@ -21,7 +22,7 @@ export interface Account {
 
 interface Pool {
   bytes: number
-  /** Has no entry of 0. */
+  /** The bytes used by each topic. A topic is removed when it reaches 0. */
   readonly topics: Map<string, number>
 }
 
@@ -29,7 +30,7 @@ export class IdBudget {
   readonly #bytesMax: number
   readonly #own: Pool = { bytes: 0, topics: new Map() }
   readonly #takenOver: Pool = { bytes: 0, topics: new Map() }
-  /** By topic, oldest first. Wall clock. */
+  /** The wall-clock time of each topic's last rejected append, oldest first. */
   readonly #refusedAtMs = new Map<string, number>()
 
   constructor(bytesMax: number) {

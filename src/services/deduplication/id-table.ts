@@ -6,15 +6,15 @@
  */
 import type { Original } from '../../records/record-ids.ts'
 
-/** An entry has 24 bytes, a link of 4 and a quarter of a bucket's 4. The rest is the average spare capacity. */
+/** The memory per ID: 24 bytes of fields, a 4-byte link, a quarter of a 4-byte bucket, and the average spare capacity. */
 const ID_BYTES = 32
 const ENTRIES_PER_BUCKET = 4
 const SPARE_COUNT_MIN = 16
-/** The fingerprint, the offset and the timestamp. */
+/** The number of fields per entry: the fingerprint, the offset and the timestamp. */
 const FIELD_COUNT = 3
 const NONE = -1
 
-/** A record counts if it is from this offset on, and later than this time. */
+/** The start of a deduplication window. A record is inside if its offset is at least `offset` and its timestamp is after `timestamp`. */
 export interface WindowStart {
   readonly offset: number
   readonly timestamp: number
@@ -39,7 +39,7 @@ export class IdTable {
     this.#charge = charge
   }
 
-  /** Null if the table is empty. */
+  /** The oldest entry, or null if the table is empty. */
   get first(): Original | null {
     return this.#startIndex < this.#endIndex ? this.#originalAt(this.#startIndex) : null
   }
@@ -64,7 +64,7 @@ export class IdTable {
     this.#charge(ID_BYTES)
   }
 
-  /** Frees the oldest entries. Timestamps can go back, so an expired one may stay behind one that is not. */
+  /** Frees the oldest entries. Timestamps can go back, so an expired entry may remain after an unexpired one. */
   expire(start: WindowStart): void {
     const before = this.#startIndex
     while (this.#startIndex < this.#endIndex && !this.#isInWindow(this.#startIndex, start)) this.#startIndex++

@@ -1,10 +1,13 @@
-/** The whole IDs of the records that were last appended or read, so that racing senders and prompt retries need no read. Data plane. */
+/**
+ * Caches the full IDs of recently appended or read records, so that concurrent duplicates and prompt retries need no log read.
+ * Data plane.
+ */
 
-/** At most 1.2 MB of IDs. An ID replaces an earlier one in its slot. */
+/** The number of cache slots, which hold at most 1.2 MB of IDs. A new ID replaces the earlier one in its slot. */
 const SLOT_COUNT = 4096
 
 interface RecentId {
-  /** Tells the partitions, and the leaders of one, apart. */
+  /** The ID table that the entry belongs to. It identifies the partition and the leader epoch. */
   readonly table: object
   readonly offset: number
   readonly text: string

@@ -11,7 +11,7 @@ import type { RemotePort } from '../../replication/remote-part.ts'
 import { LogError } from '../../log/log-error.ts'
 
 const READ_BYTES = 256 * 1024
-/** For single records. A read has at least one batch. */
+/** The read size for looking up single records. A read always returns at least one batch. */
 const LOOKUP_BYTES = 16 * 1024
 
 export interface IdPorts {
@@ -24,7 +24,8 @@ export interface StoredId extends Original {
 }
 
 /**
- * Yields the IDs of each read, up to the log end offset at the first step. Uncommitted records count: this leader will commit them.
+ * Yields the stored IDs, one list per read, up to the log end offset as of the start. Uncommitted records count: this leader will
+ * commit them.
  *
  * @throws {LogError | FileError | ObjectStoreError | RecordError}
  */
@@ -81,7 +82,7 @@ async function readIds(
   const ids: StoredId[] = []
   for (const batch of slice.chunks.flatMap((chunk) => [...splitBatches(chunk)])) {
     const attributes = attributesAt(batch, 0)
-    // Its headers are from before the topic had a window, and it may be aborted.
+    // Skip transactional batches: any ID headers in them predate the topic's window, and the batch may be aborted.
     if (isTransactional(attributes)) continue
     const missing = codecs.findMissing(attributes)
     if (missing !== null) await codecs.load(missing)

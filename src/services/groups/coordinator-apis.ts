@@ -28,9 +28,12 @@ import { groupItems, heartbeatItems, heartbeatFailure } from './group-limits.ts'
 
 /** How long a SyncGroup may wait for the group leader, in ms: the clients' default rebalance timeout. */
 const SYNC_MS = 300_000
-/** An offset that waits to be committed, apart from its bytes in the frame. */
+/** The memory of an offset that waits to be committed, excluding its bytes in the request frame. */
 const COMMIT_ITEM_BYTES = 350
-/** Some classic members end at COORDINATOR_LOAD_IN_PROGRESS from Heartbeat or SyncGroup, but all retry this error. */
+/**
+ * The retriable error for classic group requests. Some clients treat COORDINATOR_LOAD_IN_PROGRESS from Heartbeat or SyncGroup as
+ * fatal, but all retry this error.
+ */
 const CLASSIC_RETRY_ERROR = 'COORDINATOR_NOT_AVAILABLE'
 
 export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups', GroupServices> = {
@@ -121,7 +124,7 @@ export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups', GroupServ
     limits: BY_REQUEST,
     retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
     isReadOnly: false,
-    // Only an administrator names a member by its instance ID alone.
+    // Audit only removals without a member ID: they come from an administrator, who identifies the member by its instance ID.
     audit: ({ groupId, members }, { members: results, errorCode }) =>
       members.flatMap(({ memberId, groupInstanceId }, index) =>
         memberId === ''
@@ -241,7 +244,7 @@ function toOneCoordinator<K extends GroupApi>(
     errorResponse(request, { wasSent, context }) {
       if (!wasSent) return HANDLE_LOCALLY
       const response = refuseGroupRequest(api, request, 'COORDINATOR_NOT_AVAILABLE', context.apiVersion)
-      // The decoded and the encodable form of a message have the same fields.
+      // The cast is safe: the decoded and the encodable form of a message have the same fields.
       return response as unknown as ResponseInputOf<K>
     },
     maxWaitMs: () => 0,
@@ -261,7 +264,7 @@ function groupError<K extends GroupApi>(
   api: K,
   error: ErrorName,
 ): (request: RequestOf<K>, limit: string, apiVersion: number) => ResponseInputOf<K> {
-  // The decoded and the encodable form of a message have the same fields.
+  // The cast is safe: the decoded and the encodable form of a message have the same fields.
   return (request, _limit, apiVersion) =>
     refuseGroupRequest(api, request, error, apiVersion) as unknown as ResponseInputOf<K>
 }

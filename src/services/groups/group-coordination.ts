@@ -1,6 +1,6 @@
 /**
- * Groups on this broker. It finds a group's coordinator, creates `__consumer_offsets` on first use, and holds a shard for each partition
- * of that topic that this broker leads.
+ * Group coordination on this broker. This module finds a group's coordinator, creates `__consumer_offsets` on first use, and
+ * holds a shard for each partition of that topic that this broker leads.
  */
 import type { NodeParts } from '../../broker/service.ts'
 import { GROUP_CODEC } from './state/group-codec.ts'
@@ -32,7 +32,7 @@ export type GroupCoordinationParts = RetentionParts &
   Pick<NodeParts, 'config' | 'image' | 'partitions' | 'controller'>
 
 export class GroupCoordination {
-  /** Called once the deletion is committed. DeleteGroups waits for it. */
+  /** Called once a share group's deletion is committed. DeleteGroups waits for the returned promise. */
   onShareGroupDeleted: (groupId: string) => Promise<void> = () => Promise.resolve()
   readonly #topic: InternalTopic
   readonly #image: () => ClusterImage
@@ -69,7 +69,7 @@ export class GroupCoordination {
     })
   }
 
-  /** The shards that this broker leads and has not loaded yet. */
+  /** The number of shards that this broker leads and has not loaded yet. */
   get loadingCount(): number {
     return this.#coordinators.loadingCount
   }
@@ -79,7 +79,7 @@ export class GroupCoordination {
     return this.#coordinators.coverage
   }
 
-  /** Call for each change of metadata, in the turn in which it takes effect. */
+  /** Applies a metadata change. Call it for each change, in the event-loop turn in which the change takes effect. */
   apply(delta: ImageDelta): void {
     this.#coordinators.apply(delta)
     for (const shard of this.#coordinators.shards()) shard.topicsChanged(delta)

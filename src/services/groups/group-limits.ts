@@ -1,4 +1,4 @@
-/** The state that the requests of groups leave behind. */
+/** The group state that a request leaves in memory, which counts towards the limits on retained state. */
 import { outcomeOf } from '../../controller/operation.ts'
 import type { Outcome } from '../../controller/operation.ts'
 import type { GroupServices } from './parts.ts'
@@ -8,7 +8,7 @@ export function groupItems({ groupKind }: GroupServices, key: string, addsPart =
   return [{ kind: groupKind, key, addsPart }]
 }
 
-/** A member can always leave. */
+/** The group state that a heartbeat retains. A leaving member (negative epoch) retains none, so a limit never stops it from leaving. */
 export function heartbeatItems(
   { groupId, memberEpoch }: { groupId: string; memberEpoch: number },
   services: GroupServices,

@@ -25,11 +25,11 @@ export interface SharePlace {
 /** The groups that this broker coordinates. */
 export interface GroupCensus {
   readonly groups: readonly { readonly kind: string; readonly state: string; readonly count: number }[]
-  /** The partitions of `__consumer_offsets` that this broker leads and has not loaded yet. */
+  /** The number of `__consumer_offsets` partitions that this broker leads and has not loaded yet. */
   readonly loadingCount: number
-  /** It is iterated once, synchronously. */
+  /** The committed offsets. Iterated once, synchronously. */
   readonly offsets: Iterable<CommittedPlace>
-  /** They count towards the same limit. The queue service reports their metrics. */
+  /** The positions of share groups. They count towards the same limit as `offsets`, but the queue service reports their metrics. */
   readonly shares?: Iterable<SharePlace>
 }
 
@@ -38,7 +38,7 @@ export const GROUP_OFFSETS_MAX = 10_000
 /** Groups with longer IDs, in UTF-16 units, are omitted. Topic names have the same limit. */
 export const GROUP_NAME_LENGTH_MAX = 249
 
-/** Whether a committed offset is reported, after `reportedCount` others. */
+/** Whether a group's committed offset is included in the metrics, given that `reportedCount` offsets are included already. */
 export function isReported(groupId: string, reportedCount: number): boolean {
   return reportedCount < GROUP_OFFSETS_MAX && groupId.length <= GROUP_NAME_LENGTH_MAX
 }

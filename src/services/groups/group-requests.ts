@@ -43,7 +43,7 @@ export const oneGroupHandlers: { readonly [A in OneGroupApi]: Handler<A, GroupSe
 
 function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupServices> {
   return async ({ groups, authorizer, config }, request, context) => {
-    // What is decoded can be encoded: both forms hold the same fields.
+    // The cast is safe: the decoded and the encodable form of a message have the same fields.
     const refuse = (error: ErrorName): ResponseInputOf<A> =>
       refuseGroupRequest(
         api,
@@ -62,9 +62,10 @@ function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupS
 }
 
 /**
- * Classic members do not expect COORDINATOR_LOAD_IN_PROGRESS from Heartbeat or SyncGroup, and aiokafka's consumer ends at it. As in
- * Kafka, a loading coordinator therefore accepts their heartbeats. A member that syncs has to join again. Our client gets the true
- * error, because it takes an accepted heartbeat as proof that it still owns its partitions.
+ * Maps an error to one that the client can handle. Classic members do not expect COORDINATOR_LOAD_IN_PROGRESS from Heartbeat or
+ * SyncGroup, and aiokafka's consumer treats it as fatal. As in Kafka, a loading coordinator therefore accepts their heartbeats. A
+ * member that syncs has to join again. Our client gets the true error, because it takes an accepted heartbeat as proof that it
+ * still owns its partitions.
  */
 function expectedError(api: OneGroupApi, error: ErrorName, context: RequestContext): ErrorName {
   if (error !== 'COORDINATOR_LOAD_IN_PROGRESS' || isOwnClient(context)) return error
@@ -72,7 +73,7 @@ function expectedError(api: OneGroupApi, error: ErrorName, context: RequestConte
   return api === 'SyncGroup' ? 'REBALANCE_IN_PROGRESS' : error
 }
 
-/** As `askGroup`, for a response that may be delayed. The wait ends when the connection does. */
+/** Like `askGroup`, but for a response that may be delayed. The wait ends when the connection closes. */
 function waitFor<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupServices> {
   const handle = askGroup(api, ask)
   return async (services, request, context) => {

@@ -147,7 +147,7 @@ function asMember<K extends 'JoinGroup' | 'SyncGroup' | 'Heartbeat' | 'LeaveGrou
       access,
       (current) => current.check('READ', 'GROUP', request.groupId),
       () => next(request),
-      // The decoded and the encodable form of a message have the same fields.
+      // The cast is safe: the decoded and the encodable form of a message have the same fields.
       () => refuseGroupRequest(api, request, DENIED, context.apiVersion) as unknown as ResponseInputOf<K>,
     )
 }

@@ -1,11 +1,11 @@
-/** What the handlers of groups may use. */
+/** The group service's components that its request handlers may use. */
 import type { StateKind } from '../../broker/limits/ledger.ts'
 import type { BrokerServices } from '../../broker/services.ts'
 import type { GroupCoordination } from './group-coordination.ts'
 
 export interface GroupParts {
   readonly groups: GroupCoordination
-  /** By group ID. */
+  /** The kind of retained state under which groups are accounted, keyed by group ID. */
   readonly groupKind: StateKind<string>
 }
 

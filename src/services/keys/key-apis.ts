@@ -15,7 +15,7 @@ import { FIXED, BY_REQUEST, BY_STATE } from '../../broker/handlers/api-limits.ts
 import { READ_ONLY } from '../../broker/handlers/api-declaration.ts'
 import type { KeyServices } from './parts.ts'
 
-/** A client ID is only shown, and every lease stores one. */
+/** The most characters kept of a client ID. It is only for display, and every lease stores one. */
 const CLIENT_ID_LENGTH_MAX = 128
 
 type ShardHandler<K extends KeyApi> = (
@@ -30,7 +30,8 @@ export const keyApis: ApiDeclarations<KeyApi, KeyServices> = {
     'GetKey',
     'pipelined read',
     {
-      // The handler of ChangeKeys charges the state. A pipelined response holds the stored value until it is sent.
+      // Only the response is accounted here, since ChangeKeys accounts for the stored state. A pipelined response holds the value
+      // until it is sent.
       limits: { ...BY_STATE, workBytes: ({ key }, services) => valueBytes(services, key) },
       retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
       ...READ_ONLY,
@@ -179,7 +180,7 @@ function changeKeys(
     clientId: (context.clientId ?? '').slice(0, CLIENT_ID_LENGTH_MAX),
     clientHost: context.clientHost.slice(1),
     findLimit() {
-      // Deletions and expiries have changed the user's size since its last charge.
+      // Measure the user's size again, because deletions and expiries may have changed it since the last charge.
       limits.state.charge(owner, keyKind, user)
       const limit = limits.state.findLimit(owner, keyKind, user, true)
       if (limit !== null) limits.report('ChangeKeys', context, limit)

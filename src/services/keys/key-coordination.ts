@@ -1,4 +1,7 @@
-/** The key store on this broker: its topic, its shard while this broker leads that, and the way to it from other brokers. */
+/**
+ * The key store on this broker: its topic, its shard while this broker leads the topic, and the calls that reach the shard from
+ * other brokers.
+ */
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import { KEY_STORE_KEY_TYPE } from '../../protocol/key-limits.ts'
@@ -19,9 +22,12 @@ import type { CoordinatorsPorts } from '../../broker/coordinator/coordinators.ts
 import { InternalTopic } from '../../broker/coordinator/internal-topic.ts'
 import type { InternalTopicSpec } from '../../broker/coordinator/internal-topic.ts'
 
-/** Above the time that a dead follower stays in the ISR by default, so that its failure leaves no write in doubt. */
+/**
+ * The write timeout. It exceeds the default time that a dead follower stays in the ISR, so a follower's failure leaves no write's
+ * outcome unknown.
+ */
 const WRITE_TIMEOUT_MS = 12_000
-/** There is one shard, because revisions are global. This key belongs to partition 0. */
+/** The coordinator key of the key store, which maps to partition 0. There is only one shard, because revisions are global. */
 const SHARD_KEY = ''
 
 export const DESCRIBE_LOCK: PeerCall<'DescribeLock', { readonly keys: KeyCoordination }> = {
@@ -55,7 +61,7 @@ export class KeyCoordination {
       image,
       partitions,
       writeTimeoutMs: WRITE_TIMEOUT_MS,
-      // A client waits for each of these writes.
+      // Write without a batching delay, because a client waits for each write.
       roundMs: 0,
       createShard: (_index, write, _leaderEpoch, read) =>
         new KeyShard({
@@ -89,7 +95,7 @@ export class KeyCoordination {
     return typeof shard === 'string' || shard.followRecoveries() ? shard : 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
-  /** Asks the coordinator, wherever it is. Never rejects for a failure of the cluster. */
+  /** Describes a lock by calling the coordinator, on whichever broker it is. A cluster failure gives an error response, not a rejection. */
   async describeLock(name: string): Promise<ResponseOf<'DescribeLock'>> {
     await this.ensureTopic()
     const outcome = await this.#parts.calls.toCoordinator(KEY_STORE_KEY_TYPE, SHARD_KEY, DESCRIBE_LOCK, {
@@ -127,13 +133,13 @@ export function keysTopicSpec(config: BrokerConfig): InternalTopicSpec {
     minInsyncReplicas: 2,
     configs: {
       'cleanup.policy': 'compact',
-      // A lost write would let a token repeat, whatever the cluster's defaults accept for other topics.
+      // Always use the safest settings, whatever the cluster's defaults: a lost write would let a fencing token repeat.
       durability: 'disk',
       'unclean.leader.election.enable': 'false',
       'max.message.bytes': String(8 * 1024 * 1024),
-      // A new coordinator reads all of the active segment.
+      // Keep segments small, because a new coordinator reads the whole active segment.
       'segment.bytes': String(16 * 1024 * 1024),
-      // Watches resume from the uncompacted end of the log after a failover.
+      // Leave recent changes uncompacted, so that watches can resume from them after a failover.
       'min.compaction.lag.ms': '30000',
     },
   }

@@ -34,7 +34,8 @@ export const keyRules: Rules<KeyApi, KeyServices> = {
       changes.every(({ key }) => checkKey(access, 'WRITE', key)) &&
       (changes.length > 0 || access.checkSomeKey(grantedTtlMs === 0 ? 'READ' : 'WRITE')),
   ),
-  // One denied watch must not fail the client's others. Its place in the request is kept, without a prefix or claim to match.
+  // A denied watch is reported on its own, and must not fail the client's other watches. Response indexes still refer to the
+  // original request.
   async WatchKeys({ access }, request, next) {
     const { watches, claims } = request
     if (watches.length + claims.length > REQUEST_ITEMS_MAX || !access.checkSomeKey('READ'))
@@ -45,7 +46,7 @@ export const keyRules: Rules<KeyApi, KeyServices> = {
       ...request,
       maxWaitMs: deniedWatches.length > 0 ? 0 : request.maxWaitMs,
       watches: watches.filter((_, index) => isAllowed[index]),
-      // No claim has the empty key, so a denied one is reported as lost.
+      // Replace a denied claim with the empty key, which no claim has, so that it is reported as lost.
       claims: claims.map((key) => (checkKey(access, 'READ', key) ? key : '')),
     })
     const { current } = access
@@ -89,7 +90,7 @@ function allowIf<K extends KeyApi>(
     isAllowed(call, request) ? next(request) : keyFailure(api, request, failure)
 }
 
-/** A read waits until the state that it saw is committed. */
+/** The rule for a read. Access is checked again before the response, because a read waits until the state that it saw is committed. */
 function readOf<K extends KeyApi>(api: K, keyOf: (request: RequestOf<K>) => string): Rule<K, KeyServices> {
   return ({ access }, request, next) =>
     whileAllowed(
@@ -101,7 +102,7 @@ function readOf<K extends KeyApi>(api: K, keyOf: (request: RequestOf<K>) => stri
 }
 
 function checkKey(access: Access, operation: 'READ' | 'WRITE', key: string): boolean {
-  // A mirror removes users and ACLs on the evidence of these keys.
+  // Writing a mirror's keys also needs ALTER on the cluster, because a mirror deletes users and ACLs based on these keys.
   const isClusterChange = operation === 'WRITE' && key.startsWith(MIRROR_KEY_PREFIX)
   return (
     access.check(operation, 'TOPIC', KEY_RESOURCE_PREFIX + key) &&
@@ -109,7 +110,10 @@ function checkKey(access: Access, operation: 'READ' | 'WRITE', key: string): boo
   )
 }
 
-/** Tokens with different scopes can share a user name, so owning the lease is not enough. */
+/**
+ * Whether the client may revoke a lease. It also needs WRITE on the lease's keys, because access tokens with different scopes can
+ * share a user name.
+ */
 function mayRevoke(
   { access, services, context }: Call<KeyServices>,
   { leaseId }: RequestOf<'RevokeLease'>,

@@ -1,11 +1,11 @@
-/** What the handlers of the key store may use. */
+/** The key store's components that its request handlers may use. */
 import type { KeyCoordination } from './key-coordination.ts'
 import type { StateKind } from '../../broker/limits/ledger.ts'
 import type { BrokerServices } from '../../broker/services.ts'
 
 export interface KeyParts {
   readonly keys: KeyCoordination
-  /** Keys and leases, by user. */
+  /** The kind of retained state under which keys and leases are accounted, keyed by user. */
   readonly keyKind: StateKind<string>
 }
 

@@ -23,9 +23,9 @@ import { appendAtOffsets, timeoutOf } from '../cuts/append-at-offsets.ts'
 type Entry = RequestOf<'MirrorBatches'>['partitions'][number]
 type Result = Omit<ResponseInputOf<'MirrorBatches'>['partitions'][number], 'topic' | 'partition'>
 
-/** Markers and fillers that are passed in search of the last batch with data. */
+/** The most marker and filler batches to skip while searching backwards for the last batch with data. */
 const TAIL_BATCHES_MAX = 64
-/** Each reads one batch of any size. */
+/** The most partitions described concurrently. Each description reads one batch, which can be of any size. */
 const DESCRIPTIONS_AT_ONCE = 8
 
 export const mirrorBatchesApi: ApiDeclaration<'MirrorBatches'> = {

@@ -19,7 +19,7 @@ const manageMirrorsApi = anyBroker<'ManageMirrors'>(
     limits: BY_STATE,
     retryError: 'REQUEST_TIMED_OUT',
     isReadOnly: false,
-    // A new cut is routine, and changes no state.
+    // Audit only state changes. Advancing to a new cut is routine, and changes no state.
     audit: ({ changes }, { errorCode, topics }) =>
       errorCode === 0
         ? topics

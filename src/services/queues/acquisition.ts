@@ -1,5 +1,5 @@
 /**
- * What one ShareFetch takes from one partition: it walks the batches that were read, admits new records to the delivery window
+ * Acquires records from one partition for one ShareFetch. It walks the batches that were read, admits new records to the delivery window
  * and locks available ones.
  *
  * Invariant: every locked offset lies in a batch of `chunks`. A client acknowledges a locked offset that it cannot find as a
@@ -41,7 +41,7 @@ export interface AcquireRequest {
   readonly bytesMax: number
   /** Whether one batch is returned even if it exceeds `bytesMax`. */
   readonly atLeastOneBatch: boolean
-  /** Whether it takes suspects or the other records. */
+  /** If true, only suspects (records that may have crashed a worker) are acquired; if false, only other records. */
   readonly takesSuspects: boolean
 }
 
@@ -58,7 +58,7 @@ export class Acquisition {
   readonly #allowsLocks: AllowsLocks
   #recordCount = 0
   #bytes = 0
-  /** Everything below it has been considered. */
+  /** The scan position: all lower offsets have been considered. */
   #offset = 0
   #isThrottled = false
   #awaitsNames = false
@@ -85,7 +85,7 @@ export class Acquisition {
     return this.#bytes
   }
 
-  /** Where to read on; null if nothing more can be taken. */
+  /** The next offset to read from the log; null if no more records can be acquired. */
   get readOffset(): number | null {
     if (this.#isComplete() || this.#window.deliverable === null) return null
     if (this.#request.takesSuspects) return this.#window.findSuspect(this.#offset)
@@ -94,7 +94,12 @@ export class Acquisition {
     return offset !== null && offset >= this.#offset ? offset : null
   }
 
-  /** @param readOffset - Where the slice was read from. @param nowMs - Wall clock. */
+  /**
+   * Acquires records from a slice of the log.
+   *
+   * @param readOffset - The offset from which the slice was read.
+   * @param nowMs - Wall-clock time.
+   */
   take(slice: LogSlice, readOffset: number, nowMs: number): void {
     const window = this.#window
     const endOffset = this.#endOffset()
@@ -120,7 +125,11 @@ export class Acquisition {
     }
   }
 
-  /** @returns False if the log must be read instead. */
+  /**
+   * Acquires records from the batch cache.
+   *
+   * @returns False if the log must be read instead.
+   */
   takeCached(readOffset: number, nowMs: number): boolean {
     const batch = this.#cache.find(readOffset)
     if (batch === null || (!batch.isWhole && readOffset >= this.#window.nextOffset)) return false
@@ -145,7 +154,7 @@ export class Acquisition {
     return true
   }
 
-  /** Suspects are delivered a few at a time, and cannot split much. */
+  /** The offset at which acquisition stops. Suspects have no such limit: they are delivered a few at a time, so they split few ranges. */
   #endOffset(): number {
     return this.#request.takesSuspects ? Infinity : this.#window.deliveryEndOffset
   }
@@ -159,7 +168,7 @@ export class Acquisition {
     )
   }
 
-  /** @param fit - How many of some consecutive offsets can be sent. */
+  /** @param fit - Returns how many of `count` consecutive offsets fit in the response. */
   #lock(span: OffsetSpan, fit: (startOffset: number, count: number) => number): RecordRange[] {
     const { memberId, recordsMax, isLimitExact, takesSuspects } = this.#request
     const window = this.#window
@@ -197,7 +206,10 @@ export class Acquisition {
     this.#bytes += chunk.length
   }
 
-  /** As in Kafka, records that keep failing are delivered in ever smaller sets, and one per fetch in the end. */
+  /**
+   * The most records of a range to deliver at once. As in Kafka, records that keep failing are delivered in ever smaller sets,
+   * and finally one per fetch.
+   */
   #throttledCount(range: RecordRange): number {
     const { deliveryCountLimit } = this.#config
     if (range.deliveryCount < throttleThreshold(deliveryCountLimit)) return Infinity
@@ -220,7 +232,8 @@ export function admitBatch(
   const isFull = (): boolean => window.freeWaitingCount === 0
   while (window.nextOffset < span.endOffset && !isFull()) {
     const endOffset = window.admissionEnd(span.endOffset)
-    // Otherwise a span would claim the records that have the header, and they would be delivered twice.
+    // Not-before times are ignored, so end the delay spans here. Otherwise a span would also claim the new records with a
+    // not-before header, and deliver them twice.
     if (!honorsNotBefore) window.spans.endAt(window.nextOffset)
     if (honorsNotBefore || order !== null) {
       const batch = indexed()
@@ -240,13 +253,16 @@ export function admitBatch(
   }
 }
 
-/** A queue without delays does not decode its batches. It decodes those with an append time, which Produce gives to a batch with names. */
+/**
+ * Whether a batch contains named jobs. A queue without delays avoids decoding batches, so it checks only those with log append
+ * time, which Produce sets on every batch with names.
+ */
 function hasNames(stored: Uint8Array, config: ShareConfig, indexed: () => IndexedBatch): boolean {
   if (!config.honorsNotBefore && !isLogAppendTime(attributesAt(stored, 0))) return false
   try {
     return indexed().hasNames
   } catch (error) {
-    // As in `chunkOf`, the client gets the stored batch.
+    // Treat an undecodable batch as having no names. As in `chunkOf`, the client gets the batch as it is stored.
     if (error instanceof RecordError) return false
     throw error
   }
@@ -258,7 +274,8 @@ function chunkOf(stored: Uint8Array, locked: readonly OffsetSpan[], indexed: () 
     const selection = indexed().select(locked)
     return stored.length <= STORED_SIZE_FACTOR * selection.length ? stored : selection
   } catch (error) {
-    // The client reports a corrupt batch, and may be able to read one that is too large for the broker.
+    // Send the batch as it is stored. The client reports it if it is corrupt, and may be able to decode a batch that is too large
+    // for the broker.
     if (error instanceof RecordError) return stored
     throw error
   }
@@ -268,7 +285,7 @@ export function* batchesOf({ chunks }: LogSlice): IterableIterator<Uint8Array> {
   for (const chunk of chunks) yield* splitBatches(chunk)
 }
 
-/** Makes every batch of the slice readable. */
+/** Loads the compression codecs that the slice's batches need. */
 export async function loadCodecs(codecs: CodecSet, slice: LogSlice): Promise<void> {
   for (const batch of batchesOf(slice)) {
     const missing = codecs.findMissing(attributesAt(batch, 0))
@@ -276,7 +293,10 @@ export async function loadCodecs(codecs: CodecSet, slice: LogSlice): Promise<voi
   }
 }
 
-/** Only a `read_committed` slice lists aborted transactions. */
+/**
+ * Whether a batch has records to deliver: it is not a control batch, empty or aborted. Only a `read_committed` slice lists
+ * aborted transactions.
+ */
 export function hasRecordsToDeliver(batch: Uint8Array, { abortedTransactions = [] }: LogSlice): boolean {
   const attributes = attributesAt(batch, 0)
   if (isControl(attributes) || recordCountAt(batch, 0) === 0) return false

@@ -12,14 +12,14 @@ import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { indexAfter } from '../groups/state/delivery/record-ranges.ts'
 import { IndexedBatch } from './indexed-batch.ts'
 
-/** For one broker, outside the JavaScript heap. */
+/** One broker's memory budget for cached batches, outside the JavaScript heap. */
 export const CACHED_BATCH_BYTES_MAX = 32 * 2 ** 20
-/** A smaller batch is cheap to read again. It also bounds the number of entries. */
+/** Smaller batches are not cached, because they are cheap to read again. The minimum also bounds the number of entries. */
 const BATCH_BYTES_MIN = 4096
 
 export interface BatchBudget {
   freeBytes: number
-  /** Those that hold batches. */
+  /** The caches that currently hold batches. */
   readonly caches: Set<BatchCache>
 }
 
@@ -29,7 +29,7 @@ export class BatchCache {
   readonly #budget: BatchBudget
   readonly #codecs: CodecSet
   readonly #isNeeded: IsNeeded
-  /** Ascending. */
+  /** The cached batches, in offset order. */
   readonly #batches: IndexedBatch[] = []
   #isClosed = false
 
@@ -45,7 +45,12 @@ export class BatchCache {
     return batch?.has(offset) === true ? batch : null
   }
 
-  /** @param stored - Borrowed. @returns The whole batch. @throws {RecordError} */
+  /**
+   * Returns the whole batch in indexed form, from the cache if possible.
+   *
+   * @param stored - Borrowed.
+   * @throws {RecordError}
+   */
   index(stored: Uint8Array): IndexedBatch {
     const startOffset = baseOffsetAt(stored, 0)
     const known = this.#batches[indexAfter(this.#batches, startOffset)]

@@ -22,7 +22,7 @@ import type { RecordView } from '../../records/record-reader.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { batchesOf, loadCodecs } from './acquisition.ts'
 
-/** A quarter of the default `max.message.bytes`. One record may exceed it. */
+/** The target size of a dead-letter batch: a quarter of the default `max.message.bytes`. A single record may exceed it. */
 const BATCH_BYTES = 262_144
 const encoder = new TextEncoder()
 
@@ -31,20 +31,21 @@ export interface DeadLetterSource {
   readonly partition: Partition
   readonly codecs: CodecSet
   readonly copiesRecords: boolean
-  /** Wall clock. The original timestamp could make retention delete the copy at once. */
+  /** The wall-clock timestamp for the copies. With the original timestamp, retention might delete a copy at once. */
   readonly nowMs: number
 }
 
 export interface DeadLetterBatch {
   readonly batch: Uint8Array
-  /** One for each record, ascending. */
+  /** The source offset of each record in the batch, ascending. */
   readonly spans: readonly OffsetSpan[]
   /** The size of the batch that held the last original; Infinity if none was copied. */
   readonly originalBytes: number
 }
 
 /**
- * Copies the first records of `failed`, at least one. A record that retention or compaction has removed gets only its origin.
+ * Copies the first records of `failed`, at least one. A record that retention or compaction has removed is represented only by
+ * headers that name its origin.
  * The copy is compressed like the original, so a record takes about the space that it took there.
  *
  * @throws {LogError | FileError | RecordError} if the log cannot be read.
@@ -67,7 +68,8 @@ export async function buildDeadLetters(
       if (spans.length === countMax) return seal()
       if (offset >= originals.endOffset)
         originals = await readOriginals(source, offset, failed).catch((error: unknown) => {
-          // A reference needs the original only for its checksum, and is the way to get a corrupt record out of a queue.
+          // If records are not copied, the original is needed only for its checksum, so tolerate corruption. This is how a
+          // corrupt record gets out of a queue.
           if (source.copiesRecords || !(error instanceof RecordError)) throw error
           return { endOffset: offset + 1, records: new Map() }
         })
@@ -89,7 +91,7 @@ interface Original {
   readonly batchBytes: number
 }
 
-/** The failed records that the log has below `endOffset`, from where it was read. */
+/** The failed records that one read of the log found, by offset. The read ended at `endOffset`. */
 interface Originals {
   readonly endOffset: number
   readonly records: ReadonlyMap<number, Original>
@@ -102,7 +104,7 @@ async function readOriginals(
 ): Promise<Originals> {
   const records = new Map<number, Original>()
   if (offset < partition.startOffset) return { endOffset: partition.startOffset, records }
-  // Up to the log's end: the record was delivered, but a new leader's high watermark may not have reached it again.
+  // Read up to the log end offset: the record was delivered, but a new leader's high watermark may not have reached it again.
   const slice = await (offset < partition.log.logStartOffset
     ? partition.readToHighWatermark(offset, 0, true)
     : partition.readForReplica(offset, 0, true))
@@ -149,7 +151,7 @@ function letterOf(
   }
   const copied = copiesRecords ? original : undefined
   const [key, value] = [copied?.key ?? null, copied?.value ?? null]
-  // A redriven record may still carry the origin of an earlier failure.
+  // Drop old dead-letter headers: a redriven record may still carry the origin of an earlier failure.
   const headers: RecordHeader[] =
     copied?.headers.filter(({ key: name }) => !name.startsWith(HEADER_PREFIX) && !isOffsetCondition(name)) ??
     []

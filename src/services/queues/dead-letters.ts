@@ -30,11 +30,11 @@ import type { EndedJob } from './outcome-writer.ts'
 import type { ShareLinks } from './share-links.ts'
 
 const RETRY_BACKOFF = { initialMs: 100, maxMs: 5000 }
-/** Records in one copy; it bounds the work of one turn. */
+/** The most records copied in one batch, which bounds the work of one event-loop turn. */
 const RECORDS_PER_COPY_MAX = 500
-/** The most recent distinct consumers whose rights are considered. */
+/** How many recent distinct consumers are remembered for the authorization check. */
 const CONSUMERS_MAX = 16
-/** The topic rejects a particular record, so others may succeed. */
+/** The errors that reject a particular record, so other records may still succeed. */
 const RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
   'MESSAGE_TOO_LARGE',
   'RECORD_LIST_TOO_LARGE',
@@ -61,7 +61,7 @@ export interface DeadLetterOwner {
   readonly commit: () => Promise<ErrorName>
   /** @returns NONE, or an error after which a retry may succeed. */
   readonly writeOutcomes: (consumers: readonly Requester[], jobs: Iterable<EndedJob>) => Promise<ErrorName>
-  /** The window, `copiedCount` or `error` has changed. */
+  /** Called when the window, `copiedCount` or `error` has changed. */
   readonly onChange: () => void
 }
 
@@ -69,11 +69,11 @@ export class DeadLetters {
   readonly #ports: DeadLetterPorts
   readonly #owner: DeadLetterOwner
   #consumers: Requester[] = []
-  /** The failed records whose outcomes are written. A blocked dead letter must not repeat its outcome. */
+  /** The offsets of failed records whose outcomes are already written. Retrying a blocked dead letter must not write its outcome again. */
   #reported = new Set<number>()
   #copiedCount: number
   #error: string | null = null
-  /** A pass is running or scheduled. */
+  /** Whether a copy pass is running or scheduled. */
   #isBusy = false
   #isClosed = false
   #failureCount = 0
@@ -95,7 +95,11 @@ export class DeadLetters {
     return this.#error
   }
 
-  /** @param consumer - It may read the group and the partition. */
+  /**
+   * Remembers a consumer whose permissions may authorize writes to the dead-letter topic.
+   *
+   * @param consumer - Must be authorized to read the group and the partition.
+   */
   noteConsumer({ principal, clientHost, clientId }: Requester): void {
     const isKnown = this.#consumers.some(
       (known) => known.clientHost === clientHost && isSamePrincipal(known.principal, principal),
@@ -123,7 +127,7 @@ export class DeadLetters {
     const failed = window.ranges.all.filter(
       ({ state }) => state === RecordState.REJECTED || state === RecordState.EXHAUSTED,
     )
-    // A fenced leader must not copy a record that its successor delivers again.
+    // Commit the failures first, so that a fenced leader does not copy a record that its successor delivers again.
     const isCommitted = (await commit()) === 'NONE'
     const error = isCommitted
       ? ((await this.#writeOutcomes(failed)) ?? (await this.#copyAll(failed)))
@@ -138,7 +142,11 @@ export class DeadLetters {
     })
   }
 
-  /** @returns Why they could not be written, or null. */
+  /**
+   * Writes the outcomes of failed jobs, if the queue stores outcomes.
+   *
+   * @returns The reason if the write failed, or null.
+   */
   async #writeOutcomes(failed: readonly RecordRange[]): Promise<string | null> {
     if (!this.#owner.config().storesOutcomes) return null
     const jobs = failed.flatMap(({ startOffset, endOffset, state, deliveryCount, reason }) =>
@@ -154,7 +162,11 @@ export class DeadLetters {
     return null
   }
 
-  /** @returns Why some records remain, or null. */
+  /**
+   * Copies failed records to the dead-letter topic.
+   *
+   * @returns Why some records were not copied, or null.
+   */
   async #copyAll(failed: readonly RecordRange[]): Promise<string | null> {
     let left = failed
     let countMax = RECORDS_PER_COPY_MAX
@@ -162,7 +174,8 @@ export class DeadLetters {
     while (left.length > 0 && !this.#isClosed) {
       const { deadLetterTopic: topic } = this.#owner.config()
       if (topic === '') {
-        // The setting was removed, or the records waited only for their outcomes. They are archived without a copy.
+        // There is no dead-letter topic: the setting was removed, or the records waited only for their outcomes. Drop them
+        // without a copy.
         for (const range of left) this.#owner.window.drop(range)
         this.#owner.onChange()
         return null
@@ -184,7 +197,11 @@ export class DeadLetters {
     return cause
   }
 
-  /** @returns The outcome for the failed records below `endOffset`. */
+  /**
+   * Copies one batch of failed records.
+   *
+   * @returns The result, which applies to the failed records below `endOffset`.
+   */
   async #copy(
     topic: string,
     failed: readonly RecordRange[],
@@ -204,7 +221,7 @@ export class DeadLetters {
     )
     if (typeof built === 'string') return { error: built, endOffset: failed[0]!.startOffset + 1 }
     const partitionCount = image().topicsByName.get(topic)?.partitions.length ?? 1
-    // The headers must not make a record too large, so the limit also counts as met if the original met it.
+    // The added headers must not make a record too large, so accept the batch if the original batch was within the limit.
     const isTooLarge = Math.min(built.batch.length, built.originalBytes) > ownSizeLimitOf(image(), topic)
     const error = isTooLarge
       ? 'MESSAGE_TOO_LARGE'

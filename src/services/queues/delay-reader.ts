@@ -1,6 +1,6 @@
 /**
- * Reads the due times of the delay spans that lack them: after a change of leader, or beyond the budget (delay-spans.ts). One span is
- * read at a time, in turn, so a span that cannot be read does not hold back the others.
+ * Reads from the log the due times of delay spans that are not cached, after a leader change or when the cache budget was
+ * exceeded (delay-spans.ts). One span is read at a time, in turn, so a span that cannot be read does not hold back the others.
  *
  * Invariant: the window changes only after a span was read to its end, in the turn of the last read.
  */
@@ -37,7 +37,7 @@ export class DelayReader {
   readonly #owner: DelayReaderOwner
   /** The start offset of the span that was read last. */
   #lastStartOffset = -1
-  /** A span is being read, or the pause after it runs. */
+  /** Whether a span is being read, or the pause after a read is running. */
   #isBusy = false
   #isClosed = false
   #cancelPause: Cancel | null = null
@@ -80,7 +80,7 @@ export class DelayReader {
     })
     if (this.#isClosed) return
     if (isRead) onChange()
-    // A pause as long as the reading leaves half the CPU to other work.
+    // Pause for as long as the read took, which leaves half the CPU to other work.
     this.#cancelPause = clock.after(
       isRead ? Math.min(RETRY_MS, clock.monotonicMs() - startMs) : RETRY_MS,
       () => {
@@ -90,7 +90,7 @@ export class DelayReader {
     )
   }
 
-  /** New records may join the span during the reads, so its end is taken again after each. */
+  /** Reads a span's due times from the log. New records may join the span meanwhile, so its end offset is checked again after each read. */
   async #read(span: DelaySpan): Promise<boolean> {
     const { partition, window, read } = this.#owner
     const endOffset = (): number => Math.min(span.endOffset, window.nextOffset)
@@ -117,9 +117,9 @@ export class DelayReader {
       offset = untilOffset
     }
     if (this.#isClosed) return false
-    // It was split or joined meanwhile, so it is read again.
+    // The span was split or merged during the read, so discard the result. It will be read again.
     if (span.endOffset !== firstEndOffset) return true
-    // A record may have been cancelled after it was counted.
+    // A record may have been cancelled after this read counted it, so do not exceed the span's own count.
     if (window.counts.cancelledCount !== cancelledCount)
       waitingCount = Math.min(waitingCount, span.recordCount)
     if (isShortened) window.countLoss('expiredCount', span.recordCount - waitingCount)

@@ -1,16 +1,17 @@
 /**
  * Applies a group's pause and rate limit to one share partition. The permits come from the coordinator (rate-schedule.ts).
  *
- * Invariant: with a limit, every lock spends a permit, and a permit is spent only during its turn. Without a coordinator there is none.
+ * Invariant: with a rate limit, every lock spends a permit, and only during the time slot (turn) for which the permit was
+ * granted. Without a coordinator there are no permits.
  */
 import { Alarm } from '../../base/alarm.ts'
 import type { Clock, Random } from '../../env/index.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
 import type { PermitRequest } from './rate-schedule.ts'
 
-/** How long permits can be spent, in ms: time for a worker to fetch, but too little to save up a burst. */
+/** How long permits stay valid, in ms: long enough for a worker to fetch, but too short to save up a burst. */
 const PERMIT_MS = 500
-/** The pause after getting none, in ms. It is random, so that no partition always requests first. */
+/** The pause after a request that got no permits, in ms. It is randomized, so that no partition always requests first. */
 const RETRY_MS = { min: 250, spread: 500 }
 /** How soon a waiting fetch notices that the group was resumed, in ms. */
 const RESUME_CHECK_MS = 200
@@ -19,9 +20,9 @@ export interface GatePorts {
   readonly clock: Clock
   readonly random: Random
   readonly config: () => ShareConfig
-  /** Never rejects. */
+  /** Requests permits from the coordinator. Never rejects. */
   readonly ask: (request: Omit<PermitRequest, 'ownerId'>) => Promise<{ count: number; waitMs: number }>
-  /** The gate may have opened. */
+  /** Called when the gate may have opened. */
   readonly wake: () => void
 }
 
@@ -29,7 +30,7 @@ export class DeliveryGate {
   readonly #ports: GatePorts
   readonly #alarm: Alarm
   #permitCount = 0
-  /** Monotonic: when the turn begins, or the next request may be sent. */
+  /** When the current permits become valid, or the next request for permits may be sent, on the monotonic clock. */
   #opensAtMs = -Infinity
   /** How long the last request for permits took. Null unless it got fewer than it wanted. */
   #askedForMs: number | null = null
@@ -40,20 +41,24 @@ export class DeliveryGate {
     this.#alarm = new Alarm(ports.clock, ports.wake)
   }
 
-  /** If false, nothing can be delivered now. */
+  /** Whether the pause setting and the rate limit allow delivery now. */
   isOpen(): boolean {
     const { isPaused, rateLimit } = this.#ports.config()
     return !isPaused && (rateLimit === 0 || this.#ports.clock.monotonicMs() >= this.#opensAtMs)
   }
 
-  /** Called when a fetch begins to wait. */
+  /** Schedules a wake-up for when the gate may open. Called when a fetch begins to wait. */
   watch(): void {
     const { clock, config } = this.#ports
     if (config().isPaused) this.#alarm.set(clock.monotonicMs() + RESUME_CHECK_MS)
     else if (this.#opensAtMs > clock.monotonicMs()) this.#alarm.set(this.#opensAtMs)
   }
 
-  /** For a group with a rate limit; one call at a time. @returns How many records may be locked now, at most `wantedCount`. */
+  /**
+   * Obtains permits for a group with a rate limit. Calls must not overlap.
+   *
+   * @returns How many records may be locked now, at most `wantedCount`.
+   */
   async take(wantedCount: number): Promise<number> {
     const { clock, random, ask } = this.#ports
     if (!this.isOpen() || wantedCount === 0) return 0
@@ -65,13 +70,16 @@ export class DeliveryGate {
       this.#permitCount = count
       this.#opensAtMs =
         clock.monotonicMs() + (count > 0 ? waitMs : RETRY_MS.min + random.below(RETRY_MS.spread))
-      // Other fetches may be waiting, and this one may be about to end.
+      // Set the alarm here, because other fetches may be waiting and this fetch may be about to end.
       if (!this.isOpen()) this.#alarm.set(this.#opensAtMs)
     }
     return this.isOpen() ? Math.min(wantedCount, this.#permitCount) : 0
   }
 
-  /** The time that passes between two turns while the limit holds jobs back. The shorter of two, so that one pause causes no burst. */
+  /**
+   * Measures the time between two grants of permits while the limit holds jobs back. Returns the shorter of the last two
+   * measurements, so that a single pause causes no burst.
+   */
   #measureCycle(nowMs: number): number {
     const before = this.#lastCycleMs
     this.#lastCycleMs =

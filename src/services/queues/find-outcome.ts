@@ -48,13 +48,13 @@ async function handleFindOutcome(
     return failure('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.NAMED_JOBS))
   const partition = partitions.lookup(outcomeTopic(groupId), OUTCOME_PARTITION)
   if (typeof partition === 'string') return failure(partition)
-  // A new leader's high watermark may lie before outcomes that were acknowledged.
+  // Make the client retry, because a new leader's high watermark may still be behind acknowledged outcomes.
   if (partition.isEndUncertain) return failure('NOT_LEADER_OR_FOLLOWER')
   try {
     if (!(await outcomes.update(partition)))
       return failure('OFFSET_NOT_AVAILABLE', 'the leader is still reading the outcome topic')
     const endOffset = request.endOffset < 0 ? Infinity : request.endOffset
-    // Both start in this turn, in which the index is complete.
+    // Start both lookups in this turn, while the index is known to be complete.
     const [outcome, progress] = await Promise.all([
       outcomes.find(partition, { key, sinceMs, endOffset, isProgress: false }),
       includesProgress
@@ -69,7 +69,7 @@ async function handleFindOutcome(
     }
   } catch (thrown) {
     const error = storageErrorOf(logger, thrown)
-    // Retention overtook the read.
+    // OFFSET_OUT_OF_RANGE means that retention deleted the record during the read, so return a retriable error.
     return failure(error === 'OFFSET_OUT_OF_RANGE' ? 'OFFSET_NOT_AVAILABLE' : error)
   }
 }

@@ -18,14 +18,14 @@ import { readRecords, RecordCursor } from '../../records/record-reader.ts'
 import type { RecordView } from '../../records/record-reader.ts'
 import type { OffsetSpan } from '../groups/state/delivery/record-ranges.ts'
 
-/** The memory beside the records: for the objects, and for each record. */
+/** The estimated memory besides the record bytes: once per batch for its objects, and per record for the index. */
 const OBJECT_BYTES = 1024
 const INDEX_BYTES = 16
 
 interface Contents {
   readonly records: Uint8Array
   readonly offsetDeltas: Int32Array
-  /** In `records`, with its length as the last. */
+  /** The start position of each record in `records`, followed by the length of `records`. */
   readonly positions: Int32Array
   readonly dueTimes: Float64Array
 }
@@ -36,7 +36,7 @@ export class IndexedBatch implements OffsetSpan {
   readonly count: number
   /** Whether a record of the stored batch has a name. */
   readonly hasNames: boolean
-  /** Of the stored batch. */
+  /** The header of the stored batch. */
   readonly #header: BatchHeader
   readonly #contents: Contents
   #encodedHeader: Uint8Array | null = null
@@ -50,7 +50,12 @@ export class IndexedBatch implements OffsetSpan {
     this.#contents = contents
   }
 
-  /** @param batch - Borrowed. @throws {RecordError} A new checksum must not hide corruption, so the old one is verified. */
+  /**
+   * Decompresses and indexes a stored batch. Its checksum is verified, so that a selection's new checksum cannot hide corruption.
+   *
+   * @param batch - Borrowed.
+   * @throws {RecordError}
+   */
   static of(batch: Uint8Array, codecs: CodecSet): IndexedBatch {
     const cursor = readRecords(batch, codecs)
     const header = readBatchHeader(batch)
@@ -95,7 +100,7 @@ export class IndexedBatch implements OffsetSpan {
     return this.offsetAt(this.indexOf(offset)) === offset
   }
 
-  /** `endOffset` after the last record. */
+  /** The offset of the record at this index, or `endOffset` for an index past the last record. */
   offsetAt(index: number): number {
     return index < this.count ? this.startOffset + this.#contents.offsetDeltas[index]! : this.endOffset
   }

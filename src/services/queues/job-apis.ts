@@ -27,11 +27,11 @@ import type { ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
 
 export type JobApi = 'ListJobs' | 'FindJobs' | 'CancelJob' | 'ChangeJobs'
 type Request = RequestOf<JobApi>
-/** It fits all of the APIs. */
+/** A response type that is valid for all of these APIs. */
 type Response = ResponseInputOf<'ListJobs'> & ResponseInputOf<'FindJobs'> & ResponseInputOf<'ChangeJobs'>
 
 const ALL_STATES = Object.values<number>(JOB_STATES).reduce((all, bit) => all | bit)
-/** The memory of a page. */
+/** The estimated memory of one ListJobs page. */
 const LIST_WORK_BYTES = 524_288
 const EMPTY = { jobs: [], found: [], results: [] }
 const RETRY: ShareFailure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
@@ -209,12 +209,12 @@ async function withPartition(
   if (unsupported !== null) return responseOf(unsupported)
   const partition = partitions.lookup(topicName, index)
   if (typeof partition === 'string') return responseOf({ error: partition, message: null })
-  // A new leader's high watermark may lie before jobs that exist.
+  // Make the client retry, because a new leader's high watermark may still be behind existing jobs.
   if (partition.isEndUncertain) return responseOf(RETRY)
   const source = await shares.load(groupId, partition, null)
   if (!(source instanceof SharePartition))
     return responseOf({ ...source, error: source.cause ?? source.error })
-  // Proves that the state is current: the offsets may have been reset since it was loaded.
+  // A successful commit proves that the loaded state is current. The offsets may have been reset since it was loaded.
   const error = await source.commit()
   if (error !== 'NONE') return responseOf({ error, message: null })
   return use(source).catch((thrown: unknown) => {

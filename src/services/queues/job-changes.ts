@@ -21,23 +21,23 @@ export interface JobSource extends ReadAheadSource {
   readonly partition: Partition
   /** The offset after the last record that `read` returns. */
   readonly stableEndOffset: () => number
-  /** Reads beyond that, up to the high watermark. */
+  /** Like `read`, but reads beyond the stable end offset, up to the high watermark. */
   readonly readUnstable: ReadBatches
   /** Applies the replacements of named jobs. @returns False if the names are still being read. */
   readonly applyNames: () => Promise<boolean>
 }
 
-/** The message is only the cause. */
+/** The result of changing one job. Its message holds only the cause, without a "Cannot …" prefix. */
 type Outcome = ShareFailure
 
 const failure = (error: ErrorName, message: string): Outcome => ({ error, message })
 const DONE: Outcome = { error: 'NONE', message: null }
 const MISSING = failure('OFFSET_OUT_OF_RANGE', 'it is finished or does not exist')
 const LEADER_CHANGING = failure('NOT_LEADER_OR_FOLLOWER', 'the leader is changing')
-/** Clients retry this error. */
+/** Builds a failure with an error code that clients retry. */
 const notYet = (cause: string): Outcome => failure('OFFSET_NOT_AVAILABLE', cause)
 
-/** For one request. Its methods throw `LogError`, `FileError` or `RecordError` if the log cannot be read. */
+/** Applies the job changes of one request. Its methods throw `LogError`, `FileError` or `RecordError` if the log cannot be read. */
 export class JobChanges {
   readonly #source: JobSource
   /** The last read, which often has the next job too. */
@@ -75,7 +75,7 @@ export class JobChanges {
     const span = findSpan(window.ranges.all, offset) === null ? findSpan(window.spans.all, offset) : null
     const earlier = await this.#readDelayed(span?.startOffset ?? offset, offset)
     if (earlier === null) return LEADER_CHANGING
-    // The reads have awaited, so the job may have started, and another request may have split its span.
+    // Check again after the awaits: the job may have started, and another request may have split its span.
     const job = this.#findJob(record)
     if ('error' in job) return job
     const isInSpan = findSpan(window.ranges.all, offset) === null
@@ -104,22 +104,22 @@ export class JobChanges {
     }
     const batch = findSpan(this.#last.slice.batches, offset)
     if (batch?.has(offset) !== true) return MISSING
-    // Otherwise the cancellation of a replacement could bring back the job that it has replaced.
+    // Apply pending replacements first. Otherwise cancelling a replacement could bring back the job that it replaced.
     if (batch.hasNames && !(await this.#source.applyNames()))
       return notYet('the names of jobs are still being read')
     return { offset, dueMs: batch.dueAt(batch.indexOf(offset)) }
   }
 
-  /** The state of a job that may be changed. */
+  /** Returns the job's state, or the failure if the job cannot be changed. */
   #findJob({ offset, dueMs }: DelayedRecord): RecordRange | Outcome {
     const job = this.#source.window.findJob(offset, dueMs)
     if (job === null) return MISSING
     if (job.state === RecordState.ACQUIRED) return failure('INVALID_RECORD_STATE', 'it is running')
-    // Its copy may be in flight.
+    // A failed job cannot be changed, because its dead-letter copy may be in flight.
     return hasFailed(job) ? failure('INVALID_RECORD_STATE', 'it has failed, and is being dead-lettered') : job
   }
 
-  /** Only an admitted record can have a due time other than the one in the log. */
+  /** Admits records to the window up to this offset. Only an admitted record can have a due time that differs from the log's. */
   async #admit(offset: number): Promise<Outcome> {
     const { window, clock, stableEndOffset } = this.#source
     if (offset < window.nextOffset) return DONE

@@ -6,11 +6,11 @@ import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts
 import { indexAfter, RecordState } from '../groups/state/delivery/record-ranges.ts'
 import type { ReadBatches } from './delay-reader.ts'
 
-/** What one page may read. Beyond it, the page ends early. */
+/** The limits on what one page may read from the log. When one is reached, the page ends early. */
 const READS_MAX = 1000
 const RECORDS_MAX = 100_000
 const READ_BYTES_MAX = 16 * 2 ** 20
-/** Keys, values, IDs and errors in one page. */
+/** The most bytes of keys, values, IDs and errors in one page. */
 const PAGE_BYTES_MAX = 262_144
 
 export const STATE_BITS: Readonly<Record<number, number>> = {

@@ -29,7 +29,7 @@ export interface LookupSource {
 }
 
 /**
- * If a query has a name, the names must have been loaded.
+ * Looks up each queried job. If any query is by name, the caller must have loaded the names.
  *
  * @returns Null if the log cannot be read at the moment.
  * @throws {LogError | FileError | RecordError}
@@ -46,7 +46,7 @@ export async function findJobs(source: LookupSource, queries: JobQueries): Promi
     const { deliveryCount, dueMs, reason: error } = job
     return { offset, firstOffset, timestamp, state, deliveryCount, dueMs: isWithheld ? 0 : dueMs, error }
   }
-  // All names are looked up in one turn, in which the table cannot be dropped.
+  // Look up all names synchronously, so that the name table cannot be dropped in between.
   const found = queries.map(({ name }) =>
     isValidName(name) ? describe(names.find(nameText(name))) : NOT_FOUND,
   )
@@ -54,7 +54,7 @@ export async function findJobs(source: LookupSource, queries: JobQueries): Promi
   for (const [index, { name, offset }] of queries.entries()) {
     if (name.length > 0 || offset < 0) continue
     let dueMs = 0
-    // Only its not-before time tells whether a record waits in a delay span.
+    // Read the record, because only its not-before time shows whether it still waits in a delay span.
     if (offset < window.nextOffset && findSpan(window.spans.all, offset) !== null) {
       if (findSpan(slice?.batches ?? [], offset) === null) slice = await read(offset)
       if (slice === null) return null

@@ -6,7 +6,7 @@
  * - No named record is locked before the names up to the log end offset are known.
  * - A job is cancelled as replaced only once its replacement is committed, and never while it is locked.
  * - A locked job is marked as replaced in the stored state, because a new leader does not read a replacement that was cancelled.
- * - While a replaced job is unfinished, neither it nor its replacement is locked anew.
+ * - While a replaced job is unfinished, neither it nor its replacement gets a new lock.
  */
 import { sleep } from '../../base/wait.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
@@ -30,15 +30,15 @@ import { batchesOf, loadCodecs } from './acquisition.ts'
 
 /** The estimated memory of a name, besides its text. */
 const ENTRY_BYTES = 200
-/** Finished jobs are forgotten when the table has doubled, and has at least this many entries. */
+/** The minimum table size for a sweep. The names of finished jobs are dropped each time the table has doubled. */
 const SWEPT_COUNT_MIN = 1024
-/** The sizes of a read: among finished records, and in a backlog or a delay span. */
+/** The bytes per log read: `sparse` where most records are finished, `dense` in a backlog or a delay span. */
 const READ_BYTES = { sparse: 65_536, dense: 1_048_576 }
 /** The pause after a failed read, in ms. */
 const RETRY_MS = 1000
 /**
- * A withheld job is delayed by this long, in ms, again and again. Its leader ends the delay early, but a new leader cannot tell it from
- * any other delay.
+ * The delay that is applied repeatedly to withhold a job, in ms. The current leader ends it early, but a new leader cannot tell
+ * it from any other delay, and waits it out.
  */
 const WITHHOLD_MS = 2000
 
@@ -54,7 +54,7 @@ export interface NamedJob {
 }
 
 export interface NameEntry extends NamedJob {
-  /** The oldest job that it has replaced, directly or through others; its own offset if none. 0 if that is unknown. */
+  /** The offset of the oldest job that this job replaced, directly or indirectly. Its own offset if it replaced none, and 0 if unknown. */
   readonly firstOffset: number
 }
 
@@ -71,14 +71,14 @@ export interface JobNamesOwner {
   readonly budget: NameBudget
   /** Whether names apply to this queue and topic. */
   readonly isEnabled: () => boolean
-  /** The names have been read, or the window has changed. */
+  /** Called when the names have been read, or the window has changed. */
   readonly onChange: () => void
 }
 
 interface Table {
   /** The leader's `dataBatchCount` that the table reflects. */
   batchCount: number
-  /** The records that were appended during the reading. Null once the reading has ended. */
+  /** The named records that were appended while the log was being read. Null once that read has ended. */
   appended: [name: string, job: NamedJob][] | null
   reading: Promise<void>
 }
@@ -127,7 +127,7 @@ export class JobNames {
   }
 
   /**
-   * Call before records are locked, and after their admission.
+   * Whether records may be locked now. Call it after admitting the records and before locking them.
    *
    * @param hasNames - Whether a record of their batch has a name.
    * @returns False if they must wait until the names are read.
@@ -142,13 +142,13 @@ export class JobNames {
     return true
   }
 
-  /** The job that has the name, unless it is finished. It may have failed. Call after `load`. */
+  /** Finds the unfinished job with this name, which may have failed. Call it after `load`. */
   find(name: string): NameEntry | null {
     const entry = this.#newest.get(name)
     return entry !== undefined && this.#owner.window.isUnfinished(entry.offset, entry.dueMs) ? entry : null
   }
 
-  /** As `find`, but a job that waits to be dead-lettered has given up its name. */
+  /** Like `find`, but ignores a job that waits to be dead-lettered, because such a job has released its name. */
   findHolder(name: string): NameEntry | null {
     const entry = this.find(name)
     const range = entry && findSpan(this.#owner.window.ranges.all, entry.offset)
@@ -159,14 +159,17 @@ export class JobNames {
     return this.#withheld.has(offset)
   }
 
-  /** A partition may hold as much as stays free, so a full one leaves memory for the others. */
+  /**
+   * Whether the partition may add names. It may use as much memory as remains free in the shared budget, which always leaves some
+   * for other partitions.
+   */
   hasRoom(): boolean {
     const isFull = (): boolean => this.#bytes >= this.#owner.budget.freeBytes
     if (isFull() && this.#ports.clock.monotonicMs() - this.#sweptAtMs >= RETRY_MS) this.sweep()
     return !isFull()
   }
 
-  /** Must see each data batch that Produce appends, in the turn of the append. */
+  /** Registers the named jobs of a batch. Call it for each data batch that Produce appends, in the same turn as the append. */
   appended(jobs: () => [name: string, job: NamedJob][]): void {
     const table = this.#table
     if (table === null) return
@@ -219,14 +222,18 @@ export class JobNames {
     this.#forgetAll()
   }
 
-  /** Delays the available jobs among `waiting`, and ends the delays of all others. @returns Whether there were any. */
+  /**
+   * Delays the available jobs in `waiting`, and ends the delay of all other withheld jobs.
+   *
+   * @returns Whether any job changed.
+   */
   #withhold(waiting: ReadonlySet<number>): boolean {
     const { window } = this.#owner
     let hasChanged = false
     for (const [offset, dueMs] of this.#withheld) {
       if (waiting.has(offset)) continue
       this.#withheld.delete(offset)
-      // An operator may have chosen another time.
+      // Leave the delay alone if an operator has chosen another time.
       if (findSpan(window.ranges.all, offset)?.dueMs !== dueMs) continue
       window.delayJob(offset, 0)
       hasChanged = true
@@ -250,7 +257,10 @@ export class JobNames {
     if (this.#newest.size >= this.#sweepAtCount) this.sweep()
   }
 
-  /** Reads up to the log end offset, because this leader will commit the records above its high watermark. */
+  /**
+   * Reads the names of unfinished jobs. It reads up to the log end offset, because this leader will commit the records above its
+   * high watermark.
+   */
   async #read(table: Table): Promise<void> {
     const { clock, codecs, logger } = this.#ports
     const { partition, window } = this.#owner
@@ -272,10 +282,10 @@ export class JobNames {
         for (const batch of batchesOf(slice)) this.#readBatch(batch, offset, endOffset)
         nextOffset = slice.endOffset
       } catch (error) {
-        // A codec that cannot be loaded is reported by the fetches.
+        // Ignore a codec that cannot be loaded; fetches report that error.
         if (!(error instanceof RecordError)) storageErrorOf(logger, error)
       }
-      // Reads from the page cache would otherwise keep the event loop.
+      // Yield between reads. Reads served from the page cache would otherwise block the event loop.
       await sleep(clock, nextOffset > offset ? 0 : RETRY_MS)
       offset = Math.max(offset, nextOffset)
     }
@@ -297,18 +307,18 @@ export class JobNames {
         const dueMs = notBeforeOf(headers) ?? 0
         const job = this.#owner.window.findJob(offset, dueMs)
         if (job === null) continue
-        // The jobs that a replacement has replaced are finished, and so are not read.
+        // The earlier jobs that a replacement replaced are finished and not read, so its first offset is unknown (0).
         if (isReplaced(job))
           this.#replaced.set(offset, { name: nameText(name), dueMs, replacementOffset: offset })
         else this.#add(nameText(name), { offset, timestamp, dueMs }, isReplacement(headers) ? 0 : offset)
       }
     } catch (error) {
-      // A fetch reports a corrupt batch. It must not hold back the named jobs before it.
+      // Skip a corrupt batch, which a fetch will report. It must not hold back the named jobs before it.
       if (!(error instanceof RecordError)) throw error
     }
   }
 
-  /** False after a rollback, or an append that was not Produce's. */
+  /** Whether the name table reflects the log. False after a rollback, or after an append that did not come from Produce. */
   #isCurrent(): boolean {
     return (
       this.#table !== null && this.#table.batchCount === this.#owner.partition.leaderState?.dataBatchCount

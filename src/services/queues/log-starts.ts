@@ -1,6 +1,7 @@
 /**
- * Tells the stored states of this coordinator where their logs start. A leader counts expired records only while it has the share
- * partition loaded; with this, they are also reported while no worker runs. It changes no delivery state. Control plane.
+ * Periodically fetches the log start offsets for this coordinator's stored share states. A leader counts expired records only
+ * while it has the share partition loaded; with this, they are also reported while no worker runs. It changes no delivery state.
+ * Control plane.
  */
 import { groupBy } from '../../base/group-by.ts'
 import { EARLIEST } from '../../broker/calls/leader-offsets.ts'
@@ -10,7 +11,7 @@ import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
 import type { StoredState } from '../groups/state/share/stored-state.ts'
 import type { ShareLinks } from './share-links.ts'
 
-/** How far the metrics lag behind retention, in ms. */
+/** The refresh interval, in ms, which is how far the metrics can lag behind retention. */
 const INTERVAL_MS = 30_000
 
 export interface LogStartPorts {
@@ -30,7 +31,11 @@ export class LogStarts {
     this.#cancel = this.#schedule()
   }
 
-  /** A state whose leader does not respond keeps what it knew. @returns The partitions whose leaders responded. */
+  /**
+   * Fetches the log start offsets for a topic's states. If a leader does not respond, its state keeps the previous value.
+   *
+   * @returns The partitions whose leaders responded.
+   */
   async refresh(topic: string, states: readonly StoredState[]): Promise<number[]> {
     const { clock, links } = this.#ports
     const started = states.filter(({ head }) => head.nextOffset !== NO_OFFSET)

@@ -14,7 +14,10 @@ import type { Partition } from '../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
 import { SharePartition } from './share-partition.ts'
 
-/** Later batches of a writer's connection wait as long for the names. After that, the writer retries. */
+/**
+ * How long an append waits for the job names to load, in ms. Later batches of the same connection wait with it. After that, the
+ * producer must retry.
+ */
 const LOAD_WAIT_MS = 1000
 
 export class NamedAppends implements JobNamesPort {
@@ -51,7 +54,7 @@ export class NamedAppends implements JobNamesPort {
     if (queues.length === 0)
       return refusal('no queue in its retention.share.groups reads the topic. Run millrace queue create')
     const sources = queues.flatMap((groupId) => this.#findReady(groupId, partition) ?? [])
-    // Every client retries this error.
+    // Use NOT_ENOUGH_REPLICAS, because every client retries it.
     if (sources.length < queues.length)
       return {
         ...refusal('the leader is still reading the names of the queue'),
@@ -115,7 +118,10 @@ export class NamedAppends implements JobNamesPort {
   }
 }
 
-/** The queue's offsets may have been reset since its state was loaded. The job that holds a name would then never run. */
+/**
+ * Whether the loaded states are still current. If the queue's offsets were reset since the load, the job that holds a name would
+ * never run.
+ */
 async function areCurrent(sources: readonly SharePartition[]): Promise<boolean> {
   return (await Promise.all(sources.map((source) => source.commit()))).every((error) => error === 'NONE')
 }

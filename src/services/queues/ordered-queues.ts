@@ -6,13 +6,13 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ShareCoordination } from './share-coordination.ts'
 import { isHeldBy } from '../groups/state/share/held-topics.ts'
 
-/** The queue is not named, because the caller may have no right to describe it. */
+/** The error text for an ordered topic. It omits the queue's name, because the caller may not be authorized to describe the queue. */
 const ORDERED =
   'a queue with share.key.order.enable reads it, and keys would move while their older jobs are unfinished. Let the queue empty, turn that setting off, add the partitions, and turn it on again'
 const UNKNOWN =
   'a queue with share.key.order.enable may read it, and its coordinator is not available. Try again'
 
-/** @returns The cause for each topic that must not grow. A mirror's copy must follow its source. */
+/** @returns The cause for each topic that must not get more partitions. A mirrored topic is exempt, because it must follow its source. */
 export async function findOrderedTopics(
   image: ClusterImage,
   shares: ShareCoordination,

@@ -2,7 +2,7 @@
  * Finds the records of a key in an outcome topic, on its leader. The first lookup reads the partition, and each later one only the new
  * records. The index keeps a fingerprint, an offset and a time for each record, in memory.
  *
- * Invariant: a fingerprint never decides. Each candidate is read from the log, and its key is compared.
+ * Invariant: a matching fingerprint is never enough. Each candidate is read from the log, and its key is compared.
  */
 import { sleep, within } from '../../base/wait.ts'
 import { decodeUtf8Anew } from '../../bytes/utf8.ts'
@@ -17,7 +17,10 @@ import { Fingerprints } from '../deduplication/fingerprints.ts'
 import { IdTable } from '../deduplication/id-table.ts'
 import { batchesOf, hasRecordsToDeliver, loadCodecs } from './acquisition.ts'
 
-/** For all outcome topics of a broker, outside the JavaScript heap: 8.4 million records. Beyond it, the largest index drops its oldest. */
+/**
+ * The memory limit for the indexes of all outcome topics on a broker, outside the JavaScript heap: 8.4 million records. Beyond
+ * it, the largest index drops its oldest entries.
+ */
 const BYTES_MAX = 256 * 2 ** 20
 const EVICTED_SHARE = 1 / 8
 const READ_BYTES = 1_048_576
@@ -27,7 +30,7 @@ const READ_WAIT_MS = 2000
 export interface OutcomeQuery {
   readonly key: string
   readonly isProgress: boolean
-  /** Only records below this offset, and from this timestamp on. */
+  /** Only records below `endOffset`, with a timestamp of at least `sinceMs`, match. */
   readonly endOffset: number
   readonly sinceMs: number
 }
@@ -126,7 +129,7 @@ export class OutcomeIndex {
       index.nextOffset = endOffset
       index.table.expire({ offset: partition.startOffset, timestamp: -Infinity })
       this.#evict()
-      // Reads from the page cache would otherwise keep the event loop.
+      // Yield between reads. Reads served from the page cache would otherwise block the event loop.
       if (isLarge) await sleep(this.#clock, 0)
     }
   }

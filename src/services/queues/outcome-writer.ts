@@ -1,5 +1,5 @@
 /**
- * Writes the outcomes that only the leader knows: of jobs that have failed for good, and of cancelled ones. The broker has no rights of
+ * Writes the outcomes that only the leader knows: those of permanently failed jobs and of cancelled jobs. The broker has no rights of
  * its own here, so it writes nothing unless one of the given requesters may write to the outcome topic. Control plane.
  */
 import type { JobOutcome } from '../../base/job-outcome.ts'
@@ -19,7 +19,7 @@ import { findSpan } from '../groups/state/delivery/record-ranges.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
 import type { ReadBatches } from './delay-reader.ts'
 
-/** A quarter of the default `max.message.bytes`. */
+/** The target size of an outcome batch: a quarter of the default `max.message.bytes`. */
 const BATCH_BYTES = 262_144
 
 export interface OutcomeSource {
@@ -36,7 +36,8 @@ export interface EndedJob {
 }
 
 /**
- * A job whose record is gone or unreadable gets no outcome, and neither does any job while the topic is missing or refuses it.
+ * Writes job outcomes to the queue's outcome topic. An outcome is skipped if the job's record is deleted or unreadable, or if the
+ * topic is missing or rejects the outcome.
  *
  * @returns NONE, or an error after which a retry may succeed.
  */

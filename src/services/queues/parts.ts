@@ -1,4 +1,4 @@
-/** What the handlers of queues may use, and how their state is measured. */
+/** The queue service's components that its request handlers may use, and the accounting of their memory. */
 import { slotsPerUser } from '../../broker/authorization/restricted-user.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { StateKind } from '../../broker/limits/ledger.ts'
@@ -6,7 +6,7 @@ import type { GroupServices } from '../groups/parts.ts'
 import type { OutcomeIndex } from './outcome-index.ts'
 import type { ShareCoordination } from './share-coordination.ts'
 
-/** A share partition that its leader has loaded, without its record ranges. */
+/** The estimated memory of a loaded share partition, excluding its record ranges. */
 const SHARE_PARTITION_BYTES = 4096
 
 export interface QueueParts {

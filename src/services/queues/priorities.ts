@@ -5,8 +5,8 @@ import type { SharePartition } from './share-partition.ts'
 /**
  * Groups the items by the priority of their partitions, most urgent first. An item without a partition is left out.
  *
- * @returns One list for each priority. The lists after a priority whose jobs wait for the rate limit are empty, because their jobs would
- *   use up that limit.
+ * @returns One list for each priority. If a priority's jobs are waiting for the rate limit, the lists of all lower priorities are
+ * empty, so that their jobs cannot use up the limit.
  */
 export function byPriority<T extends { readonly source: SharePartition | null }>(
   groupId: string,

@@ -19,7 +19,7 @@ type Parts = Pick<NodeParts, 'calls' | 'partitions'> & { readonly groups: GroupC
 export class QueueHolds implements HoldSource {
   readonly #clock: Clock
   readonly #parts: Parts
-  /** By broker ID, on the monotonic clock. */
+  /** When requests to each broker may resume, by broker ID, on the monotonic clock. */
   readonly #pausedUntilMs = new Map<number, number>()
 
   constructor(clock: Clock, parts: Parts) {

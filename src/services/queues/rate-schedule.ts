@@ -1,16 +1,20 @@
 /**
- * The rate limit of one share group, on its coordinator: hands out evenly spaced turns to the leaders of its partitions, in the order in
- * which they ask. Dividing the rate among the partitions would need no call, but would leave the share of an idle partition unused.
+ * The rate limit of one share group, on its coordinator: grants evenly spaced time slots (turns) to the leaders of its
+ * partitions, in the order in which they ask. Dividing the rate among the partitions would need no call, but would leave the
+ * share of an idle partition unused.
  *
- * Nothing is stored, so a new coordinator can add one turn for each partition to those of its predecessor. Synchronous.
+ * Nothing is stored, so after a failover each partition may get one extra turn. Synchronous.
  */
 import type { ShareConfig } from '../../metadata/config-share.ts'
 
-/** A turn has the permits of this time, and at least one. It is also the time that a late turn may catch up. In ms. */
+/**
+ * The default length of a turn, in ms. A turn carries the permits for that much time, and at least one. A late turn may also
+ * catch up by this much.
+ */
 const TURN_MS = 50
-/** A leader with distant workers gets longer turns, up to this, or it could not reach the limit. In ms. */
+/** The maximum length of a turn, in ms. A leader whose workers have high latency needs longer turns to reach the rate limit. */
 const TURN_MS_MAX = 500
-/** No turn is promised further ahead, so that a change of the limit, or a leader that has gone, matters only briefly. In ms. */
+/** How far ahead turns are granted at most, in ms. A changed limit, or a leader that has gone away, thus matters only briefly. */
 const HORIZON_MS = 1000
 
 export interface PermitRequest {
@@ -21,16 +25,20 @@ export interface PermitRequest {
 }
 
 export class RateSchedule {
-  /** The latest turn, on the monotonic clock. The next one begins when its permits have had their time. */
+  /** The last granted turn, on the monotonic clock. The next turn begins when the time that its permits stand for has passed. */
   #last = { ownerId: '', startMs: -Infinity, count: 0, cycleMs: 0 }
 
-  /** @returns A count of 0 if the leader must ask again. */
+  /**
+   * Grants the next turn: a number of permits, and the time until they become valid.
+   *
+   * @returns A count of 0 if the leader must request again.
+   */
   take(
     { ownerId, count: wantedCount, unusedCount, cycleMs }: PermitRequest,
     { rateLimit, rateLimitIntervalMs }: Pick<ShareConfig, 'rateLimit' | 'rateLimitIntervalMs'>,
     nowMs: number,
   ): { count: number; waitMs: number } {
-    // The leader's metadata is ahead or behind.
+    // The group has no rate limit here, so the leader's metadata is newer or older than this broker's.
     if (rateLimit === 0) return { count: 0, waitMs: 0 }
     const spacingMs = rateLimitIntervalMs / rateLimit
     const turnCount = (ms: number): number =>
@@ -38,9 +46,9 @@ export class RateSchedule {
         ? Math.ceil(Math.min(ms, TURN_MS_MAX) / spacingMs)
         : Math.max(1, Math.floor(TURN_MS / spacingMs))
     const last = this.#last
-    // The time of an earlier turn cannot be given away again, because later ones are already promised.
+    // Take back unused permits only from the last turn. An earlier turn's time cannot be reused, because later turns are already granted.
     if (last.ownerId === ownerId) last.count = Math.max(0, last.count - unusedCount)
-    // The last turn may have been granted under a higher limit.
+    // Cap the last turn's permits, because it may have been granted under a higher limit.
     const startMs = Math.max(
       nowMs - TURN_MS,
       last.startMs + Math.min(last.count, turnCount(last.cycleMs)) * spacingMs,

@@ -4,7 +4,7 @@ import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts
 import { admitBatch } from './acquisition.ts'
 import type { ReadBatches } from './delay-reader.ts'
 
-/** For one call. */
+/** The most log reads in one call. */
 const READS_MAX = 64
 
 export interface ReadAheadSource {
@@ -14,8 +14,8 @@ export interface ReadAheadSource {
 }
 
 /**
- * @param nowMs - Wall clock, taken before the window's delays last ended.
- * @param isEnough - Called before each batch.
+ * @param nowMs - Wall clock, read before the window's last `expire`.
+ * @param isEnough - Called before each batch; true stops the reading.
  * @returns Whether another call can get further.
  * @throws {LogError | FileError | RecordError}
  */

@@ -1,6 +1,6 @@
 /**
- * Removes a deleted queue from `retention.share.groups`. Only the deletion is evidence: a queue that is merely missing may be about to
- * be restored. Control plane.
+ * Removes a deleted queue from `retention.share.groups`. Only an explicit deletion triggers this, because a queue that is merely
+ * missing may be about to be restored. Control plane.
  */
 import type { NodeParts } from '../../broker/service.ts'
 import { TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
@@ -9,7 +9,10 @@ import { isHeldBy, RETAINING_GROUPS } from '../groups/state/share/held-topics.ts
 
 const TIMEOUT_MS = 5000
 
-/** After a failure the topic keeps its records, and health names the queue and the remedy. */
+/**
+ * Removes the queue from every topic that lists it. If that fails, the topic keeps its records, and the health check reports the
+ * queue and the remedy.
+ */
 export async function releaseHolds(
   { image, controller }: Pick<NodeParts, 'image' | 'controller'>,
   groupId: string,

@@ -26,7 +26,7 @@ type Response = ResponseInputOf<'ShareAcknowledge'>
 /** The pause before another attempt to load a share partition, in ms. */
 export const LOAD_RETRY_MS = 100
 
-/** What Kafka sends where the field does not apply. */
+/** The leader hint that Kafka sends when the field does not apply. */
 const UNUSED_HINT: LeaderHint = { leaderId: 0, leaderEpoch: 0 }
 
 export const SUCCESS: ShareFailure = { error: 'NONE', message: null }
@@ -43,7 +43,10 @@ export interface PartitionId {
   readonly index: number
 }
 
-/** The acknowledgements of one partition: final, or applied to a share partition and not yet committed. */
+/**
+ * The acknowledgements of one partition. `outcome` is either their final result, or the share partition that has applied them and
+ * must still commit them.
+ */
 export interface Applied extends PartitionId {
   readonly outcome: SharePartition | ShareFailure
 }

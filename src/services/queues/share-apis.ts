@@ -40,7 +40,10 @@ export type ShareApi =
 
 const NO_COORDINATOR = { errorCode: errorCode('COORDINATOR_NOT_AVAILABLE'), errorMessage: null }
 
-/** The session's epoch is unknown now, and this error makes every client open a new session. */
+/**
+ * The response when forwarding to the session's broker fails. The session's epoch is then unknown, and this error makes every
+ * client open a new session.
+ */
 const SESSION_LOST = shareFailureResponse({
   error: 'SHARE_SESSION_NOT_FOUND',
   message: 'Cannot reach the broker that has the share session: acknowledgements may or may not take effect',
@@ -184,7 +187,10 @@ export const shareApis: ApiDeclarations<ShareApi | JobApi | 'FindOutcome', Queue
   },
 }
 
-/** A request may name no partition, so a client that cannot choose its broker names the one that has its session. */
+/**
+ * Routes a request to the broker that has its share session. A request may name no partition, so a client that cannot connect to
+ * a specific broker sends that broker's ID.
+ */
 function toSession(ports: RoutePorts, { brokerId, topics }: RequestOf<'ShareAcknowledge'>): number | null {
   if (brokerId >= 0) return toBroker(ports, brokerId)
   return toLeader(

@@ -16,7 +16,7 @@ import { handleDescribeShareGroupOffsets } from './share-group-requests.ts'
 
 /** How long a dead letter may take to be committed. */
 export const PRODUCE_TIMEOUT_MS = 5000
-/** Added to the time that the other broker may take. */
+/** The allowance for network delay, added to the time that the other broker may take, in ms. */
 const NETWORK_MS = 1000
 
 const STATE_CALL = {
@@ -53,14 +53,17 @@ export const TAKE_PERMITS: PeerCall<'TakePermits', QueueServices> = {
     const shard = groups.findShard(request.groupId)
     if (typeof shard === 'string') return { errorCode: errorCode(shard) }
     const group = shard.shareGroups.find(request.groupId)
-    // A leader that was replaced must not use up the turns of its successor.
+    // Reject a replaced leader, so that it does not use up its successor's permits.
     if (group?.stateOf(request.topicId, request.partition).head.ownerId !== request.ownerId)
       return { errorCode: errorCode('FENCED_STATE_EPOCH') }
     return { errorCode: errorCode('NONE'), ...shares.takePermits(request.groupId, group, request) }
   },
 }
 
-/** It uses the handler for clients, which also knows the leader epochs of a copy's source. */
+/**
+ * Asks a leader where a leader epoch ends. It uses the client-facing handler, which also knows the leader epochs of a mirrored
+ * topic's source.
+ */
 export const FIND_TRUNCATION: PeerCall<'OffsetForLeaderEpoch'> = {
   api: 'OffsetForLeaderEpoch',
   connection: 'share-state',
@@ -70,7 +73,7 @@ export const FIND_TRUNCATION: PeerCall<'OffsetForLeaderEpoch'> = {
     offsetForLeaderEpochApi.handle(services, request, internalContext(from, ANONYMOUS)),
 }
 
-/** It uses the handler for clients, so that a dead letter is subject to the rules of its topic. */
+/** Writes dead letters through the client-facing Produce handler, so that they are subject to the rules of their topic. */
 export const WRITE_DEAD_LETTERS: PeerCall<'Produce'> = {
   api: 'Produce',
   connection: 'dead-letters',
@@ -79,7 +82,7 @@ export const WRITE_DEAD_LETTERS: PeerCall<'Produce'> = {
   handle: (services, request, from) => produceApi.handle(services, request, internalContext(from, ANONYMOUS)),
 }
 
-/** Its handler calls the leaders of the queue's partitions, so it may be slow. */
+/** Describes a queue's offsets. The handler calls the leaders of the queue's partitions, so it may be slow. */
 export const DESCRIBE_QUEUE: PeerCall<'DescribeShareGroupOffsets', QueueServices> = {
   api: 'DescribeShareGroupOffsets',
   connection: 'dead-letters',

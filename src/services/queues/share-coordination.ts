@@ -34,9 +34,15 @@ import { RateSchedule } from './rate-schedule.ts'
 import type { PermitRequest } from './rate-schedule.ts'
 import type { ShareGroup } from '../groups/state/share/share-group.ts'
 
-/** A truncation is noticed if a worker returns within this many leader epochs that have records. */
+/**
+ * The most leader epochs sent to the coordinator on load. A log truncation is detected if a worker returns within this many
+ * non-empty epochs.
+ */
 const EPOCHS_MAX = 1000
-/** The names of jobs may take a sixteenth of the heap, and this much at most. A new leader reads its names even beyond that. */
+/**
+ * The memory budget for job names is a sixteenth of the heap, but at most this many bytes. A new leader loads its existing names
+ * even if they exceed the budget.
+ */
 const NAME_BYTES_MAX = 256 * 2 ** 20
 const NAME_HEAP_FRACTION = 1 / 16
 
@@ -47,7 +53,10 @@ export interface ShareCoordinationParts extends Pick<
   readonly groups: GroupCoordination
 }
 
-/** COORDINATOR_NOT_AVAILABLE means that a retry may succeed. `cause` is the coordinator's error. */
+/**
+ * A loaded share partition, or the failure to load it. After COORDINATOR_NOT_AVAILABLE, a retry may succeed. `cause` is the
+ * coordinator's error.
+ */
 export type Loaded = SharePartition | (ShareFailure & { readonly cause?: ErrorName })
 
 export class ShareCoordination {
@@ -63,7 +72,7 @@ export class ShareCoordination {
   readonly #parts: ShareCoordinationParts
   /** By group id. A promise is a load in progress. */
   readonly #loaded = new Map<string, Map<Partition, SharePartition | Promise<Loaded>>>()
-  /** As a coordinator. An entry goes with its group or its shard. */
+  /** The rate limit schedules of the groups that this broker coordinates. An entry is garbage-collected with its group or shard. */
   readonly #schedules = new WeakMap<ShareGroup, RateSchedule>()
   readonly #configs = new WeakMap<ConfigEntries, ShareConfig>()
   #isClosed = false
@@ -95,7 +104,7 @@ export class ShareCoordination {
     })
   }
 
-  /** Why share groups cannot be used, or null. A broker of level 1 cannot load a coordinator that has their records. */
+  /** Why share groups cannot be used, or null. They need a feature level, because a level 1 broker cannot load their records. */
   findUnsupported(): ShareFailure | null {
     const image = this.#parts.image()
     if (isVersionFinalized(image, VersionLevel.SHARE_GROUPS)) return null
@@ -114,7 +123,7 @@ export class ShareCoordination {
     return config
   }
 
-  /** As the group's coordinator. */
+  /** Grants rate limit permits to a partition leader. Runs on the group's coordinator. */
   takePermits(groupId: string, group: ShareGroup, request: PermitRequest): { count: number; waitMs: number } {
     const schedule = this.#schedules.get(group) ?? new RateSchedule()
     this.#schedules.set(group, schedule)
@@ -124,7 +133,7 @@ export class ShareCoordination {
   /** The topics that a share group reads. @returns Null if its coordinator cannot tell. */
   async topicIdsOf(groupId: string): Promise<string[] | null> {
     const { groups, calls } = this.#parts
-    // A shard that is loaded here can tell even while it cannot commit, which would fail the call.
+    // Prefer a locally loaded shard. It knows the topics even while it cannot commit, when the call below would fail.
     const shard = groups.findShard(groupId)
     if (typeof shard !== 'string') return [...(shard.shareGroups.find(groupId)?.topics.keys() ?? [])]
     const request = { groups: [{ groupId, topics: null }] }
@@ -133,7 +142,11 @@ export class ShareCoordination {
     return group?.errorCode === 0 ? group.topics.map(({ topicId }) => topicId) : null
   }
 
-  /** Synchronous if it is loaded. @param partition - Led by this broker. */
+  /**
+   * Returns the share partition, loading it from the coordinator if necessary. Returns synchronously if it is already loaded.
+   *
+   * @param partition - Must be led by this broker.
+   */
   load(groupId: string, partition: Partition, consumer: Requester | null): Loaded | Promise<Loaded> {
     const known = this.#loaded.get(groupId)?.get(partition)
     if (known instanceof Promise) return known
@@ -152,13 +165,13 @@ export class ShareCoordination {
     return loading
   }
 
-  /** Null unless it is loaded and open. */
+  /** The share partition, or null unless it is loaded and open. */
   find(groupId: string, partition: Partition): SharePartition | null {
     const known = this.#loaded.get(groupId)?.get(partition)
     return known instanceof SharePartition && known.isOpen ? known : null
   }
 
-  /** The group's share partitions that are loaded or loading. */
+  /** The number of the group's share partitions that are loaded or loading. */
   loadedCount(groupId: string): number {
     return this.#loaded.get(groupId)?.size ?? 0
   }
@@ -234,7 +247,8 @@ export class ShareCoordination {
         if (this.#loaded.get(groupId)?.get(partition) === opened) this.#set(groupId, partition, null)
       },
     })
-    // The position must be stored before anything else happens: a successor's `latest` would skip what arrives meanwhile.
+    // Store the initial position first. Otherwise, after a failover, the next leader would resolve `latest` again and skip the
+    // records that arrived meanwhile.
     if (storedOffset === NO_OFFSET) await opened.commit()
     return opened
   }
@@ -244,7 +258,7 @@ export class ShareCoordination {
     const config = this.configOf(groupId)
     const endOffset = visibleEndOffset(partition, config)
     if (config.offsetReset === 'earliest') return partition.startOffset
-    // A new leader's high watermark may be far behind, and the group would receive old records.
+    // Wait for a new leader's high watermark to settle. It may be far behind, and the group would receive old records.
     if (partition.isEndUncertain) return 'COORDINATOR_NOT_AVAILABLE'
     if (config.offsetReset === 'latest') return endOffset
     try {
@@ -270,6 +284,6 @@ function loadFailure(error: ErrorName): Loaded {
   if (error === 'FENCED_LEADER_EPOCH') return { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
   const cause =
     error === 'GROUP_ID_NOT_FOUND' ? 'no share group with this ID has subscribed to the topic' : error
-  // Kafka's error. Its Java client retries this one, and throws on most others.
+  // Return the same error as Kafka. The Java client retries UNKNOWN_SERVER_ERROR, and throws on most other errors.
   return { error: 'UNKNOWN_SERVER_ERROR', message: `Cannot load the share partition: ${cause}`, cause: error }
 }

@@ -46,15 +46,15 @@ import type { QueueServices } from './parts.ts'
 type Request = RequestOf<'ShareFetch'>
 type Response = ResponseInputOf<'ShareFetch'>
 
-/** A partition of the session in one attempt. */
+/** One partition of the share session, with its state during one attempt to acquire records. */
 interface Target {
   readonly wanted: SessionPartition
-  /** Null if it failed, or cannot be loaded yet. */
+  /** The share partition; null if loading it failed, or it cannot be loaded yet. */
   readonly source: SharePartition | null
   readonly wakeCount: number
   failure: ShareFailure
   acquisition: Acquisition | null
-  /** Whether the attempt has tried it, and found no record to deliver. */
+  /** Whether this attempt tried the partition and found no record to deliver. */
   isEmpty: boolean
   delivered: readonly RecordRange[]
 }
@@ -68,7 +68,7 @@ export async function handleShareFetch(
   const deadlineMs = clock.monotonicMs() + Math.max(0, request.maxWaitMs)
   const session = enterSession(services, request, context)
   if ('error' in session) {
-    // Clients retry at once.
+    // Delay this error until the deadline, because clients retry it at once.
     if (session.error === 'SHARE_SESSION_LIMIT_REACHED') await wait(services, context, '', [], deadlineMs)
     return shareFailureResponse(session)
   }
@@ -87,7 +87,7 @@ export async function handleShareFetch(
   const response = respond(call, targets, acknowledged, request.batchSize)
   if (request.workerState === WORKER_STATES.unknown) return response
   const { adaptsPrefetch, deliveryCountLimit, priorities } = shares.configOf(session.groupId)
-  // With a single attempt, a crash would fail every job that was acquired ahead.
+  // Disallow prefetching if jobs get only one delivery attempt: a crash would fail every prefetched job.
   const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1
   session.isAwaited = isAwaited(session, targets)
   return {
@@ -109,13 +109,16 @@ function targetsByPriority(
   return priorities.length === 1 ? [targets] : byPriority(session.groupId, priorities, targets)
 }
 
-/** Those from which a fetch may take records now. */
+/** The targets from which a fetch may take records now, given the queue's priorities. */
 function servedTargets(call: ShareCall, targets: readonly Target[]): readonly Target[] {
   const lists = targetsByPriority(call, targets)
   return lists.length === 1 ? targets : lists.flat()
 }
 
-/** A partition that only seems to have records does not count, because the worker would starve its other brokers for it. */
+/**
+ * The index of the most urgent priority that has records ready. A partition that was tried and found empty does not count, or the
+ * worker would neglect its other brokers for it.
+ */
 function urgencyOf(lists: readonly (readonly Target[])[]): number {
   const isReady = ({ source, failure, isEmpty }: Target): boolean =>
     failure === SUCCESS && (source!.awaitsPermits || (source!.mayHaveRecords && !isEmpty))
@@ -123,7 +126,10 @@ function urgencyOf(lists: readonly (readonly Target[])[]): number {
   return index < 0 ? URGENCY.noneReady : index
 }
 
-/** For a fetch that has waited to its deadline. A hint is an error of its partition, so the session and the member's locks stay. */
+/**
+ * For a fetch that waited until its deadline and found nothing, reports NOT_LEADER_OR_FOLLOWER for partitions whose leadership
+ * may have moved. These are partition-level errors, so the session and the member's locks are kept.
+ */
 function addReplacementHints({ services, context }: ShareCall, targets: readonly Target[]): void {
   if (targets.some(({ delivered }) => delivered.length > 0)) return
   // A share partition cannot be loaded while its coordinator is out of reach, so `source` may be null.
@@ -234,10 +240,11 @@ async function fetchRecords(
       (isProbe && servedTargets(call, targets).some(({ source }) => source?.mayHaveRecords === true))
     const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
     if (hasNews || !canWait) return targets
-    // The acknowledgement that frees a key would queue behind this fetch. A worker that has been told so does not wait here.
+    // Return at once if other records wait for this member, because its acknowledgement would queue behind this fetch. Once the
+    // worker has been told, it does not long-poll here.
     const isOurs = request.workerState !== WORKER_STATES.unknown
     if (isOurs && session.isAwaited !== true && isAwaited(session, targets)) return targets
-    // After the deadline, one more attempt takes what is there, however little.
+    // After the deadline, make one last attempt that ignores `minBytes`.
     if (clock.monotonicMs() >= deadlineMs && minBytes <= 1) return targets
     const isLoading = targets.some(({ source, failure }) => source === null && failure === SUCCESS)
     await wait(
@@ -257,7 +264,7 @@ function isWaiting({ session, context }: ShareCall): boolean {
 
 async function loadTargets({ services, context, session }: ShareCall): Promise<Target[]> {
   const access = services.authorizer.accessOf(context, 'ShareFetch')
-  // The right was removed during the wait. The rule reports that, and no record may be locked for this member.
+  // READ access was revoked during the wait, so lock no records for this member. The authorization rule reports the error.
   if (access?.allows('READ', 'GROUP', session.groupId) === false) return []
   const wanted = [...session.partitions.values()]
   const loading = wanted.map((each) => {
@@ -271,7 +278,7 @@ async function loadTargets({ services, context, session }: ShareCall): Promise<T
     const source = each instanceof SharePartition ? each : null
     const isFailed = !(each instanceof SharePartition) && each.error !== 'COORDINATOR_NOT_AVAILABLE'
     const target = wanted[position]!
-    // The group's offsets may have been reset since the last member left. A write finds that out, and closes the source.
+    // The group's offsets may have been reset since the last member left. A commit detects that, and closes the share partition.
     if (!target.isChecked) void source?.commit()
     target.isChecked ||= source !== null
     const wakeCount = source?.wakeCount ?? 0
@@ -305,7 +312,7 @@ async function hasBytes(
   return false
 }
 
-/** Takes records of one priority only, because another broker may have records that are more urgent than the next priority's. */
+/** Acquires records of only one priority, because another broker may have records that are more urgent than this broker's next priority. */
 async function acquire(
   call: ShareCall,
   request: Request,
@@ -318,13 +325,18 @@ async function acquire(
   }
   if (minBytes > 1 && !(await hasBytes(call, targets, minBytes))) return
   for (const [index] of targetsByPriority(call, targets).entries()) {
-    // Grouped anew, because an attempt can make a more urgent priority wait for the rate limit.
+    // Group the targets again, because an attempt can make a more urgent priority wait for the rate limit.
     const some = targetsByPriority(call, targets)[index] ?? []
     if ((await acquireInTurn(call, request, some, bytesMax)) > 0) return
   }
 }
 
-/** Starts at another partition with each request, so that a busy one does not starve the rest. @returns How many records it has locked. */
+/**
+ * Acquires from the targets in round-robin order. Each request starts at a different partition, so that a busy one does not
+ * starve the others.
+ *
+ * @returns The number of locked records.
+ */
 async function acquireInTurn(
   call: ShareCall,
   request: Request,
@@ -355,7 +367,8 @@ async function acquireInTurn(
 }
 
 /**
- * Gives one suspect to a member that holds nothing, so that a crash can be blamed on that record alone.
+ * Gives one suspect (a record that may have crashed a worker) to a member that holds no locks, so that a crash can be blamed on
+ * that record alone.
  *
  * @returns Whether the member holds a suspect, and so must get no other record.
  */
@@ -410,7 +423,7 @@ function backlogOf(targets: readonly Target[], served: readonly Target[]): numbe
 export function readFailure({ logger }: QueueServices, cause: unknown): ShareFailure {
   if (cause instanceof RecordError) return { error: 'CORRUPT_MESSAGE', message: cause.message }
   const error = storageErrorOf(logger, cause)
-  // Retention overtook the read. The next attempt starts at the new log start offset.
+  // OFFSET_OUT_OF_RANGE means that retention deleted the records during the read. The next attempt starts at the new log start offset.
   return error === 'OFFSET_OUT_OF_RANGE' ? SUCCESS : { error, message: null }
 }
 
@@ -421,7 +434,10 @@ async function commitLocks(target: Target): Promise<void> {
   target.acquisition = null
 }
 
-/** Runs in the turn of the response, so that the locks last as long as the response says. */
+/**
+ * Finalizes an acquisition, or cancels it if the client has gone. It runs in the same turn as the response, so that the locks
+ * last as long as the response states.
+ */
 function deliver(call: ShareCall, target: Target): void {
   const { source, acquisition } = target
   if (source === null || acquisition === null) return
@@ -437,7 +453,7 @@ async function wait(
   targets: readonly Target[],
   deadlineMs: number,
 ): Promise<void> {
-  // An attempt awaits, and no watcher was registered meanwhile.
+  // A partition may have changed during the asynchronous attempt, when no watcher was registered.
   const hasChanged = targets.some(
     ({ source, wakeCount }) => source !== null && (source.wakeCount !== wakeCount || !source.isOpen),
   )
@@ -453,12 +469,12 @@ async function wait(
     connection.watchEnd(wake)
     for (const { source } of targets) source?.watch(wake, memberId)
   })
-  // Many waits can end together.
+  // Many waits can end at once, so spread their work over several event-loop turns.
   const turn = Turns.of(clock).next('delayed ShareFetch')
   if (turn !== undefined) await turn
 }
 
-/** As in Kafka, a partition is omitted if it has nothing new since the session's last response. */
+/** Builds the ShareFetch response. As in Kafka, a partition is omitted if it has nothing new since the session's last response. */
 function respond(
   { services, context, session }: ShareCall,
   targets: readonly Target[],

@@ -139,7 +139,10 @@ async function withShard<Result>(
   }
 }
 
-/** The lag is unknown (-1) where the partition's leader does not respond; the rest is still reported. */
+/**
+ * Describes a share group's offsets in one topic. If a partition's leader does not respond, its lag is -1 (unknown), and its
+ * other fields are still reported.
+ */
 async function describeTopic(
   { shares }: QueueServices,
   { topicName, topicId, states: stored }: TopicStates,
@@ -148,7 +151,7 @@ async function describeTopic(
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
   const responding = await shares.logStarts.refresh(topicName, states)
-  // The states are live, so they are read before the leaders are queried: an end offset is then never behind them.
+  // The states keep changing, so read them before querying the leaders. An end offset is then never older than its state.
   const described = states.map((state, index) => ({
     // The lag is the end offset minus this.
     finishedCount: state.head.nextOffset - state.unfinishedCount,

@@ -44,7 +44,7 @@ export class ShareLinks {
     return typeof outcome === 'string' ? 'COORDINATOR_NOT_AVAILABLE' : errorByCode(outcome.errorCode).name
   }
 
-  /** A failure grants none. */
+  /** Requests rate limit permits from the coordinator. If the call fails, no permits are granted. */
   async takePermits(request: RequestOf<'TakePermits'>): Promise<{ count: number; waitMs: number }> {
     const outcome = await this.#calls.toCoordinator(GROUP_KEY_TYPE, request.groupId, TAKE_PERMITS, request)
     return typeof outcome === 'string' ? { count: 0, waitMs: 0 } : outcome
@@ -77,7 +77,11 @@ export class ShareLinks {
     return new Map(found.map(({ partition, offset }) => [partition, offset]))
   }
 
-  /** The state as its next owner will get it, after an accepted loss too. @returns Null if the leader does not respond. */
+  /**
+   * Returns the state as its next owner will get it: without any offsets that the log lost in an accepted data loss.
+   *
+   * @returns Null if the leader does not respond.
+   */
   async withoutLostOffsets(state: StoredState): Promise<StoredState | null> {
     const image = this.#image()
     const {

@@ -51,20 +51,20 @@ import type { JobPage, JobQuery } from './job-list.ts'
 const CHECK_INTERVAL_MS = 30_000
 /** Locks and delays that end this close together share one pass over the window, in ms. */
 const TIMER_STEP_MS = 10
-/** Reads for one fetch; delayed records and those to redeliver may lie far apart. */
+/** The most log reads for one fetch. Several are needed, because delayed and redelivered records may lie far apart. */
 const READS_MAX = 64
-/** The same while it has found nothing. */
+/** The most log reads for a fetch that has found no record so far. */
 const EMPTY_READS_MAX = 8
 const RETURNERS_MAX = 16
 const READ_BYTES_MIN = 4096
 /** The size of the first read, before the size of the records is known. */
 const FIRST_READ_BYTES = 1_048_576
-/** Allows for records that are larger than the last ones. */
+/** The factor by which a read exceeds its estimated size, in case the next records are larger than the previous ones. */
 const READ_MARGIN = 1.25
-/** The size of a read for keys, due times or a listing, and the memory after which its further batches are left unread. */
+/** The size of a read for keys, due times or a listing. Decoding of its batches stops once they take `SCAN_MEMORY_BYTES`. */
 const SCAN_BYTES = 65_536
 const SCAN_MEMORY_BYTES = 1_048_576
-/** How long an admin request waits for the names of jobs, or for the outcomes of those that it has cancelled, in ms. */
+/** How long an admin request waits for job names to load, or for the outcomes of cancelled jobs to be written, in ms. */
 const ADMIN_WAIT_MS = 2000
 
 export interface SharePartitionOptions {
@@ -76,10 +76,10 @@ export interface SharePartitionOptions {
   readonly nextOffset: number
   readonly ranges: readonly RecordRange[]
   readonly spans: readonly DelaySpan[]
-  /** Packed. */
+  /** The cancellation marks, in packed form. */
   readonly marks: Uint8Array
   readonly deadLetteredCount: number
-  /** The consumer for which it is opened; null for an admin request. */
+  /** The consumer whose request opens the share partition; null for an admin request. */
   readonly consumer: Requester | null
   readonly deadLetterError: string | null
   readonly counts: JobCounts
@@ -104,23 +104,26 @@ export class SharePartition {
   readonly #gate: DeliveryGate
   readonly #alarm: Alarm
   readonly #cache: BatchCache
-  /** Decides which batches the cache may hold. */
+  /** The isolation level under which the cached batches were read. The cache is cleared when the level changes. */
   #isolationLevel = ''
   /** Waiting fetches, with their member IDs. */
   readonly #watchers = new Map<() => void, string>()
-  /** Members that returned records unstarted, oldest first. They are woken last, or they could take those back every time. */
+  /**
+   * The members that returned records without starting them, oldest first. They are woken last, so that they do not acquire the
+   * same records every time.
+   */
   #returners: string[] = []
   readonly #logChanged = (): void => {
     if (!this.#isLed()) this.close()
     else if (this.names.enforce()) this.#changed()
     else this.#wake()
   }
-  /** Acquisitions run one at a time; concurrent ones would all read the same batches. */
+  /** The end of the chain of acquisitions. They run one at a time, because concurrent ones would all read the same batches. */
   #lastAcquisition: Promise<unknown> = Promise.resolve()
   #bytesPerRecord: number | null = null
   #wakeCount = 0
   #wasUsed = true
-  /** Monotonic. */
+  /** When the next periodic ownership check is due, on the monotonic clock. */
   #nextCheckMs: number
   #isClosed = false
 
@@ -194,7 +197,7 @@ export class SharePartition {
     this.#followUp()
   }
 
-  /** False once it is closed, or this broker no longer leads in its epoch. */
+  /** False once the share partition is closed, or this broker has lost leadership in that epoch. */
   get isOpen(): boolean {
     return !this.#isClosed && this.#isLed()
   }
@@ -212,7 +215,7 @@ export class SharePartition {
     return this.#gate.isOpen() && this.#hasUnlockedRecords()
   }
 
-  /** Whether only the rate limit holds its records back. */
+  /** Whether records are ready, and only the rate limit holds them back. */
   get awaitsPermits(): boolean {
     return !this.#gate.isOpen() && !this.#options.config().isPaused && this.#hasUnlockedRecords()
   }
@@ -221,13 +224,13 @@ export class SharePartition {
     return this.#window.ranges.hasManyMarks
   }
 
-  /** Whether a suspect is ready for a member that holds nothing else. */
+  /** Whether a suspect (a record that may have crashed a worker) is ready for a member that holds no other record. */
   get hasSuspect(): boolean {
     const offset = this.#gate.isOpen() && !this.names.blocksDelivery ? this.#window.findSuspect(0) : null
     return offset !== null && offset < this.#visibleEndOffset() && this.#window.freeLockCount > 0
   }
 
-  /** An estimate for the delivery state. */
+  /** The estimated memory of the delivery state. */
   get stateBytes(): number {
     return (
       this.#window.ranges.memoryBytes +
@@ -236,7 +239,7 @@ export class SharePartition {
     )
   }
 
-  /** In any state. */
+  /** The number of suspect records, in any state. */
   get suspectCount(): number {
     return this.#window.ranges.suspectCount
   }
@@ -262,7 +265,11 @@ export class SharePartition {
     this.#deadLetters.start()
   }
 
-  /** Whether about `bytes` can be delivered; otherwise how many. @throws {LogError | FileError} */
+  /**
+   * Returns about how many bytes can be delivered, or `bytes` if there is more than that.
+   *
+   * @throws {LogError | FileError}
+   */
   async readableBytes(bytes: number): Promise<number> {
     const offset = Math.max(this.#window.findReadOffset(0) ?? Infinity, this.#options.partition.startOffset)
     if (offset >= this.#visibleEndOffset()) return 0
@@ -278,7 +285,7 @@ export class SharePartition {
   acquire(request: AcquireRequest): Promise<Acquisition> {
     const run = (): Promise<Acquisition> => this.#acquireWithinLimit(request)
     const acquisition = this.#lastAcquisition.then(run)
-    // The caller gets the error. The records are dropped too, so that an idle partition holds none.
+    // Ignore the outcome here; the caller gets any error. Dropping the result also keeps an idle partition from retaining records.
     const forget = (): void => undefined
     this.#lastAcquisition = acquisition.then(forget, forget)
     return acquisition
@@ -294,7 +301,7 @@ export class SharePartition {
     this.#changed()
   }
 
-  /** Takes effect at once; the caller must `commit` before it reports success. */
+  /** Applies a member's acknowledgements at once. The caller must `commit` before it reports success. */
   acknowledge(memberId: string, batches: readonly AcknowledgementBatch[]): ShareFailure | null {
     if (this.#window.expire()) this.#changed()
     if (batches.some(({ isUnstarted }) => isUnstarted === true))
@@ -342,10 +349,10 @@ export class SharePartition {
   }
 
   /**
-   * Cancels jobs, or moves them. The outcomes are committed.
+   * Cancels jobs or changes their due time, and commits the changes.
    *
    * @param dueMs - Wall clock; null cancels.
-   * @param requester - The outcomes of cancelled jobs are written with its rights.
+   * @param requester - The outcomes of cancelled jobs are written with this requester's permissions.
    * @returns One outcome for each offset.
    * @throws {LogError | FileError | RecordError}
    */
@@ -373,7 +380,7 @@ export class SharePartition {
     } finally {
       this.#changed()
     }
-    // Also without a change: a job is not finished for certain before its acknowledgement is stored.
+    // Commit even if nothing changed: a job is not certain to be finished until its acknowledgement is stored.
     const unsure = { error: await this.commit(), message: 'the change may or may not be stored' }
     if (dueMs === null && unsure.error === 'NONE' && config().storesOutcomes) {
       const cancelled = offsets.filter((_, index) => outcomes[index]!.error === 'NONE')
@@ -382,7 +389,7 @@ export class SharePartition {
         deliveryCount: 0,
         report: { state: 'cancelled' },
       }))
-      // The jobs are cancelled either way. Without its outcome, a reader learns only that a job has ended.
+      // Ignore failures, because the jobs are cancelled either way. Without an outcome, a reader learns only that the job has ended.
       await within(this.#ports.clock, ADMIN_WAIT_MS, this.#writeOutcomes([requester], jobs))
     }
     return outcomes.map((outcome, index) => {
@@ -451,14 +458,19 @@ export class SharePartition {
 
   async #acquireWithinLimit(request: AcquireRequest): Promise<Acquisition> {
     if (this.#gate.isOpen() && this.#options.config().rateLimit === 0) return this.#acquire(request)
-    // Permits are taken only for records that are ready: one for a marker or a delayed record would cost another partition its turn.
+    // Take permits only for records that are ready. A permit wasted on a marker or a delayed record would cost another partition
+    // its turn.
     const recordsMax = await this.#gate.take(this.#gate.isOpen() ? await this.#countReady(request) : 0)
     const acquisition = await this.#acquire({ ...request, recordsMax, isLimitExact: true })
     this.#gate.spend(acquisition.recordCount)
     return acquisition
   }
 
-  /** Admits records until the request can be filled. @returns How many it could take. */
+  /**
+   * Admits records until the request can be filled.
+   *
+   * @returns How many records the request could acquire.
+   */
   async #countReady({ recordsMax, takesSuspects }: AcquireRequest): Promise<number> {
     const window = this.#window
     const nowMs = this.#ports.clock.wallTimeMs()
@@ -482,7 +494,7 @@ export class SharePartition {
       this.#cache,
       (hasNames) => this.names.allowsLocks(hasNames),
     )
-    // Taken before delays end, so that a new record cannot be due while an older one with the same time still waits.
+    // Read the clock before `expire`, so that a new record cannot be due while an older one with the same due time still waits.
     const nowMs = this.#ports.clock.wallTimeMs()
     this.#window.fetchRecordsMax = request.recordsMax
     if (this.#window.expire()) this.#wake()
@@ -492,10 +504,10 @@ export class SharePartition {
       const readsMax = (): number => (acquisition.recordCount === 0 ? EMPTY_READS_MAX : READS_MAX)
       while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount, nowMs)))
         readCount++
-      // All of it was skipped or delayed, and there is more.
+      // Every record read was skipped or delayed, but the log has more, so make waiting fetches try again.
       if (readCount === EMPTY_READS_MAX && acquisition.recordCount === 0) this.#wake()
     } catch (error) {
-      // What earlier reads found is delivered, and the next fetch gets the error.
+      // If earlier reads acquired records, deliver them and leave the error to the next fetch.
       if (acquisition.recordCount === 0) throw error
     } finally {
       if (acquisition.recordCount === 0 && this.#window.hasChanges) void this.commit()
@@ -541,7 +553,10 @@ export class SharePartition {
     return true
   }
 
-  /** The transaction marker behind a worker's last job would count as a job, hold the log, and be reported as lost. */
+  /**
+   * Skips the transaction markers at the next offset. Otherwise the marker after a worker's last job would count as a job, block
+   * retention, and be reported as lost.
+   */
   async #skipMarkers(): Promise<void> {
     const startOffset = this.#window.nextOffset
     if (
@@ -558,12 +573,12 @@ export class SharePartition {
       this.#window.skip({ startOffset, endOffset })
       this.#changed()
     } catch (error) {
-      // The next fetch reads the same offset, and reports the error.
+      // Ignore a corrupt batch here. The next fetch reads the same offset, and reports the error.
       if (!(error instanceof RecordError)) storageErrorOf(this.#ports.logger, error)
     }
   }
 
-  /** Reads the keys that the order lacks. A record that the log no longer has gets none. */
+  /** Reads the keys that key ordering still needs. A record that was deleted from the log is treated as having no key. */
   async #readKeys(): Promise<void> {
     this.forgetDeleted()
     let slice: Awaited<ReturnType<ReadBatches>> = null
@@ -604,7 +619,7 @@ export class SharePartition {
     return { batches, endOffset: slice.endOffset }
   }
 
-  /** Bypasses the cache, from which records are delivered: these may yet be aborted. */
+  /** Reads up to the high watermark. It bypasses the cache that serves deliveries, because these records may still be aborted. */
   readonly #readUnstable: ReadBatches = async (offset) => {
     if (!this.isOpen) return null
     const slice = await this.#options.partition.readToHighWatermark(offset, 0, true)
@@ -671,7 +686,7 @@ export class SharePartition {
       this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS
       const { ranges } = this.#window
       this.names.sweep()
-      // Names count as work, because reading them again may take long.
+      // Loaded job names also keep the partition open, because reading them again may take long.
       const hasWork =
         ranges.count(RecordState.ACQUIRED) + ranges.deadLetterCount + this.names.count > 0 ||
         this.#writer.isBusy
@@ -682,7 +697,7 @@ export class SharePartition {
     this.#followUp()
   }
 
-  /** After a change that no request waits for. */
+  /** Commits a change that no request waits for, wakes waiting fetches, and starts any background work. */
   #changed(): void {
     void this.commit()
     this.#wake()
@@ -692,7 +707,7 @@ export class SharePartition {
   /** Starts the background work that the window needs now. */
   #followUp(): void {
     if (this.#isClosed) return
-    // The next round of due records shares the write of the locks that ended the last.
+    // Expire now, so that the next round of due records shares a write with the locks that ended the previous round.
     const hasExpired = this.#window.expire()
     if (this.names.enforce() || hasExpired) {
       void this.commit()

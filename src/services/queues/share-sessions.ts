@@ -14,13 +14,13 @@ import type { ErrorName } from '../../protocol/errors.ts'
 export const OPEN_EPOCH = 0
 export const CLOSE_EPOCH = -1
 const EPOCH_MAX = 0x7fff_ffff
-/** Partitions in one session. A client can name any, whether they exist or not. */
+/** The most partitions in one session. A client can name any partition, even one that does not exist. */
 export const SESSION_PARTITIONS_MAX = 20_000
 /** How long a forwarded session outlives the locks of its last request, in ms. */
 const FORWARDED_IDLE_MS = 30_000
 
 const SESSION_BYTES = 1024
-/** Between the measured sizes on Node 26 and Node 20, which are about 105 and 160 bytes. */
+/** The estimated memory of one partition in a session. It measures about 105 bytes on Node 26, and 160 on Node 20. */
 const PARTITION_BYTES = 152
 
 export type SessionConnection = RequestContext['channel']
@@ -30,7 +30,7 @@ export interface SessionPartition {
   readonly index: number
   /** The error in the last response; null before the first. */
   lastError: ErrorName | null
-  /** Whether this session has had the share partition check that its state is still current. */
+  /** Whether the share partition has been asked, once for this session, to confirm that its state is current. */
   isChecked: boolean
 }
 
@@ -39,11 +39,11 @@ export interface ShareSession {
   readonly memberId: string
   /** By `partitionKey`. */
   readonly partitions: Map<string, SessionPartition>
-  /** Of the next request. */
+  /** The epoch that the next request must have. */
   readonly epoch: number
   /** False once it is closed or replaced. */
   readonly isOpen: boolean
-  /** Whether the last response told the member that a record waits for one that it holds. */
+  /** Whether the last response told the member that another record is blocked behind a record that it holds. */
   isAwaited?: boolean
 }
 
@@ -87,7 +87,7 @@ export class ShareSessions {
     return entry === undefined ? 0 : SESSION_BYTES + 4 * key.length + entry.partitions.size * PARTITION_BYTES
   }
 
-  /** Replaces the member's session, if it has one; its locks remain. */
+  /** Opens a session. It replaces the member's existing session, if any, and the member keeps its locks. */
   open(
     groupId: string,
     memberId: string,
@@ -134,7 +134,11 @@ export class ShareSessions {
     return entry
   }
 
-  /** @param waitMs - How long the present request may take. */
+  /**
+   * Restarts the idle timeout of a forwarded session.
+   *
+   * @param waitMs - How long the current request may take.
+   */
   keepAlive(session: ShareSession, waitMs: number): void {
     const key = shareSessionKey(session)
     if (!session.isOpen || this.#sessions.get(key)?.connection !== null) return
@@ -147,7 +151,10 @@ export class ShareSessions {
     this.#ports.releaseLocks(session.groupId, session.memberId, reconnectMs)
   }
 
-  /** The broker is about to close its connections. Their members are still working, and will acknowledge at the next leader. */
+  /**
+   * Stops releasing locks when connections close. Called before the broker closes its connections, because the members are still
+   * working and will acknowledge at the next leader.
+   */
   keepLocks(): void {
     this.#keepsLocks = true
   }

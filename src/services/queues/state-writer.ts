@@ -28,7 +28,7 @@ export interface StateWriterPorts {
   readonly clock: Clock
   readonly random: Random
   readonly send: (changes: StateChanges, sequence: number) => Promise<ErrorName>
-  /** The coordinator will accept no further write. */
+  /** Called when the coordinator will accept no further writes from this leader. */
   readonly onFenced: (error: ErrorName) => void
   readonly onDefect: (error: Error) => void
 }
@@ -41,9 +41,9 @@ interface Waiter {
 export class StateWriter {
   readonly #ports: StateWriterPorts
   readonly #window: DeliveryWindow
-  /** They need a write that has not begun. */
+  /** The callers of `commit` that wait for the next write, which has not begun yet. */
   #waiters: Waiter[] = []
-  /** A write is scheduled or in flight. */
+  /** Whether a write is scheduled or in flight. */
   #isBusy = false
   #isClosed = false
   #sequence = 0
@@ -69,7 +69,7 @@ export class StateWriter {
     return new Promise((resolve) => this.#waiters.push({ deadlineMs, resolve }))
   }
 
-  /** A write in flight still reports its outcome. */
+  /** Stops writing and fails the queued commits. A write in flight still reports its outcome. */
   close(): void {
     this.#isClosed = true
     this.#cancelRetry?.()

@@ -30,7 +30,7 @@ export const schemaRegistryApi = anyBroker<'SchemaRegistry', BrokerServices & Re
   },
 )
 
-/** Allows for a job that starts at the request's deadline, and for its commit. */
+/** The extra time allowed for a forwarded request, in case a job starts just before the deadline and must then be committed. */
 export const FORWARD_GRACE_MS = 25_000
 
 export const FORWARD_READ: PeerCall<'ForwardSchemaRequest', RegistryParts> = {
@@ -41,7 +41,7 @@ export const FORWARD_READ: PeerCall<'ForwardSchemaRequest', RegistryParts> = {
   handle: handleForwardedSchemaRequest,
 }
 
-/** For any request that may be slow, so that reads do not wait behind it. */
+/** Forwards any request that may be slow. It has its own connection, so that reads do not wait behind it. */
 export const FORWARD_WRITE: typeof FORWARD_READ = { ...FORWARD_READ, connection: 'schema-writes' }
 
 function handleForwardedSchemaRequest(

@@ -1,18 +1,18 @@
 /** The broker's memory budgets (docs/reference/limits.md), as the registry uses them. */
 import type { StateBudget } from './state/schema-shard.ts'
 
-/** Returns what was taken. */
+/** Returns reserved bytes to the budget. */
 export type Release = () => void
 
 export interface RegistryBudgets {
   readonly state: StateBudget
-  /** Null if the restricted user's share of the requests in progress is used up. */
+  /** Reserves memory for a request. Returns null if the restricted user's share for requests in progress is used up. */
   takeForRequest(user: string, bytes: number): Release | null
-  /** Null if the restricted user's share of the unread responses is used up. */
+  /** Reserves memory for a response. Returns null if the restricted user's share for unread responses is used up. */
   takeForResponse(user: string, bytes: number): Release | null
 }
 
-/** Until the broker has set up its limits; it serves no client before. */
+/** A placeholder without limits, used until the broker has set up its budgets. No client is served before then. */
 export const NO_BUDGETS: RegistryBudgets = {
   state: { findLimit: () => null, charge: () => undefined },
   takeForRequest: () => () => undefined,

@@ -11,7 +11,7 @@ export interface RegistryCall {
   /** Null if the broker makes the request for itself. */
   readonly requester: Requester | null
   readonly timeoutMs: number
-  /** Resolves when the response has left, or never will. Absent: the caller accounts for the response once it has it. */
+  /** Resolves when the response has been sent, or never will be. If absent, the caller accounts for the response once it has it. */
   readonly whenSent?: Promise<void> | undefined
 }
 
@@ -21,9 +21,9 @@ export interface RegistryReply {
   readonly body: Uint8Array
 }
 
-/** Quoting a schema as a JSON string can double its size, and UTF-16 doubles it again. */
+/** The size limit of a request body. Quoting a schema as a JSON string can double its size, and UTF-16 doubles it again. */
 export const BODY_BYTES_MAX = 4 * SCHEMA_BYTES_MAX
-/** Longer than a failover takes with the default session timeout. */
+/** The timeout of a registry request. It is longer than a failover takes with the default session timeout. */
 export const REGISTRY_TIMEOUT_MS = 15_000
 export const NO_BODY = new Uint8Array(0)
 
@@ -46,7 +46,7 @@ export class RawJson {
   }
 }
 
-/** About the number of characters that a result has as JSON. */
+/** Estimates the length of a result as JSON, in characters. */
 export function lengthOf(result: unknown): number {
   if (typeof result === 'string') return result.length + 3
   if (typeof result !== 'object' || result === null) return 8

@@ -2,7 +2,7 @@
  * The schema registry over HTTP. A body is read only after the login has succeeded.
  *
  * Invariant: a web page cannot write. A browser would attach a remembered password or a client certificate to the request of any
- * page, so a request other than GET is refused if a browser marks it as a page's. Our own pages use their WebSocket.
+ * page, so a request other than GET is refused if the browser marks it as coming from a page. Our own pages use their WebSocket.
  */
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
@@ -16,7 +16,7 @@ import type { RegistryReply } from './registry-call.ts'
 import { bodyTooLarge, replying } from './registry-server.ts'
 import type { RegistryServer } from './registry-server.ts'
 
-/** A schema's text is served as it is, and must not be taken for a page. */
+/** The response headers. A schema's text is served verbatim, so they stop a browser from treating it as a web page. */
 const HEADERS = {
   'content-type': 'application/vnd.schemaregistry.v1+json',
   'x-content-type-options': 'nosniff',
@@ -24,7 +24,7 @@ const HEADERS = {
   'cross-origin-resource-policy': 'same-origin',
   'cache-control': 'no-store',
 }
-/** None of them can be sent by a form. */
+/** The accepted content types of a request body. An HTML form can send none of them. */
 const BODY_TYPES = /^application\/(json|octet-stream|vnd\.schemaregistry(\.v1)?\+json)\s*(;|$)/i
 
 /**

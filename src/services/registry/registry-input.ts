@@ -21,11 +21,11 @@ import { contextOf, inContext, withoutContext } from '../../schemas/core/subject
 type ErrorName = keyof typeof REGISTRY_ERRORS
 
 const REFERENCE_NAME_LENGTH_MAX = 1024
-/** Outside its strings, a body is small. Millions of nested arrays would hold up the event loop. */
+/** The most JSON values in a request body. A valid body has few, and millions of nested arrays would block the event loop. */
 const BODY_VALUES_MAX = 10_000
 
 export class RegistryInput {
-  /** Of a path below `/contexts/NAME`; otherwise empty. */
+  /** The schema context, for a path below `/contexts/NAME`; otherwise empty. */
   readonly context: string
   readonly #parameters: ReadonlyMap<string, string>
   readonly #query: URLSearchParams
@@ -40,7 +40,7 @@ export class RegistryInput {
     this.#bytes = body
   }
 
-  /** Null if the route has none: it is about the whole registry. */
+  /** The route's subject, or null if the route applies to the whole registry. */
   get scope(): string | null {
     return this.subject === '' ? null : this.subject
   }
@@ -78,7 +78,7 @@ export class RegistryInput {
     return this.#query.getAll(name)
   }
 
-  /** Python's client writes `True` and `False`. */
+  /** Reads a boolean query parameter. Case is ignored, because Python's client writes `True` and `False`. */
   flag(name: string): boolean {
     const text = this.text(name).toLowerCase()
     if (text === 'true' || text === 'false' || text === '') return text === 'true'
@@ -105,7 +105,7 @@ export class RegistryInput {
     return (this.#body ??= parseBody(this.#bytes))
   }
 
-  /** A field of the body that has one of these values in any case, or is absent. */
+  /** Reads an optional body field that must have one of these values, ignoring case. */
   choice<T extends string>(name: string, choices: readonly T[], error: ErrorName): T | undefined {
     const value = this.body[name] ?? undefined
     const found = choices.find((choice) => typeof value === 'string' && choice === value.toUpperCase())
@@ -127,7 +127,10 @@ export class RegistryInput {
     )
   }
 
-  /** Dropping a setting, such as a rule that encrypts a field, would be worse than refusing it. */
+  /**
+   * Rejects a request that sets any of these unsupported fields. Silently dropping a setting, such as a rule that encrypts a
+   * field, would be worse.
+   */
   refuseFields(names: readonly string[], error: ErrorName): void {
     const name = names.find((one) => isSet(withoutNulls(this.body[one], 0)))
     if (name !== undefined) throw new RegistryError(error, `Cannot use "${name}": it is not supported`)
@@ -157,7 +160,7 @@ export class RegistryInput {
     }
   }
 
-  /** What the trial of an import takes as written already. */
+  /** The versions that a dry run of an import treats as already written. */
   get assumed(): AssumedVersion[] {
     const { assumed = [] } = this.body
     const invalid = new RegistryError(
@@ -204,7 +207,7 @@ export class RegistryInput {
     const text = stringifyJson(value, { sortsKeys: true })
     if (text.length > EXTRAS_LENGTH_MAX)
       throw invalidSchema(`"${name}" has more than ${EXTRAS_LENGTH_MAX} characters`)
-    // Responses and clients read them as doubles.
+    // Reject numbers that a double would change, because responses and clients parse them as doubles.
     if (
       hasNumber(value) &&
       stringifyJson(withoutNulls(this.#exactField(name), 0), { sortsKeys: true }) !== text
@@ -256,7 +259,7 @@ function isSet(value: unknown): boolean {
     : value !== undefined && value !== null && value !== false && value !== ''
 }
 
-/** Clients send `{}` or `{"properties":{}}` for none. */
+/** Whether a value holds only empty objects and lists. Clients send `{}` or `{"properties":{}}` to mean "none". */
 function isEmpty(value: unknown): boolean {
   return (isObject(value) || isList(value)) && Object.values(value).every(isEmpty)
 }
@@ -265,7 +268,7 @@ function hasNumber(value: unknown): boolean {
   return isObject(value) || isList(value) ? Object.values(value).some(hasNumber) : typeof value === 'number'
 }
 
-/** Clients differ in whether they send an absent field as null. */
+/** Removes null fields recursively, because clients differ in whether they send an absent field as null. */
 function withoutNulls(value: unknown, depth: number): unknown {
   if (depth > SCHEMA_DEPTH_MAX)
     throw new RegistryError(

@@ -12,7 +12,7 @@ export interface RouteContext {
   readonly run: RunJob
   /** The client's name, if per-user limits apply to it. */
   readonly owner: string | undefined
-  /** The cause and remedy for an error, until feature level 4 is finalized. */
+  /** The cause and remedy to report if a request needs feature level 4; null once that level is finalized. */
   readonly missingUpgrade: string | null
 }
 

@@ -8,13 +8,13 @@ import type { Authorize, Handle, RegistryRoute } from './registry-route.ts'
 import * as schemas from './schema-handlers.ts'
 import * as settings from './setting-handlers.ts'
 
-/** On the route's subject, or on the cluster if it has none. */
+/** Requires the operation on the route's subject, or on the cluster if the route has no subject. */
 const needs =
   (operation: OperationName): Authorize =>
   (access, input) =>
     access.require(operation, input.scope)
 
-/** The handler shows only what the client may read, or the response is the same for all clients. */
+/** Allows any client. For routes whose handler filters by permission, or whose response is the same for all clients. */
 const anyClient: Authorize = () => undefined
 
 const withReferences =
@@ -25,7 +25,7 @@ const withReferences =
       access.require('DESCRIBE', inContext(subject, contextOf(input.subject)))
   }
 
-/** IDs are global, so choosing one is not for the owner of a subject. */
+/** Authorizes a registration. IDs are global, so choosing an ID or importing also needs ALTER on the cluster. */
 const mayRegister: Authorize = (access, input) => {
   withReferences('WRITE')(access, input)
   if (input.number('id') !== null || input.flag('import')) access.require('ALTER', null)
@@ -44,7 +44,7 @@ const [get, ask] = [route('GET', 'read'), route('POST', 'read')]
 const [post, put, remove] = [route('POST', 'write'), route('PUT', 'write'), route('DELETE', 'write')]
 
 const READ = needs('DESCRIBE')
-/** An import also passes a read-only mode. */
+/** Authorizes a config or mode change. An import also needs ALTER on the cluster, because it bypasses a read-only mode. */
 const CONFIGURE: Authorize = (access, input) => {
   access.require('ALTER_CONFIGS', input.scope)
   if (input.flag('import')) access.require('ALTER', null)
@@ -97,7 +97,10 @@ export const REGISTRY_ROUTES = new RouteTable([
   put('/millrace/highest-id', (access) => access.require('ALTER', null), settings.raiseHighestId),
 ])
 
-/** Serializers probe /associations, and expect the registry's own 404. */
+/**
+ * Whether the registry serves this path. That includes /associations, which serializers probe and for which they expect the
+ * registry's own 404.
+ */
 export function isRegistryPath(path: string): boolean {
   return /^\/(schemas|subjects|compatibility|config|mode|contexts|associations|millrace\/(subjects|highest-id))(\/|$)/.test(
     path,

@@ -35,9 +35,12 @@ import { SchemaJobs } from './schema-jobs.ts'
 import { SubjectAccess } from './subject-access.ts'
 
 const BACKOFF = { initialMs: 10, maxMs: 250 }
-/** A response up to this size is within what any connection may hold. */
+/** Responses up to this size are not charged to the user, because any connection may hold that much. */
 const SMALL_RESPONSE_BYTES = 32 * 1024
-/** The statuses by which the leader says that it did not apply a request, or may have. They never reach a client. */
+/**
+ * The internal statuses with which the leader reports that it did not apply a request, or that the outcome is unknown. They never
+ * reach a client.
+ */
 const NOT_APPLIED = 503
 const OUTCOME_UNKNOWN = 504
 
@@ -55,21 +58,24 @@ interface Admitted {
   readonly input: RegistryInput
   readonly access: SubjectAccess
   readonly user: string | null
-  /** It may wait for the worker thread. */
+  /** Whether the request may wait for the worker thread. */
   readonly isSlow: boolean
   readonly deadlineMs: number
-  /** What its response has taken from the user's share. */
+  /** Releases the memory that the response has reserved from the user's share. */
   readonly releases: Release[]
 }
 
 export class RegistryServer {
-  /** For the bodies that are being received. */
+  /** The slots for request bodies that are still being received. */
   readonly uploads = new RequestSlots(() => this.#budgets)
   readonly #ports: Pick<Env, 'clock' | 'random'>
   readonly #parts: RegistryServerParts
   readonly #jobs: SchemaJobs
   readonly #received = new RequestSlots(() => this.#budgets)
-  /** Its turns are separate: a connection responds in order, so a request that waited for its user's local ones would hold up others. */
+  /**
+   * The slots for forwarded requests. They are separate, because a connection responds in order: a request that queued behind its
+   * user's local requests would block other users.
+   */
   readonly #forwarded = new RequestSlots(() => this.#budgets)
   readonly #closing = new AbortController()
 
@@ -93,7 +99,7 @@ export class RegistryServer {
     this.#parts.coordination.budgets = budgets
   }
 
-  /** For a client, or for this broker. */
+  /** Serves a request from a client, or from this broker itself. */
   serve(call: RegistryCall): Promise<RegistryReply> {
     return replying(() => {
       const request = this.#admit(call)
@@ -101,7 +107,7 @@ export class RegistryServer {
     })
   }
 
-  /** For another broker, which takes this one for the leader. */
+  /** Serves a request that another broker forwarded, believing this broker to be the leader. */
   serveForwarded(call: RegistryCall): Promise<RegistryReply> {
     return replying(() => {
       if (!this.#parts.coordination.isEnabled) return textReply('', NOT_APPLIED)
@@ -171,7 +177,7 @@ export class RegistryServer {
     }
   }
 
-  /** A restricted user has one slow request at a time beyond this point, on the broker that forwards it and on the leader. */
+  /** Runs a restricted user's slow requests one at a time, both on the broker that forwards them and on the leader. */
   #inTurn(
     request: Admitted,
     turns: SerialQueue | null,
@@ -188,7 +194,10 @@ export class RegistryServer {
     })
   }
 
-  /** Only a read can have a large response, so a refusal loses nothing. @throws {RegistryError} `THROTTLED`. */
+  /**
+   * Reserves memory for a response. Only a read can have a large response, so a rejection loses nothing. @throws {RegistryError}
+   * `THROTTLED`.
+   */
   #takeForResponse({ user, route, releases }: Admitted, bytes: number): void {
     if (user === null || bytes <= SMALL_RESPONSE_BYTES || route.kind === 'write') return
     const release = this.#budgets.takeForResponse(user, bytes)
@@ -232,7 +241,7 @@ export class RegistryServer {
       else if (await coordination.isUnused(timeoutMs)) return this.#handle(request, coordination.emptyShard)
     }
     const { leaderId } = coordination
-    // A forwarded request is admitted again, which on this broker would charge the user's budget twice.
+    // Do not forward to this broker itself: the request would be admitted again, and charge the user's budget twice.
     if (leaderId === config.nodeId) return this.#asLeader(request)
     const { requester, method, target, body } = call
     const { principal = ANONYMOUS, clientHost = '', clientId = null } = requester ?? {}
@@ -297,7 +306,7 @@ export class RegistryServer {
       charge(clock.monotonicMs() - startMs)
       const result = await handled
       this.#audit(request, 'NONE', result)
-      // By the estimate first, so that a refused response is never built.
+      // Reserve the estimated size first, so that a response that would be rejected is never built.
       this.#takeForResponse(request, lengthOf(result))
       const reply = textReply(typeof result === 'string' ? result : JSON.stringify(result))
       request.releases.pop()?.()
@@ -313,7 +322,7 @@ export class RegistryServer {
     }
   }
 
-  /** Never logs a schema's text. */
+  /** Writes the audit entry for a write request. It never includes a schema's text. */
   #audit({ call: { requester }, route, input }: Admitted, result: string, response: unknown): void {
     const { authorizer } = this.#parts
     if (

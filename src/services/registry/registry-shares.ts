@@ -38,7 +38,7 @@ export function registryShares({
       },
       charge: (owner) => state.charge(owner ?? null, kind, owner ?? ''),
     },
-    // A user's only request passes, so that a small share cannot refuse one permanently.
+    // A request always passes if the user has no other in progress, so that a small share cannot reject it permanently.
     takeForRequest: (user, bytes) =>
       requests.usedBy(user) > 0 && requests.usedBy(user) + bytes > Math.max(requests.shareOf(user), 2 * bytes)
         ? null

@@ -1,13 +1,16 @@
-/** Bounds the registry's requests in progress on one broker, with their bodies, and gives restricted users a share and a turn each. */
+/**
+ * Bounds the registry's requests in progress on one broker, with their bodies, and gives each restricted user a limited share and
+ * its own queue.
+ */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import type { RegistryBudgets } from './registry-budgets.ts'
 
 const BYTES_MAX = 64 * 1024 * 1024
 const USER_BYTES_MAX = BYTES_MAX / 4
-/** What a request costs beside its body: up to 4,096 can be in progress. */
+/** The memory charged for a request besides its body. At this size, up to 4,096 requests can be in progress. */
 const REQUEST_BYTES = 16 * 1024
-/** A body is held as bytes and, parsed, as text of up to two bytes for each. */
+/** The memory per byte of a body: one for the raw bytes, and up to two for the parsed text. */
 const BODY_FACTOR = 3
 
 export class RequestSlots {

@@ -19,7 +19,7 @@ import { NO_BUDGETS } from './registry-budgets.ts'
 import type { RegistryBudgets } from './registry-budgets.ts'
 
 const COMMIT_TIMEOUT_MS = 5000
-/** A schema of the largest size, with every character escaped. */
+/** The topic's batch size limit. It fits a schema of the largest size with every character escaped. */
 const BATCH_BYTES_MAX = 8_388_608
 const SEGMENT_BYTES = 16_777_216
 const COMPACTED = { 'cleanup.policy': 'compact' }
@@ -70,7 +70,7 @@ export class SchemaCoordination {
     return isVersionFinalized(this.#parts.image(), VersionLevel.SCHEMA_REGISTRY)
   }
 
-  /** As far as this broker knows. */
+  /** Whether the registry's topic exists, according to this broker's metadata. */
   get hasTopic(): boolean {
     return this.#parts.image().topicsByName.has(SCHEMAS_TOPIC)
   }
@@ -88,8 +88,8 @@ export class SchemaCoordination {
   }
 
   /**
-   * Asks the controller, because this broker's metadata may lack a topic that another broker has written to already. A deposed
-   * controller may lack it too, until it resigns.
+   * Whether the registry's topic has never been created. This asks the controller, because this broker's metadata may lack a
+   * topic that another broker has written to already. A deposed controller may lack it too, until it resigns.
    */
   async isUnused(timeoutMs: number): Promise<boolean> {
     const configs = Object.entries(COMPACTED).map(([name, value]) => ({ name, value }))
@@ -99,7 +99,7 @@ export class SchemaCoordination {
       { topics, defaultPartitions: 0, defaultReplicationFactor: 0, timeoutMs, validateOnly: true },
       timeoutMs,
     )
-    // The name is checked first, so a full cluster also shows that it is free.
+    // The controller checks the name first, so an error about cluster limits also proves that the topic does not exist.
     return ['NONE', 'POLICY_VIOLATION', 'INVALID_PARTITIONS'].includes(
       errorByCode(response.topics[0]!.errorCode).name,
     )

@@ -24,7 +24,7 @@ import type { Handle, RouteContext } from './registry-route.ts'
 
 /** `GET /schemas` returns this many unless it is given a limit. */
 const SCHEMAS_PER_PAGE = 1000
-/** Each key is searched for in the metadata of every version. */
+/** The most metadata keys in one search. Each is searched for in the metadata of every version. */
 const METADATA_KEYS_MAX = 16
 const PAGE_CHARACTERS_MAX = 16 * 1024 * 1024
 
@@ -181,7 +181,7 @@ export const checkCompatibility: Handle = ({ shard, input, run }) =>
       !input.hasVersion || (input.version === 'latest' && live.length === 0)
         ? null
         : getVersion(state, subject, input.version, false)
-    // Registering it again would succeed.
+    // A schema that the subject already has counts as compatible, because registering it again would succeed.
     const isKnown = only === null && findSame(state, live, candidate).length > 0
     const messages = isKnown ? [] : await compare(candidate, planComparison(state, subject, only), run)
     return { is_compatible: messages.length === 0, ...(input.flag('verbose') && { messages }) }
@@ -205,8 +205,8 @@ function* subjectsOf({ input, access }: RouteContext, state: RegistryState): Gen
 }
 
 /**
- * The schema that the route's ID means, if the client may read it. Deserializers add `subject`. If that names no context and the
- * default one has no such ID under it, the ID is of the first context that has.
+ * Finds the schema for the route's ID, if the client may read it. Deserializers also send `subject`. If that subject names no
+ * context, and does not have the ID in the default context, the first context in which it has the ID is used.
  */
 function getKey({ input, access }: RouteContext, state: RegistryState): SchemaKey {
   const subject = inContext(input.text('subject'), input.context)
@@ -235,7 +235,7 @@ function hasProperties(
   values: readonly string[],
 ): boolean {
   if (metadata === undefined) return false
-  // Parsing every version's metadata would hold up the event loop.
+  // Filter by substring first, because parsing every version's metadata would block the event loop.
   const pairs = keys.map((key, index) => `${JSON.stringify(key)}:${JSON.stringify(values[index])}`)
   if (!pairs.every((pair) => metadata.includes(pair))) return false
   const { properties } = JSON.parse(metadata) as JsonObject

@@ -13,7 +13,7 @@ const WORKER_RETRY_MS = 60_000
 export class SchemaJobs {
   #workerRetryAtMs = -Infinity
   readonly #ports: Pick<Env, 'clock' | 'logger' | 'schemaWorker'>
-  /** `RegistryServer` bounds the requests in progress. */
+  /** The queue has no limit of its own, because `RegistryServer` bounds the requests in progress. */
   readonly #queue = new SerialQueue(Infinity)
 
   constructor(ports: Pick<Env, 'clock' | 'logger' | 'schemaWorker'>) {
@@ -55,7 +55,7 @@ export class SchemaJobs {
             'THROTTLED',
             'Cannot process the schema in time: the broker is short of CPU time. Retry later',
           )
-        // An application's bundler may have left the thread's module out.
+        // Fall back to the event loop. An application's bundler may have omitted the worker thread's module.
         this.#workerRetryAtMs = clock.monotonicMs() + WORKER_RETRY_MS
         logger.warn('Cannot use the worker thread; large schemas will delay other requests', {
           event: 'schemas.worker_failed',

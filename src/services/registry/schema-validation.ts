@@ -3,7 +3,7 @@
  * that every batch gets anyway compares them.
  *
  * Invariants (docs/development/faults.md SR4):
- * - A record is refused only after a lookup that began when the batch had arrived, so a new ID is accepted at once.
+ * - A record is rejected only after a lookup that began after its batch arrived, so a new ID is accepted at once.
  * - While the registry is reachable, a deleted version is accepted for at most `STALE_MS`. While it is not, known IDs stay valid.
  */
 import type { Clock } from '../../env/index.ts'
@@ -14,12 +14,12 @@ import type { AllowedIds } from '../../records/schema-id.ts'
 import { NO_BODY } from './registry-call.ts'
 import type { RegistryServer } from './registry-server.ts'
 
-/** Older IDs are refreshed in the background. */
+/** Cached IDs older than this are refreshed in the background. */
 const FRESH_MS = 2500
-/** A batch waits for the refresh of older ones. */
+/** If the cached IDs are older than this, a batch waits for their refresh. */
 const STALE_MS = 5000
 const LOOKUP_TIMEOUT_MS = 2000
-/** Two for each topic that this broker leads. Beyond this, the oldest is looked up again. */
+/** The most subjects in the cache; a topic needs up to two. Beyond this, the oldest is evicted and must be looked up again. */
 const SUBJECTS_MAX = 20_000
 
 type Validated = RecordsResult | Promise<RecordsResult>
@@ -65,7 +65,7 @@ export class SchemaValidation {
       const isCurrent = (await Promise.all(subjects.map((subject) => this.#refresh(subject)))).every(Boolean)
       const result = await check()
       if (isCurrent || !hasUnknownId(result)) return result
-      // Retriable, and it tells the producer that nothing was appended.
+      // This error is retriable, and tells the producer that nothing was appended.
       return reject(
         'NOT_ENOUGH_REPLICAS',
         'its schema IDs cannot be checked, because the schema registry is unavailable',
@@ -98,7 +98,10 @@ export class SchemaValidation {
     return subject
   }
 
-  /** The lookup in progress may have been answered before the caller's ID was registered, so the caller gets the next one. */
+  /**
+   * Refreshes a subject's IDs. A lookup already in progress may predate the registration of the caller's ID, so the caller waits
+   * for the next lookup.
+   */
   #refresh(subject: Subject): Promise<boolean> {
     if (subject.current === null) return (subject.current = this.#fetch(subject))
     return (subject.next ??= subject.current.then(() => {

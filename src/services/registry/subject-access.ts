@@ -6,7 +6,7 @@ import type { OperationName } from '../../security/acl.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'
 
 export class SubjectAccess {
-  /** Null: nothing restricts the client. */
+  /** The client's permissions; null if it is unrestricted. */
   readonly #access: Access | null
 
   constructor(access: Access | null) {
@@ -17,7 +17,7 @@ export class SubjectAccess {
     return this.#allows('DESCRIBE', subject)
   }
 
-  /** @param subject - Null: the cluster. @throws {RegistryError} `FORBIDDEN`. */
+  /** @param subject - Null checks the operation on the cluster. @throws {RegistryError} `FORBIDDEN`. */
   require(operation: OperationName, subject: string | null): void {
     if (
       subject === null
@@ -33,7 +33,10 @@ export class SubjectAccess {
     )
   }
 
-  /** The error does not name the subjects. @throws {RegistryError} `FORBIDDEN`. */
+  /**
+   * Requires DESCRIBE on at least one subject that uses the schema. The error does not reveal the subjects. @throws
+   * {RegistryError} `FORBIDDEN`.
+   */
   requireSchema(id: number, uses: Iterable<{ readonly subject: string }>): void {
     for (const { subject } of uses) if (this.mayRead(subject)) return
     this.#access?.auditDenial('DESCRIBE', 'TOPIC', `@schemas/${id}`)

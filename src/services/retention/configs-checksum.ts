@@ -1,10 +1,10 @@
-/** Shows whether two nodes have the same committed configs, although one has applied more metadata. Control plane. */
+/** A checksum that shows whether two nodes have the same committed configs, even if one has applied more metadata. Control plane. */
 import { crc32c } from '../../bytes/crc32c.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 
 const checksums = new WeakMap<ClusterImage['configs'], number>()
 
-/** Sorted, because a replay and a snapshot can order the same configs differently. */
+/** Computes the checksum over sorted entries, because a replay and a snapshot can order the same configs differently. */
 export function configsChecksum({ configs }: Pick<ClusterImage, 'configs'>): number {
   let checksum = checksums.get(configs)
   if (checksum === undefined) {

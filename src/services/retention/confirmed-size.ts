@@ -1,6 +1,6 @@
 /**
- * Remembers the default size limit that this broker and a witness last had at the same time, so that it outlasts the witness and
- * a restart. Control plane.
+ * Stores the default retention size that this broker and a witness (a second node that confirms deletions) last agreed on. The
+ * agreement thus survives a restart and the loss of the witness. Control plane.
  *
  * The file `.millrace_confirmed_retention` lies in the data directory. It is absent while there is no limit, and a crash during a
  * change can leave it absent too:
@@ -24,7 +24,7 @@ export interface SizeAgreement {
   readonly witnessId: number
   /** The larger of the two brokers' defaults. */
   readonly sizeBytes: number
-  /** What the witness falls back to if a run-time config is removed; -1 for no limit. */
+  /** The limit in the witness's settings file, which applies if a run-time config is removed; -1 for no limit. */
   readonly witnessFileBytes: number
   readonly deletesByDefault: boolean
 }
@@ -40,9 +40,9 @@ export class ConfirmedSize {
   readonly #ports: Ports
   readonly #logs: Logs
   readonly #directory: string
-  /** Each task writes the newest agreement, so a task that finds it stored does no I/O. */
+  /** Serializes access to the file. Each task writes the newest agreement, and does no I/O if that is already stored. */
   readonly #queue = new SerialQueue(Infinity, true)
-  /** Undefined until the file is read or a witness reports. */
+  /** The current agreement; null for no limit. Undefined until the file is read or a witness reports. */
   #agreement: SizeAgreement | null | undefined
   /** The file's text, empty if it is absent, and null if that is unknown. */
   #stored: string | null = null
@@ -64,12 +64,12 @@ export class ConfirmedSize {
       if (this.#stored !== null) return
       const bytes = await readWhole(this.#ports.files, `${this.#directory}/${CONFIRMED_RETENTION}`)
       this.#stored = bytes === null ? '' : new TextDecoder().decode(bytes)
-      // A report that has arrived meanwhile is newer.
+      // Do not overwrite an agreement that a witness reported during the read; it is newer than the file.
       if (this.#agreement === undefined) this.#agreement = parse(this.#stored)
     })
   }
 
-  /** Takes effect at once. If the file cannot be written, the next call tries again. */
+  /** Sets the agreement, which takes effect at once, and stores it. If the file cannot be written, the next call tries again. */
   async set(agreement: SizeAgreement | null): Promise<void> {
     this.#agreement = agreement
     if (format(agreement) === this.#stored) return
@@ -78,7 +78,7 @@ export class ConfirmedSize {
       const text = format(this.agreement)
       if (text === this.#stored) return
       this.#stored = null
-      // A removal needs no space, so a full disk does not preserve a size that has been raised.
+      // Remove the old file first. That needs no free space, so a full disk cannot preserve an outdated, smaller limit.
       await files.remove(`${this.#directory}/${CONFIRMED_RETENTION}`)
       await files.syncDirectory(this.#directory)
       if (text !== '')

@@ -1,8 +1,9 @@
 /**
  * Keeps retention by time from deleting the records that a service still needs. Control plane.
  *
- * Invariant (docs/development/jobs-design.md J2): each deletion rests on responses that were requested for it, in the same leadership.
- * Nothing is remembered for a later check, because a queue can be moved back.
+ * Invariant (docs/development/jobs-design.md J2): each deletion is based on holds that were requested for that deletion, in the
+ * same leader epoch.
+ * Nothing is remembered for a later check, because a queue's position can be moved back.
  */
 import { minOf } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -25,7 +26,10 @@ export class Holds implements HoldsPort {
     this.#sources.push(source)
   }
 
-  /** Also true for a topic that is not served here, as after its deletion: its holds are unknown. */
+  /**
+   * Whether holds may apply to the topic. Also true for a topic that is not served here, such as a deleted one, because its holds
+   * are unknown.
+   */
   appliesTo(topic: string): boolean {
     return !this.#partitions.servesTopic(topic) || this.#sourcesOf(topic).length > 0
   }

@@ -1,4 +1,7 @@
-/** Applies the witnesses' opinions, and the services' holds, to the retention and compaction of this broker's logs (docs/development/faults.md W1). */
+/**
+ * Applies the confirmations of other nodes (witnesses), and the services' holds, to the retention and compaction of this broker's
+ * logs (docs/development/faults.md W1).
+ */
 import { maxOf, minOf } from '../../base/arrays.ts'
 import type { TopicOpinion } from '../../broker/retention-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
@@ -20,7 +23,10 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
   readonly #reports: NodeReports
   readonly #witnesses: Witnesses
   readonly #holds: Holds
-  /** The logs whose last retention check, or last compaction, lacked a confirmation. */
+  /**
+   * The logs whose last retention check (`#unexpired`) or last compaction (`#uncompacted`) was held back because no other node
+   * confirmed it.
+   */
   readonly #unexpired = new WeakSet<PartitionLog>()
   readonly #uncompacted = new WeakSet<PartitionLog>()
 
@@ -36,7 +42,7 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
   }
 
   async retain(log: PartitionLog, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number> {
-    // Evicting a segment that the bucket has deletes no record.
+    // Skip holds for a tiered log: evicting a local segment that the bucket has deletes no record.
     if (log.config.keepsUncopied === true || !this.#holds.appliesTo(log.topic))
       return this.#confirm(log, apply)
     // The first pass only finds what has expired, so that no request is awaited on the log's maintenance queue.
@@ -64,7 +70,7 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
     })
     if (check.isHeldBack) this.#unexpired.add(log)
     else this.#unexpired.delete(log)
-    // The review announces the new log start offset to the followers.
+    // Reviewing the ISR also announces the new log start offset to the followers.
     if (log.logStartOffset > startOffset && keepsUncopied !== true) this.#partitionOf(log)?.reviewIsr()
     return count
   }
@@ -90,7 +96,7 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
   #opinionsOn(log: PartitionLog): readonly TopicOpinion[] {
     const partition = this.#partitionOf(log)
     if (partition?.isLeader === true) return this.#witnesses.opinionsOn(log.topic)
-    // Without a leader to follow, a committed size limit must still free the disk.
+    // A follower normally deletes only after its leader. If there is no leader, a committed size limit must still free the disk.
     return partition?.leaderId === null ? this.#witnesses.committedOpinionOn(log.topic) : []
   }
 

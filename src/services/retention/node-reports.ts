@@ -13,7 +13,7 @@ import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { Retention } from './retention.ts'
 import { configsChecksum } from './configs-checksum.ts'
 
-/** Its timeout is longer than a round, because a response that misses its round still counts. */
+/** The call that fetches a node's report. Its timeout is longer than a round, because a response that misses its round still counts. */
 export const DESCRIBE_RETENTION: PeerCall<'DescribeRetention', { readonly retention: Retention }> = {
   api: 'DescribeRetention',
   connection: 'repair',
@@ -24,11 +24,11 @@ export const DESCRIBE_RETENTION: PeerCall<'DescribeRetention', { readonly retent
 
 /** How long a round waits for responses. */
 const ROUND_MS = 2000
-/** The same, for a node that has missed the previous round. */
+/** How long a round waits for a node that missed the previous round. */
 const RETRY_ROUND_MS = 200
-/** A round serves all decisions for this long after its end. */
+/** How long after a round its reports are reused for all decisions. */
 const REUSE_MS = 1000
-/** A report confirms the time for this long, which covers its round and the reuse. */
+/** How long a report can confirm the time. This covers its round and the reuse period. */
 const CURRENT_MS = ROUND_MS + 2 * REUSE_MS
 
 export interface NodeReport {
@@ -37,7 +37,7 @@ export interface NodeReport {
   readonly clockOffsetMs: number
   readonly metadataEndOffset: number
   readonly configsChecksum: number
-  /** Monotonic. */
+  /** When the report arrived, on the monotonic clock. */
   readonly receivedMs: number
 }
 
@@ -73,7 +73,7 @@ export class NodeReports {
     await (this.#round ??= this.#runRound().finally(() => (this.#round = null)))
   }
 
-  /** The node's wall time, or -Infinity if it has not just reported, or knows metadata that could keep more than this node's. */
+  /** The node's wall-clock time. Returns -Infinity if it has no recent report, or if it has newer configs that might retain more data. */
   timeOf(nodeId: number): number {
     const report = this.latest.get(nodeId)
     const nowMs = this.#clock.monotonicMs()
@@ -108,7 +108,8 @@ export class NodeReports {
       }
     })
     const cancel = this.#clock.after(RETRY_ROUND_MS, () => {
-      // On a slow network every node can be late, and the round would never get a response.
+      // Stop waiting for nodes that missed the last round only if some node has responded. On a slow network every node can be
+      // late, and no round would ever get a response.
       if (ids.some((id) => this.timeOf(id) > -Infinity))
         awaitedIds = ids.filter((id) => !this.#missedIds.includes(id))
       this.#review()
@@ -121,7 +122,10 @@ export class NodeReports {
     this.#reusedUntilMs = this.#clock.monotonicMs() + REUSE_MS
   }
 
-  /** Only configs count: a node with a full disk applies no metadata until retention has freed some space. */
+  /**
+   * Whether the node has applied config changes that this node lacks. Other metadata is ignored, because a node with a full disk
+   * applies none until retention has freed space.
+   */
   isAhead(nodeId: number): boolean {
     const report = this.latest.get(nodeId)
     const image = this.#parts.image()

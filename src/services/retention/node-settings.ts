@@ -1,4 +1,4 @@
-/** The settings that nodes report to each other: those with which one node's file could lose data. */
+/** The settings that nodes report to each other: those for which a mistake in one node's settings file could lose data. */
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { ExpiringState } from '../../broker/retention-port.ts'
 import { explainConfig } from '../../metadata/config-resolution.ts'
@@ -48,7 +48,7 @@ export function settingsOf(config: BrokerConfig): ConfigEntries {
   return settings
 }
 
-/** Each under its first synonym and in one spelling, so that equal values have equal text. */
+/** The topic defaults in these layers. Names and values are normalized, so that equal settings have equal text. */
 export function topicDefaultsIn(layers: readonly ConfigLayer[]): Map<string, string> {
   return new Map(
     TOPIC_DEFAULTS.map((definition) => {

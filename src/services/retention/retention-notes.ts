@@ -7,7 +7,7 @@ import { brokerLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { CONTROLLER_SETTINGS, topicDefaultsIn } from './node-settings.ts'
 
-/** Partitions that a message names. */
+/** The most partitions that a message names. */
 const NAMED_MAX = 4
 const UNITS = [['days', 86_400_000], ['hours', 3_600_000], ['minutes', 60_000], ['seconds', 1000]] as const // prettier-ignore
 
@@ -17,7 +17,7 @@ export interface NodeView {
   readonly settings: ConfigEntries
 }
 
-/** Compares each clock with the median. Of two, neither is known to be right, so the note names both. */
+/** Reports the nodes whose clocks differ from the median. With only two nodes, neither is known to be right, so the note names both. */
 export function clockNotes(image: ClusterImage, nodes: readonly NodeView[]): RetentionNote[] {
   const medianMs = nodes.map(({ nowMs }) => nowMs).sort((a, b) => a - b)[(nodes.length - 1) >> 1]!
   const usual = nodes.filter(({ nowMs }) => Math.abs(nowMs - medianMs) <= CLOCK_TOLERANCE_MS)
@@ -36,7 +36,7 @@ export function clockNotes(image: ClusterImage, nodes: readonly NodeView[]): Ret
     })
 }
 
-/** Compares the values in force, so a difference that a cluster-wide config overrides has no note. */
+/** Reports the settings whose effective values differ between nodes. A difference that a cluster-wide config overrides gets no note. */
 export function settingNotes(image: ClusterImage, nodes: readonly NodeView[]): RetentionNote[] {
   const values = nodes.flatMap(({ id, settings }) =>
     [...new Map([...settings, ...topicDefaultsIn(brokerLayers(image, id, settings))])]
@@ -56,7 +56,7 @@ export function settingNotes(image: ClusterImage, nodes: readonly NodeView[]): R
   })
 }
 
-/** @param states - What is held back besides partitions. */
+/** @param states - The kinds of state, other than partitions, whose expiry is held back. */
 export function heldBackNotes(
   nodeId: number,
   partitions: string[],

@@ -25,9 +25,9 @@ import { clockNotes, heldBackNotes, settingNotes } from './retention-notes.ts'
 import { Witnesses } from './witnesses.ts'
 import { Holds } from './holds.ts'
 
-/** Keeps `clock` up to date while nothing is deleted. */
+/** How often the other nodes' reports are refreshed, so that `clock` stays current even while nothing is deleted. */
 const REFRESH_MS = 30_000
-/** DescribeLogDirs must not seem unresponsive because another node is. */
+/** How long DescribeLogDirs waits for fresh reports. It must not seem unresponsive because another node is. */
 const DESCRIBE_WAIT_MS = 200
 
 export class Retention implements RetentionPort {
@@ -100,7 +100,10 @@ export class Retention implements RetentionPort {
     this.#confirmedSize.close()
   }
 
-  /** It has the uncorrected clock: a node must not confirm a time that it has from the caller. */
+  /**
+   * This node's report to another node. It uses the uncorrected clock, because a node must not confirm a time that it learned
+   * from the caller.
+   */
   report(): ResponseOf<'DescribeRetention'> {
     return {
       wallTimeMs: Math.floor(this.#ownClock.wallTimeMs()),
@@ -128,8 +131,9 @@ export class Retention implements RetentionPort {
   }
 
   /**
-   * Whether no other node has the value that this node's own layer gives a setting. A file is outvoted only once another voter has
-   * reported, so a sole voter's file counts alone. So does the run-time config of a sole dedicated controller.
+   * Whether this node's own value for a setting differs from that of every other node. A settings file can be outvoted only after
+   * another quorum voter has reported, so a sole voter's file always stands. So does the run-time config of a sole dedicated
+   * controller.
    */
   isOutvoted({ name, layer, image }: OwnSetting): boolean {
     const { nodeId, quorumVoters, isDedicatedController } = this.#node.config
@@ -193,7 +197,10 @@ export class Retention implements RetentionPort {
     return heldBackNotes(config.nodeId, held, states)
   }
 
-  /** State with the stamp of a clock that is behind would look old to two correct brokers. */
+  /**
+   * The time for timestamps on stored state. If this node's clock is far behind the others, their time is used, or two correct
+   * brokers would consider the state old and expire it.
+   */
   #stampMs(): number {
     const ownMs = this.#ownClock.wallTimeMs()
     const othersMs = this.#ownClock.monotonicMs() + this.#slowestClockOffsetMs

@@ -1,4 +1,7 @@
-/** The second opinion that a node needs before it deletes by its clock or its settings file. See docs/development/retention-design.md. */
+/**
+ * Obtains the confirmation from a second node that a node needs before it deletes data based on its own clock or settings file.
+ * See docs/development/retention-design.md.
+ */
 import type { ServiceDefinition } from '../../broker/service.ts'
 import { DESCRIBE_RETENTION } from './node-reports.ts'
 import { Retention } from './retention.ts'

@@ -1,5 +1,6 @@
 /**
- * Decides whose reports count, and what they allow to be deleted. It does no I/O.
+ * Selects the witnesses, which are the other nodes whose reports can confirm a deletion, and derives their opinions: what each
+ * would allow to be deleted. It does no I/O.
  *
  * Invariant (docs/development/faults.md W1): no opinion expires more because of this node's wall clock or settings file.
  *
@@ -25,7 +26,7 @@ import type { ConfirmedSize, SizeAgreement } from './confirmed-size.ts'
 import type { NodeReports } from './node-reports.ts'
 import { EXPIRY_SETTINGS } from './node-settings.ts'
 
-/** Has no configs of its own, so only those of the topic and of the whole cluster apply. */
+/** A node ID without configs of its own, so that only topic and cluster-wide configs apply. */
 const NO_NODE = -1
 const KEEPING_DEFAULTS: ConfigEntries = new Map([
   ['log.retention.ms', '-1'],
@@ -58,7 +59,10 @@ export class Witnesses {
     this.#reports = reports
   }
 
-  /** A broker that is down counts until it is removed. Otherwise a wrong broker would only have to be alone for a while. */
+  /**
+   * Whether deletions need a witness, that is, whether the cluster has another broker. A broker that is down still counts, or a
+   * misconfigured broker could delete data whenever it is alone.
+   */
   get areNeeded(): boolean {
     const { brokers } = this.#parts.image()
     return this.#reports.isEnabled && brokers.size > Number(brokers.has(this.#parts.config.nodeId))
@@ -69,7 +73,10 @@ export class Witnesses {
     return explainConfig(topicConfigs.shape.cleanupPolicy, this.#committedLayers(topic)).source === 'default'
   }
 
-  /** The opinion of each witness, or else the size that one has confirmed, and that of the committed configs alone. */
+  /**
+   * The opinions on a topic's retention: those of the current witnesses (or, without any, the last confirmed size), plus that of
+   * the committed configs alone.
+   */
   opinionsOn(topic: string): TopicOpinion[] {
     const { brokers, controllerMs } = this.#select()
     const opinions = brokers.map(({ id, settings, nowMs }): TopicOpinion => ({
@@ -79,7 +86,7 @@ export class Witnesses {
     }))
     const committed = this.committedOpinionOn(topic).map(({ config }) => ({ config, nowMs: controllerMs }))
     const current = opinions.filter(({ nowMs }) => nowMs > -Infinity)
-    // A witness that is ahead knows of a config change that may keep more.
+    // Do not fall back on the confirmed size if a witness has newer configs, which may retain more.
     const isAlone = current.length === 0 && !brokers.some(({ id }) => this.#reports.isAhead(id))
     return [...(isAlone ? this.#confirmedOpinionOn(topic) : current), ...committed]
   }
@@ -106,25 +113,28 @@ export class Witnesses {
     return limited.sort((a, b) => a.sizeBytes - b.sizeBytes || a.witnessId - b.witnessId)[0] ?? null
   }
 
-  /** A config that was committed since the agreement can raise its size, and cannot lower it. */
+  /** The opinion based on the stored size agreement. A config committed since the agreement can raise that size, but cannot lower it. */
   #confirmedOpinionOn(topic: string): TopicOpinion[] {
     const { agreement } = this.#confirmed
     if (agreement === null || (!agreement.deletesByDefault && this.isPolicyLocal(topic))) return []
     const file = new Map([...KEEPING_DEFAULTS, ['log.retention.bytes', String(agreement.witnessFileBytes)]])
     const config = resolveTopicConfig(topicLayers(topic, this.#parts.image(), agreement.witnessId, file))
     if (!config.cleanupPolicy.includes('delete')) return []
-    // With its own age limit, this broker would otherwise delete by its clock down to a size that it no longer has.
+    // Include this broker's current size limit. Otherwise it could combine its own age limit and clock with an outdated, smaller size.
     const { nodeId, given } = this.#parts.config
     const own = resolveConfigs(SIZE_SHAPE, topicLayers(topic, this.#parts.image(), nodeId, given))
     const retentionBytes = [config.retentionBytes, own.retentionBytes].reduce(
       largerLimit,
       agreement.sizeBytes,
     )
-    // The opinion must not confirm a compaction.
+    // Set the policy to `delete` only, because this opinion must not confirm a compaction.
     return [{ nowMs: -Infinity, config: { ...config, cleanupPolicy: ['delete'], retentionBytes } }]
   }
 
-  /** What needs no response: a committed size limit, unless every known witness has a policy without `delete`. */
+  /**
+   * The opinion that needs no witness's response: a committed size limit. It does not apply if every known witness has a policy
+   * without `delete`.
+   */
   committedOpinionOn(topic: string): TopicOpinion[] {
     const { brokers } = this.#select()
     const keeps = ({ id, settings }: Witness): boolean =>
@@ -135,11 +145,14 @@ export class Witnesses {
     return [{ nowMs: -Infinity, config: resolveTopicConfig(this.#committedLayers(topic)) }]
   }
 
-  /** The result uses the reports as they are now, however late it is called. */
+  /**
+   * Returns a function that limits an expiry to what a witness confirms. The function uses the reports as they are now, however
+   * late it is called.
+   */
   confirmExpiry(state: ExpiringState): (own: Expiry) => Expiry {
     const { name, unitMs } = EXPIRY_SETTINGS[state]
     const retentionMsIn = (settings: ConfigEntries): number => Number(settings.get(name) ?? Infinity) * unitMs
-    // Where only dedicated controllers use a setting, the brokers' files may all lack it.
+    // Respect the dedicated controllers' values too. If only they use a setting, the brokers' files may all lack it.
     const ofControllers = (state === 'restore points' ? this.#parts.image().dedicatedControllers : [])
       .flatMap((id) => this.#reports.latest.get(id) ?? [])
       .map(({ settings }) => retentionMsIn(settings))
@@ -164,8 +177,8 @@ export class Witnesses {
   }
 
   /**
-   * A broker that is down still vouches for the settings that it last reported, if a dedicated controller confirms the time.
-   * A node of this host vouches for the time only if the cluster has no other host.
+   * Selects the witnesses. A broker that is down still vouches for its last reported settings, if a dedicated controller confirms
+   * the time. A node on this host vouches for the time only if the cluster has no other host.
    */
   #select(): { readonly brokers: readonly Witness[]; readonly controllerMs: number } {
     const { config, image } = this.#parts
@@ -192,7 +205,7 @@ export class Witnesses {
     return host === undefined || host !== this.#hostOf(this.#parts.config.nodeId)
   }
 
-  /** Undefined for a dedicated controller that `controller.quorum.voters` does not list. */
+  /** The node's host. Undefined for a dedicated controller that `controller.quorum.voters` does not list. */
   #hostOf(id: number): string | undefined {
     const { config, image } = this.#parts
     const broker = image().brokers.get(id)
@@ -204,7 +217,7 @@ export class Witnesses {
   }
 }
 
-/** A negative size is no limit. */
+/** The larger of two size limits. A negative size means no limit. */
 function largerLimit(a: number, b: number): number {
   return a < 0 || b < 0 ? -1 : Math.max(a, b)
 }

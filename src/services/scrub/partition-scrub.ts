@@ -69,7 +69,8 @@ async function scrubSegment(
     }
     return (await repair(ports, partition, fault)) ? 'repaired' : 'corrupt'
   } catch (error) {
-    // Compaction verifies the batches that it rewrites, and deleted ones no longer matter.
+    // Compaction or deletion interrupted the scrub. That is harmless: compaction verifies the batches that it rewrites, and
+    // deleted batches no longer matter.
     if (error instanceof ScrubInterrupted) return scrub.segments.includes(segment) ? 'unknown' : 'deleted'
     if (!(error instanceof FileError || error instanceof LogError)) throw error
     logger.warn('Cannot scrub a segment; retrying later', { event: 'scrub.failed', ...fields, error })
@@ -101,7 +102,8 @@ async function repair(
     })
     return true
   }
-  // Deleted records at the start of the segment may be gone on the other replicas, which can still replace this one.
+  // Replace the whole replica if the batches differ, or if the damage is below the log start offset, where the other replicas may
+  // no longer have the records.
   const mayReplace = result.kind === 'different' || result.offset < partition.log.logStartOffset
   for (const replica of mayReplace ? replicas : []) {
     const isInSync = (): boolean => partition.isr.includes(replica.brokerId)

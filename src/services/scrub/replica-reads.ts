@@ -34,7 +34,8 @@ async function handleReadReplica(
     const { batches, endOffset } = await found.log.scrub.read(offset)
     if (batches.length === 0) return errorResponse('OFFSET_NOT_AVAILABLE')
     const sizeBytes = batches.reduce((sum, batch) => sum + batch.length, 0)
-    // A larger response would close the connection that other repairs share. A replica that cannot send a batch is not complete either.
+    // A larger response would close the connection that other repairs share. Fail a check-only request too: a replica that cannot
+    // send a batch is not complete.
     if (sizeBytes > REPLICATED_BATCH_BYTES_MAX) return errorResponse('MESSAGE_TOO_LARGE')
     return { errorCode: errorCode('NONE'), endOffset, sizeBytes, records: isCheckOnly ? [] : batches }
   } catch (error) {
@@ -60,12 +61,12 @@ export class RemoteReplica {
     this.#partition = partition
   }
 
-  /** A `RepairSource`. */
+  /** Reads batches from the replica. Implements `RepairSource`. */
   async read(offset: number, signal: AbortSignal): Promise<Uint8Array | null> {
     return (await this.#call(offset, false, signal))?.records ?? null
   }
 
-  /** Whether it has a valid batch for every committed offset of the local log. */
+  /** Whether the replica has a valid batch for every committed offset of the local log. */
   async isComplete(throttle: Throttle): Promise<boolean> {
     const { log, highWatermark } = this.#partition
     for (let offset = log.logStartOffset; offset < highWatermark;) {

@@ -16,9 +16,9 @@ import { READ_REPLICA, RemoteReplica } from './replica-reads.ts'
 import { scrubFamilies, ScrubCounters } from './scrub-metrics.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 
-/** Leaves the disk to recovery and catch-up after a restart. */
+/** The delay before the first pass, which leaves the disk to recovery and catch-up after a restart. */
 const FIRST_PASS_MS = 10 * 60_000
-/** Between looks for due work, and the first backoff of a retry. */
+/** The interval between checks for due work, and the first backoff of a retry. */
 const TICK_MS = 60_000
 const RETRY_MS_MAX = 60 * 60_000
 /** Every read counts as at least this many bytes, so that tiny segments do not cause a burst of seeks. */
@@ -27,7 +27,7 @@ const READ_COST_BYTES_MIN = 4096
 export type ScrubberOptions = Pick<NodeParts, 'config' | 'partitions' | 'image' | 'calls' | 'onDefect'>
 
 interface Retry {
-  /** On the monotonic clock. */
+  /** When the retry is due, on the monotonic clock. */
   readonly dueMs: number
   readonly backoffMs: number
 }
@@ -62,7 +62,7 @@ export class Scrubber {
     })
   }
 
-  /** A repair in progress ends before its log closes. */
+  /** Stops scrubbing. A repair in progress ends before its log closes. */
   stop(): void {
     this.#stopping.abort()
   }
@@ -106,7 +106,10 @@ export class Scrubber {
     })
   }
 
-  /** Also takes up logs in which a read has met corruption, and which no in-sync replica could replace. */
+  /**
+   * Retries the replicas whose backoff has ended. It also scrubs logs in which a read found corruption that no in-sync replica
+   * could replace.
+   */
   async #retryDue(): Promise<void> {
     const { clock } = this.#env
     if (clock.monotonicMs() < this.#nextRetriesMs) return

@@ -98,7 +98,10 @@ async function setPin(parts: ActionParts, found: Points, id: string, isPinned: b
   return describe(parts, { ...found, pinned }, [point])
 }
 
-/** Removes the branch markers and the points that only they or unrestored topics keep. The next sweeps delete their objects. */
+/**
+ * Removes the branch markers, and the restore points that are kept only for a branch or for unrestored topics. The next sweeps
+ * delete their objects.
+ */
 async function release({ bucket, controller, keeper }: ActionParts, found: Points): Promise<Described> {
   const { generation } = controller.image.bucketClaim!
   if (!found.points.some((point) => point.generation === generation && point.summary !== null))

@@ -20,7 +20,7 @@ import type { StoredPoint, WriterParts } from './restore-point-writer.ts'
 
 const RETRY = { initialMs: 500, maxMs: 10_000 }
 const FULL_SWEEP_MS = 86_400_000
-/** A client that waits for a restore point asks again well within this time. */
+/** How long a request for a restore point counts as pending, in ms. A waiting client repeats its request well within this time. */
 const REQUEST_MS = 5000
 const OPERATIONS_MAX = 8
 
@@ -30,40 +30,43 @@ export interface KeeperParts extends Pick<
 > {
   readonly controller: Controller
   readonly problems: RemoteProblems
-  /** The wall clock as retention trusts it. */
+  /** The wall-clock time that retention uses, which is protected against clock jumps. */
   readonly nowMs: () => number
   readonly onDefect: (error: Error) => void
 }
 
 export const REHEARSAL = 'Cannot write to the bucket: this cluster is a rehearsal, which only reads it'
 
-/** A restore point was stored, but partitions are behind in it. */
+/** Signals that a restore point was stored, but holds older data for some partitions. */
 class Lag extends Error {}
 
 export class BucketKeeper {
   readonly claimant: Claimant
   readonly sweeper: Sweeper
-  /** The time of the newest restore point in which nothing is behind; null if there is none or this node is not the active controller. */
+  /**
+   * The time of the newest restore point in which no partition is behind. Null if there is none, or this node is not the active
+   * controller.
+   */
   restorePointMs: number | null = null
   readonly #env: Env
   readonly #parts: KeeperParts
-  /** Orders claims, sweeps and the operations of clients. */
+  /** Serializes claims, sweeps and client operations on the bucket. */
   readonly #queue = new SerialQueue(OPERATIONS_MAX + 2)
   #operationCount = 0
   readonly #running = new Set<ProblemKind>()
   /** The controller epoch that the fields below belong to. */
   #epoch = -1
-  /** The newest point of the generation. Partitions that are behind keep their entries from it. */
+  /** The newest restore point of the generation. In the next point, partitions that are behind reuse their entries from it. */
   #previous: StoredPoint | null = null
   /** The last two points that this controller stored in one generation. */
   #own: { readonly key: string; readonly generation: number }[] = []
-  /** Monotonic. */
+  /** Until when a client counts as waiting for a restore point. This and the next two times use the monotonic clock. */
   #requestEndMs = 0
   #nextPointMs = 0
   #nextFullSweepMs = 0
   #failureCount = 0
   #failure: string | null = null
-  /** A restore point from this wall time on was requested. */
+  /** The wall-clock time that a requested restore point must cover; -1 if none was requested. */
   #wantedMs = -1
 
   constructor(env: Env, parts: KeeperParts) {
@@ -120,7 +123,7 @@ export class BucketKeeper {
     )
   }
 
-  /** Call after each read of the owner object. */
+  /** Reviews this cluster's claim on the bucket. Call it after each read of the owner object. */
   onView(view: TimedView): void {
     if (this.findRefusal() === null) this.#inBackground('bucket', () => this.claimant.review(view))
   }
@@ -201,14 +204,15 @@ export class BucketKeeper {
     this.#inBackground('cleanup', () => this.#queue.run(() => this.#sweep(isWanted)))
     this.#failure = describeLag(stored, controller.image)
     if (this.#failure !== null) {
-      // A leader change is soon over. A backlog is not, and each point costs uploads.
+      // Retry soon, since a leader change passes quickly. Back off further unless a client is waiting, because a backlog lasts
+      // and each point costs uploads.
       const isRequested = clock.monotonicMs() < this.#requestEndMs
       const maxMs = isRequested ? RETRY.maxMs : 2 * config.remoteUploadDelayMs
       this.#nextPointMs = Math.min(this.#nextPointMs, retryAtMs(maxMs))
       throw new Lag(this.#failure)
     }
     this.restorePointMs = stored.timestampMs
-    // The wall clock may have stepped back since the request.
+    // Drop a request whose time is in the future, because the wall clock has stepped back since.
     if (this.#wantedMs > clock.wallTimeMs() + 1) this.#wantedMs = -1
     this.#failureCount = 0
   }
@@ -229,7 +233,7 @@ export class BucketKeeper {
       this.claimant.mayDelete &&
       controller.image.bucketClaim?.generation === generation
     const rules = await this.keepRules(generation)
-    // After a takeover, the new owner may have read any restore point that was stored before this check.
+    // Check ownership again. After a takeover, the new owner may be using any restore point that was stored before this check.
     await bucket.check()
     if (bucket.standing !== 'owner') return
     const keys = { basisKey: basis.key, newestKey: newest.key }

@@ -1,6 +1,6 @@
 /**
  * This broker's connection to the bucket. It reads the owner object and the heartbeat periodically, and writes only while a recent
- * read named this cluster (docs/development/faults.md O6). That also stops a broker that was given another bucket than the rest.
+ * read named this cluster (docs/development/faults.md O6). That also stops a broker that was given another bucket than the other brokers.
  */
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
@@ -14,7 +14,7 @@ import type { RemoteSettings } from '../../broker/config/remote-settings.ts'
 import type { RemoteProblems } from './problems.ts'
 
 const PERIOD_MS = { min: 500, max: 5000 }
-/** A read of the owner object allows writes for this many periods from its start. */
+/** The length of the write lease, in periods. It starts when a read that confirms ownership starts. */
 const LEASE_PERIODS = 3
 export const DEFAULT_DIRECTORY = 'remote-storage'
 
@@ -25,16 +25,16 @@ export interface TimedView extends BucketView {
 
 export interface MetadataSource {
   readonly image: () => ClusterImage
-  /** As `syncMetadata`. */
+  /** Brings this node's metadata up to date, as `syncMetadata` does. */
   readonly sync: () => Promise<boolean>
   readonly onDefect: (error: Error) => void
 }
 
-/** An image that lacks the cluster's latest heartbeats or claim gives these standings too. */
+/** The ownership states that stale local metadata can also cause, if it lacks the cluster's latest heartbeats or claim. */
 const AMBIGUOUS: ReadonlySet<Standing> = new Set(['behind', 'displaced', 'foreign'])
 
 export class Bucket {
-  /** Writes to it need no ownership. */
+  /** The object store without the ownership check on writes. */
   readonly unguarded: ObjectStore
   readonly store: ObjectStore
   readonly manifests: Manifests
@@ -45,7 +45,7 @@ export class Bucket {
   #isSyncing = false
   #view: BucketView = { owner: null, heartbeat: null }
   #readAtMs = -Infinity
-  /** The newest run when a read last showed that the bucket is this cluster's. */
+  /** The ID of the newest controller run when a read last confirmed that this cluster owns the bucket. */
   #confirmedRunId: string | undefined
 
   /** @param directory - The data directory. */
@@ -76,14 +76,15 @@ export class Bucket {
     return isRecent && this.standing === 'owner'
   }
 
-  /** As of the last read that succeeded. */
+  /** The bucket's ownership state for this cluster, as of the last successful read. */
   get standing(): Standing {
     return this.#standingIn(this.#view)
   }
 
   #standingIn(view: BucketView): Standing {
     const claim = this.#metadata.image().bucketClaim
-    // A heartbeat can arrive here before its tick does. In a copy of the cluster, a run of its own soon follows this one.
+    // A heartbeat can appear in the bucket before its tick reaches this broker's metadata, so accept any tick of the confirmed
+    // run. A cloned cluster soon starts its own run, which ends this exception.
     const isConfirmed = this.#confirmedRunId !== undefined && claim?.runs?.at(-1)?.id === this.#confirmedRunId
     return standingOf(view, isConfirmed ? { ...claim, tick: Infinity } : claim)
   }
@@ -112,7 +113,10 @@ export class Bucket {
     else this.#problems.report('bucket', '', problem, () => this.isOwned || this.standing === 'rehearsal')
   }
 
-  /** Blames another cluster only if `view` is still not explained by all that this one had committed when it was read. */
+  /**
+   * Syncs the metadata, and reports an ownership problem only if `view` still conflicts with it. Stale metadata must not be
+   * mistaken for another cluster.
+   */
   async #reportAfterSync(view: BucketView): Promise<void> {
     if (this.#isSyncing) return
     this.#isSyncing = true

@@ -15,7 +15,7 @@ export const POLL_UPLOADS: PeerCall<'PollUploads', Parts> = {
   handle: ({ remote }, request) => remote.uploads.poll(request),
 }
 
-/** It does not use the controller gateway, where it could wait behind a client's slow request. */
+/** Polls the controller for restore points. It bypasses the controller gateway, where it could wait behind a slow client request. */
 export const POLL_CONTROLLER: PeerCall<'CreateRestorePoint', Parts> = {
   api: 'CreateRestorePoint',
   connection: 'cut',

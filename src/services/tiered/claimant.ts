@@ -3,9 +3,9 @@
  * O6, O8). Runs on the active controller. Control plane.
  *
  * Two copies that start from the same state both pass the first check. They then overwrite each other's
- * heartbeat, so at least one reads a place that its history lacks. That one stops writing and watches: if the
+ * heartbeat, so at least one reads a heartbeat that is not in its own history. That copy stops writing and watches: if the
  * other copy's heartbeat continues, it records a conflict, and otherwise it continues alone in a new
- * generation. The other deletes nothing during its first heartbeats, which covers that time.
+ * generation. The other copy deletes nothing during its first heartbeats, which covers the watch period.
  */
 import type { SerialQueue } from '../../base/serial-queue.ts'
 import type { Controller } from '../../controller/controller.ts'
@@ -31,7 +31,10 @@ import { BEHIND, silenceMsFor } from './bucket.ts'
 import type { Bucket, TimedView } from './bucket.ts'
 import { readNewestPoint } from './restore-point-writer.ts'
 
-/** A rival needs two heartbeats to see that this cluster runs, and one more period to record it. */
+/**
+ * The number of heartbeats before this controller may delete objects. A rival cluster needs two heartbeats to see that this one
+ * is running, and one more period to record the conflict.
+ */
 const HEARTBEATS_BEFORE_DELETION = 5
 
 export interface ClaimantParts {
@@ -41,12 +44,15 @@ export interface ClaimantParts {
   readonly queue: SerialQueue
 }
 
-/** One controller epoch of this process. */
+/** A run: the time for which this process is the active controller in one controller epoch. */
 interface Run {
   readonly epoch: number
   readonly id: string
   heartbeatCount: number
-  /** Set when the bucket was ahead of that generation. It stays set even if a late write of this cluster hides the evidence. */
+  /**
+   * Set while watching for a rival, after the bucket was found ahead of this cluster in `generation`. It stays set even if a late
+   * write by this cluster overwrites the evidence.
+   */
   watch: {
     readonly generation: number
     readonly heartbeatId: string | undefined
@@ -73,7 +79,10 @@ export class Claimant {
     return !this.#hasHistory || (this.isCurrent && this.#run.heartbeatCount >= HEARTBEATS_BEFORE_DELETION)
   }
 
-  /** Call it with each read of the bucket, one call at a time. @throws {ObjectStoreError} */
+  /**
+   * Claims the bucket, sends a heartbeat or handles a rival, as the bucket's state requires. Call it with each read of the
+   * bucket, one call at a time. @throws {ObjectStoreError}
+   */
   async review(view: TimedView): Promise<void> {
     const { controller, bucket, queue } = this.#parts
     const run = this.#run
@@ -84,11 +93,11 @@ export class Claimant {
     if (!this.#hasHistory) return standing === 'owner' ? this.#beat(claim) : undefined
     if (run.watch?.generation !== claim.generation) run.watch = null
     if (standing === 'owner' && run.watch === null) {
-      // The newest point can be later than the last heartbeat.
+      // On the first heartbeat, also check the newest restore point, which can be more recent than the last heartbeat.
       const point = run.heartbeatCount === 0 ? await readNewestPoint(bucket.store, claim.generation) : null
       if (isInHistory(point?.place ?? null, claim)) return this.#prove(run, claim)
     }
-    // A restore elsewhere must still see that this cluster runs.
+    // Keep sending heartbeats during a conflict, so that a restore elsewhere still sees that this cluster is running.
     if (standing === 'conflict') return this.#beat(claim)
     await this.#watch(run, view, claim)
   }
@@ -98,7 +107,12 @@ export class Claimant {
     return this.#parts.controller.decide(advanceClaim, { runId: this.#run.id, generation })
   }
 
-  /** Makes this cluster the owner of a generation, with a new owner ID. Call it on the queue. @returns Whether it is. @throws {ObjectStoreError} */
+  /**
+   * Makes this cluster the owner of a generation, with a new owner ID. Call it from the serial queue.
+   *
+   * @returns Whether this cluster is now the owner.
+   * @throws {ObjectStoreError}
+   */
   async takeOver(generation: number): Promise<boolean> {
     const { controller, bucket, clusterId } = this.#parts
     const from = controller.image.bucketClaim
@@ -109,10 +123,12 @@ export class Claimant {
   }
 
   /**
-   * Continues in the generation after `owner`, and keeps every earlier object for the other history. Call it on the queue.
+   * Starts a new generation after `owner`'s, and keeps all earlier objects for the cluster with the other history. Call it from
+   * the serial queue.
    *
-   * @param isChosen - By an operator. The other claimants then withdraw. @returns Whether it succeeded.
-   *   @throws {ObjectStoreError}
+   * @param isChosen - Whether an operator chose this cluster, in which case the other claimants withdraw.
+   * @returns Whether it succeeded.
+   * @throws {ObjectStoreError}
    */
   async branch(owner: Owner, isChosen: boolean): Promise<boolean> {
     const { controller, bucket, clusterId } = this.#parts
@@ -163,7 +179,7 @@ export class Claimant {
     const { controller } = this.#parts
     if (controller.epoch !== run.epoch) return
     const tick = await this.advance(claim.generation)
-    // A controller whose disk is full commits nothing, but its cluster runs.
+    // Send a heartbeat even without a new tick: a controller whose disk is full commits nothing, but its cluster is still running.
     if (tick === null && !(controller.isActive && controller.epoch === run.epoch)) return
     await this.#beat(tick?.claim ?? claim)
     if (tick !== null) run.heartbeatCount++
@@ -182,17 +198,18 @@ export class Claimant {
     const { heartbeat, owner } = view
     const endMs = clock.monotonicMs() + silenceMsFor(heartbeat)
     const watch = (run.watch ??= { generation, heartbeatId: heartbeat?.id, endMs })
-    // A deposed controller sees its successor's heartbeats, and must not take them for a rival's.
+    // Confirm that this controller is still active. A deposed one would mistake its successor's heartbeats for a rival's.
     const tick = await this.advance(generation)
     if (tick === null || controller.epoch !== run.epoch) return
     if (heartbeat?.id !== watch.heartbeatId && !isInHistory(heartbeat?.place ?? null, tick.claim)) {
-      // The conflict may end with a restore, whose newest point can be either cluster's.
+      // Keep all objects: the conflict may end with a restore, whose newest point can come from either cluster.
       await keepBranch(bucket.unguarded, owner!.generation, clock.wallTimeMs())
       await writeMarker(bucket.unguarded, OWNERS + padded(owner!.generation) + CONFLICT, clock.wallTimeMs())
       await bucket.check()
       return
     }
-    // Only a read shows silence, however long the commit took. Half a period early, because the reads are a period apart.
+    // Judge by the time of the read, since only a read shows that heartbeats have stopped. Allow half a period of slack, because
+    // reads are a period apart.
     const isSilent = view.startMs + bucket.periodMs / 2 >= watch.endMs
     const branch = async (): Promise<boolean> =>
       controller.image.bucketClaim?.generation !== generation || this.branch(owner!, false)
@@ -208,7 +225,7 @@ export class Claimant {
     if (owner !== null) {
       if (claim?.generation === 0) await this.#confirm(claim, owner)
     } else if ((await this.lastGeneration()) > 0) {
-      // Claiming it would delete everything in it as unused.
+      // Do not claim such a bucket: the sweeper would delete everything in it as unused.
       const message = `Cannot use ${bucket.store.url}: it has restore points but no owner object. Put the objects in owners/ back, or run "millrace restore --from-bucket" on a new cluster`
       throw new ObjectStoreError('OBJECT_NOT_FOUND', message)
     } else if (!dependsOnBucket(controller.image)) await this.takeOver(1)

@@ -1,9 +1,11 @@
 /**
- * Makes a restore point consistent although some partitions have missed its cut (docs/development/faults.md O7). Pure.
+ * Makes a restore point consistent although some partitions were not uploaded up to its cut in time (docs/development/faults.md
+ * O7). Pure.
  *
- * The previous point is consistent. A transaction that it lacks has left its producer's ID, past that point's offsets, in every
- * partition that it wrote to. So if all partitions that such IDs link to a late one keep their previous entries, each transaction
- * is in all of its partitions or in none. Group positions keep theirs too, because nothing says where a consumer's output went.
+ * The previous point is consistent. Any later transaction has left its producer ID, past that point's offsets, in every partition
+ * that it wrote to. Partitions that share such an ID are linked. If every partition linked to a late partition keeps its previous
+ * entry, each transaction is in all of its partitions or in none. Group offsets also keep their previous entries, because the
+ * destination of a consumer's output is unknown.
  */
 import { groupBy } from '../../base/group-by.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -12,14 +14,17 @@ import { CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC } from '../../metadata/
 import { isInherited } from './store/layout.ts'
 import type { BehindPartition, PartitionCopy, RestorePoint } from './store/restore-points.ts'
 
-/** Links the partitions that the previous point held back. The producers that linked them may have expired since. */
+/**
+ * A pseudo producer ID that links the partitions that the previous point held back. The real producers that linked them may have
+ * expired since.
+ */
 const EARLIER_LINK = -1
 
 export interface CutEntry {
   readonly topic: string
-  /** The partition without records. */
+  /** An entry for the partition that contains no records. */
   readonly empty: PartitionCopy
-  /** Null if it has missed the cut, for `cause`. */
+  /** The partition's copy at the cut. Null if the partition missed the cut; `cause` then says why. */
   readonly copy: PartitionCopy | null
   readonly cause: string
   /** Its transactional producers; null if they are unknown. */
@@ -32,7 +37,7 @@ interface Node {
   readonly entry: CutEntry
   readonly earlier: PartitionCopy | undefined
   readonly wasBehind: BehindPartition | undefined
-  /** The producers that have written since `earlier`. Null: any may have. */
+  /** The IDs of the producers that have written since `earlier`. Null if unknown, so any producer may have. */
   readonly links: readonly number[] | null
 }
 
@@ -41,7 +46,11 @@ export function emptyCopy(topicId: string, partition: number, endOffset: number)
   return { topicId, partition, log, liveManifest: '', newestTimestampMs: -1 }
 }
 
-/** @param image - Of the cut, so that none of its pointers is past the cut. */
+/**
+ * Chooses each partition's entry for a restore point, and holds partitions back where consistency requires it.
+ *
+ * @param image - The metadata at the cut, so that none of its manifest pointers is past the cut.
+ */
 export function holdBack(
   entries: readonly CutEntry[],
   previous: (Content & { readonly timestampMs: number }) | null,
@@ -83,7 +92,7 @@ function keyOf({ topicId, partition }: { readonly topicId: string; readonly part
   return remoteLogKey(topicId, partition)
 }
 
-/** Whether holding it back would change nothing: it is not copied, or has no new records. */
+/** Whether holding the partition back would change nothing, because it is not copied or has no new records. */
 function isUnchanged({ copy }: CutEntry, earlier: PartitionCopy | undefined): boolean {
   if (copy === null) return false
   const { directory, endOffset } = copy.log
@@ -103,7 +112,7 @@ function linksOf(
   return [...recent.map(({ id }) => id), ...(wasBehind?.isLinked === true ? [EARLIER_LINK] : [])]
 }
 
-/** The late partitions, the group positions, and everything that transactions link to either. */
+/** Finds the partitions to hold back: late partitions, partitions with group offsets, and all that transactions link to either kind. */
 function findHeld(nodes: readonly Node[]): Set<Node> {
   const isPositions = ({ entry, earlier }: Node): boolean =>
     entry.topic === CONSUMER_OFFSETS_TOPIC && !isUnchanged(entry, earlier)
@@ -131,10 +140,10 @@ function chooseCopies(
   const log = remoteLogs.get(keyOf(empty))
   const committed = log && { ...empty, log, liveManifest: log.manifest }
   const isSameCopy = earlier !== undefined && earlier.log.directory === (copy?.log ?? log)?.directory
-  // A copy that was restored since the previous point, and has not changed, is as consistent as it ever was.
+  // A copy that was restored after the previous point, and has not changed since, is still consistent.
   const isAsRestored = log !== undefined && isInherited(log)
   const older = isSameCopy ? earlier : isAsRestored ? committed! : empty
-  // Between two cuts, the copy of a compacted log can be incomplete.
+  // Only a tiered copy can be used between cuts; the copy of a compacted log may be incomplete then.
   const hasMore = log?.isTiered === true && log.endOffset > (older === empty ? 0 : older.log.endOffset)
   const newest = copy ?? (hasMore ? committed! : null)
   const isSafe = copy === null && newest !== null && !isLinked

@@ -38,7 +38,7 @@ export class ControllerStatus {
       return
     }
     this.#isPolling = true
-    // Any restore point satisfies `sinceMs: 0`, so this starts none that is not due.
+    // Any restore point satisfies `sinceMs: 0`, so this poll does not trigger a new one.
     const response = await calls.toNode(leaderId, POLL_CONTROLLER, { sinceMs: 0 })
     this.#isPolling = false
     if (typeof response === 'string') return

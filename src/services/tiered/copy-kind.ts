@@ -3,7 +3,10 @@ import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { INTERNAL_TOPIC_RULES } from '../../metadata/topic-name.ts'
 import type { RetentionPort } from '../../broker/retention-port.ts'
 
-/** Whether the topic would be copied if this node's default `cleanup.policy` were wrong. Its existing copy then stays. */
+/**
+ * Whether the topic might be compacted, and so copied, if this node's default `cleanup.policy` differs from other brokers'. If
+ * so, its existing copy is kept.
+ */
 export function mayBeCompacted(topic: string, config: TopicConfig, retention: RetentionPort): boolean {
   const kind = copyKindOf(topic, { ...config, cleanupPolicy: ['compact'] })
   return kind === 'compacted' && retention.isPolicyLocal(topic)

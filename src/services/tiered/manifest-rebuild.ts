@@ -11,10 +11,10 @@ import { unlessLost } from './store/object-format.ts'
 
 export interface RebuildPorts {
   readonly store: ObjectStore
-  /** The wall clock as retention trusts it. */
+  /** The wall-clock time that retention uses, which is protected against clock jumps. */
   readonly nowMs: () => number
   readonly localStartOffset: () => number
-  /** Uploads from the disk what it still has of these offsets. */
+  /** Uploads the part of these offsets that is still on the local disk. */
   readonly upload: (gap: Gap) => Promise<readonly Part[]>
   /** Stores a segment again, under a name of the new manifest's version. */
   readonly duplicate: (segment: Part) => Promise<Part>
@@ -22,13 +22,17 @@ export interface RebuildPorts {
 
 export interface Rebuilt {
   readonly segments: readonly Part[]
-  /** What neither the bucket nor the disk had. */
+  /** The offset ranges found neither in the bucket nor on the disk. */
   readonly gaps: readonly Gap[]
   /** Whether nothing was lost or found since the known manifest was written. */
   readonly isSame: boolean
 }
 
-/** @param known - The entries of the manifest, or null if it is lost. @returns Null if it can stay. @throws {ObjectStoreError} */
+/**
+ * @param known - The entries of the current manifest, or null if it is lost.
+ * @returns Null if the current manifest can be kept.
+ * @throws {ObjectStoreError}
+ */
 export async function rebuildManifest(
   ports: RebuildPorts,
   remote: RemoteLogImage,
@@ -37,7 +41,8 @@ export async function rebuildManifest(
   const { store, nowMs } = ports
   const found = await findSegments(store, remote, { nowMs: nowMs(), ...(known && { known }) })
   const segments: Part[] = []
-  // A sweep that judges by the earlier manifest may be deleting an orphan now. It leaves objects of later versions alone.
+  // Duplicate possible orphans under a new name. A sweep based on the earlier manifest may be deleting them now, but it leaves
+  // objects of later versions alone.
   for (const segment of found.segments)
     segments.push(found.possibleOrphans.has(segment) ? await duplicate(ports, segment) : segment)
   const gaps: Gap[] = []
@@ -64,7 +69,7 @@ export async function rebuildManifest(
   if (isSame && !isInherited(remote)) return null
   if (known === null || known.some(isGap))
     return { segments: withGaps(segments, gaps, nowMs()), gaps, isSame }
-  // An entry that is known stays, so that its object can be read as soon as it is put back.
+  // Keep a known entry whose object is missing, so that it becomes readable as soon as an operator puts the object back.
   const absent = known.filter((part) => gaps.some((gap) => overlaps(gap, part)))
   return { segments: withGaps([...segments, ...absent], [], nowMs()), gaps, isSame }
 }

@@ -3,7 +3,8 @@
  * the pointer to it. Until that commit nothing has changed, so a step may fail at any point.
  *
  * - A tiered log is copied up to its last stable offset, and its copy has its own retention.
- * - A compacted log is copied only for restore points, while a mark pins its cleaner. The copy grows by increments, and starts
+ * - A compacted log is copied only for restore points, while a mark (the partition's position in a cut) holds back its
+ *   compaction. The copy grows by increments, and starts
  *   over when it has become wasteful, may have missed a tombstone, or holds values that compaction has erased.
  * - For a mark, the records between the stable offset and the cut go to objects that only the restore point uses.
  * - A lost manifest is rebuilt from the objects and the disk, by manifest-rebuild.ts.
@@ -38,14 +39,14 @@ import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'
 /** Bounds on one commit, so that disk space is freed steadily and partitions take turns. */
 const STEP_BYTES_MAX = 2 * OBJECT_BYTES
 const STEP_SEGMENTS_MAX = 32
-/** The copy of a compacted log may have this many objects, and one more for each MiB. */
+/** The copy of a compacted log may have this many objects, plus one per MiB, before it starts over. */
 const INCREMENTS_MAX = 16
 const MIB = 2 ** 20
-/** Values that compaction has erased leave the copy after `max.compaction.lag.ms`, or after this long. */
+/** The longest time for which values erased by compaction stay in the copy, if `max.compaction.lag.ms` is not shorter. */
 const ERASURE_MS_MAX = 7 * 86_400_000
-/** Manifests are cached, so the loss of one shows only if it is read again. That happens after this many intervals. */
+/** The number of upload intervals between checks of the manifest. Manifests are cached, so a lost one is noticed only by reading it again. */
 const CHECK_INTERVALS = 60
-/** Sooner while objects are missing, because an operator may be putting them back. */
+/** The shorter check period while objects are missing, because an operator may be putting them back. */
 const GAP_CHECK_INTERVALS = 5
 
 export interface UploaderPorts extends RetentionParts {
@@ -54,14 +55,18 @@ export interface UploaderPorts extends RetentionParts {
   readonly manifests: Manifests
   readonly delayMs: number
   readonly retentionCheckMs: number
-  /** The wall clock as retention trusts it. */
+  /** The wall-clock time that retention uses, which is protected against clock jumps. */
   readonly nowMs: () => number
   readonly configOf: (partition: Partition) => TopicConfig
   readonly erasureLagMsOf: (partition: Partition) => number
   readonly upload: (partition: Partition, names: ObjectNames, range: UploadRange) => Promise<UploadedSegment>
   /** Stores a segment object again, under a new name. */
   readonly duplicate: (names: ObjectNames, segment: Part) => Promise<Part>
-  /** @param gaps - What neither the bucket nor the disk had. */
+  /**
+   * Called after a manifest was rebuilt.
+   *
+   * @param gaps - The offset ranges found neither in the bucket nor on the disk.
+   */
   readonly onRebuilt: (partition: Partition, gaps: readonly Gap[]) => void
   /** Tells the sweeper of objects that may be unused now. */
   readonly onReplaced: (directory: string, names: readonly string[]) => void
@@ -74,7 +79,7 @@ export interface UploaderPorts extends RetentionParts {
   ) => Promise<void>
 }
 
-/** What this partition owes to a cut. */
+/** The upload that this partition must finish for a restore point's cut. */
 export interface MarkedUpload {
   readonly mark: Mark
   /** The stable offset of the previous cut. */
@@ -100,9 +105,9 @@ export class PartitionUploader {
   #checked: { readonly era: number; readonly atMs: number } | null = null
   #isManifestLost = false
   #hasGap = false
-  /** The version that the last restore point saw. */
+  /** The copy's version in the last restore point. */
   #markedVersion = -1
-  /** Those of the step in progress that no committed manifest lists. */
+  /** The objects written by the current step that no committed manifest lists yet. */
   #names: ObjectNames | null = null
 
   constructor(ports: UploaderPorts, partition: Partition) {
@@ -117,7 +122,10 @@ export class PartitionUploader {
     return stopped === null && isLeader && leaderEpoch === this.leaderEpoch
   }
 
-  /** Call while it leads. @returns The next step, or null if there is nothing to do. It rejects if it cannot be completed. */
+  /**
+   * Finds the next upload step. Call it only while this broker leads the partition. @returns The step, or null if there is
+   * nothing to do. The step rejects if it cannot be completed.
+   */
   findStep(): (() => Promise<void>) | null {
     const step = this.#chooseStep()
     return step && (() => this.#run(step))
@@ -168,7 +176,7 @@ export class PartitionUploader {
     if (kind === 'tiered' && this.#isManifestLost) return () => this.#rebuild(remote, null)
     if (isCheckDue && !this.#isManifestLost) return () => this.#check(remote)
     if (kind === 'compacted') return marked && (() => this.#copyCompacted(remote, marked, config))
-    // Only an empty copy follows the local start offset. Records leave the bucket by its own retention.
+    // Only an empty copy follows the local log start offset. Otherwise, the bucket's own retention decides when records leave the copy.
     if (remote.startOffset === remote.endOffset && log.logStartOffset > remote.endOffset)
       return () => this.#commit(RemoteLogStep.TRIM, { ...remote, startOffset: log.logStartOffset })
     const endOffset = isCopying ? this.#findDueEnd(remote, marked) : 0
@@ -178,11 +186,14 @@ export class PartitionUploader {
     return isRetentionDue ? () => this.#copyTiered(remote, remote.endOffset, config) : null
   }
 
-  /** Also looks for objects that were put back into a gap, or that another history has deleted. */
+  /**
+   * Checks that the manifest can still be read. Also looks for missing objects that were put back, and for objects that a cluster
+   * with another history has deleted.
+   */
   async #check(remote: RemoteLogImage): Promise<void> {
     const { manifests, clock } = this.#ports
     const segments = await manifests.readAfresh(remote.directory, remote.manifest)
-    // The other history may have deleted some of its objects.
+    // Treat an inherited compacted copy as lost, because the cluster that wrote it may have deleted some of its objects.
     if (!remote.isTiered && isInherited(remote)) this.#isManifestLost = true
     this.#hasGap = segments.some((part) => isGap(part) && part.endOffset > remote.startOffset)
     if (remote.isTiered && (this.#hasGap || isInherited(remote))) await this.#rebuild(remote, segments)
@@ -271,7 +282,7 @@ export class PartitionUploader {
         const find = (retentionMs: number): Promise<number> =>
           manifests.findExpiredEnd(log.directory, manifest, { ...expiry, retentionMs }, excessBytes)
         const expiredEnd = await find(expiry.retentionMs)
-        // Only retention by size passes a hold.
+        // A hold stops retention by time, but not retention by size.
         const allowedEnd = expiredEnd > heldOffset ? Math.max(heldOffset, await find(Infinity)) : expiredEnd
         endOffset = Math.max(endOffset, allowedEnd)
       }
@@ -329,7 +340,7 @@ export class PartitionUploader {
       { log: next.log, manifest: { ...next.manifest, isPartial, startedMs } },
       names,
     )
-    // Without the pin, compaction may have removed values in favour of records after the cut.
+    // Do not publish if the mark no longer holds back compaction: values may have been removed in favour of records after the cut.
     if (!mark.isValid) return
     await this.#publish(remote, manifest, stored)
     marked.hasStarted = true
@@ -343,7 +354,7 @@ export class PartitionUploader {
     // After an unclean election the copy may hold records that this log does not.
     const ownEpoch = log.epochEntries().findLast(({ startOffset }) => startOffset < endOffset)?.epoch
     if (manifest.isPartial || endOffset > mark.stableOffset || ownEpoch !== lastEpoch) return true
-    // Compaction only shrinks a log, so a copy of all of it that has its size holds no erased value.
+    // Compaction only shrinks a log, so a complete copy of the same size as the log holds no value that compaction has erased.
     const isIdentical = endOffset === log.logEndOffset && sizeBytes === log.sizeBytes
     const erasureMs = Math.min(this.#ports.erasureLagMsOf(this.partition), ERASURE_MS_MAX)
     if (!isIdentical && Math.abs(clock.wallTimeMs() - manifest.startedMs) >= erasureMs) return true
@@ -357,7 +368,7 @@ export class PartitionUploader {
     return isWasteful || ageMs >= config.deleteRetentionMs / 2
   }
 
-  /** The copy reaches the stable offset of the mark, unless uploads are disabled. */
+  /** Completes the partition's copy for a cut. By now the live copy reaches the mark's stable offset, unless uploads are disabled. */
   async #finishMark(remote: RemoteLogImage, marked: MarkedUpload, isCopying: boolean): Promise<void> {
     const { mark } = marked
     let cut: Extended = {
@@ -371,7 +382,7 @@ export class PartitionUploader {
     ) {
       const names = this.#namesFor(remote, this.#drawToken())
       const isInDropped = droppedBatchTest(mark.dropped)
-      // Without its abort marker, a consumer would also skip the producer's next transaction.
+      // Keep the abort markers of dropped transactions. Without them, a consumer would also skip the producer's next transaction.
       const isDropped = (batch: Uint8Array): boolean =>
         isInDropped(batch) && !isControl(attributesAt(batch, 0))
       while (Math.max(cut.log.endOffset, this.partition.log.logStartOffset) < mark.endOffset)
@@ -402,20 +413,20 @@ export class PartitionUploader {
     for (let count = 0; count < STEP_SEGMENTS_MAX && bytes < STEP_BYTES_MAX; count++) {
       const startOffset = Math.max(log.endOffset, partition.log.logStartOffset)
       if (startOffset >= endOffset) break
-      // Objects end with the segments of a tiered log, so that retention is no coarser than on disk.
+      // For a tiered log, end each object at a segment boundary, so that retention in the bucket is no coarser than on disk.
       const limit = Math.min(
         endOffset,
         log.isTiered ? partition.log.export.segmentEndAt(startOffset) : Infinity,
       )
       const range = { startOffset, endOffset: limit, bytesMax: OBJECT_BYTES, isDropped }
       const uploaded = await this.#ports.upload(partition, names, range).catch((error: unknown) => {
-        // Keeps what the step has achieved. The next step meets the failure again if it lasts.
+        // Keep the segments that this step has already uploaded. If the failure persists, the next step reports it.
         if (count > 0 && error instanceof ObjectStoreError) return null
         throw error
       })
       if (uploaded === null) break
       const { part, lastEpoch } = uploaded
-      // Retention of a compacted log has passed the copy, which must have no gap.
+      // Local retention has passed the end of a compacted log's copy. Such a copy must have no gap, so its start offset moves up.
       const hasGap = !log.isTiered && startOffset > log.endOffset
       log = {
         ...log,
@@ -425,7 +436,7 @@ export class PartitionUploader {
       }
       segments.push(part)
       bytes += part.sizeBytes
-      // What is left of a busy active segment waits until it fills an object.
+      // Stop here: the remainder of a busy active segment waits until it fills an object.
       if (
         limit === endOffset &&
         log.isTiered &&
@@ -449,7 +460,7 @@ export class PartitionUploader {
     this.#ports.manifests.forget(logKey(previous.directory, previous.manifest))
     this.#isManifestLost = false
     this.#names = null
-    // The sweeper finds those that a restore point has used when that point expires.
+    // Report the replaced objects to the sweeper. It finds objects that a restore point uses by itself, when that point expires.
     const kept = new Set(partsOf(manifest).map(({ name }) => name))
     const isReplaced = ({ name, endOffset }: Part): boolean =>
       !kept.has(name) &&
@@ -462,7 +473,7 @@ export class PartitionUploader {
     return this.#ports.commit(this.partition, this.leaderEpoch, step, log)
   }
 
-  /** @param cut - Marks the objects that only a restore point uses. */
+  /** @param cut - The token that tags objects used only by a restore point. */
   #namesFor({ directory, version, manifest }: RemoteLogImage, cut = ''): ObjectNames {
     const suffix = (): string => `${this.leaderEpoch}-${this.#drawToken()}`
     return (this.#names = new ObjectNames(

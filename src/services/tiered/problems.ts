@@ -1,7 +1,7 @@
 /** What currently keeps tiered storage from working on this broker, for health checks and the log. */
 import type { Clock, Logger } from '../../env/index.ts'
 
-/** `damage`: an object is missing or corrupt. */
+/** The kinds of problem. `damage` means that an object is missing or corrupt. */
 export type ProblemKind = 'bucket' | 'upload' | 'read' | 'damage' | 'load' | 'restore-point' | 'cleanup'
 
 export interface RemoteProblem {
@@ -9,9 +9,9 @@ export interface RemoteProblem {
   readonly message: string
 }
 
-/** A store fails now and then, so a failure counts once it has lasted this long. Damage counts at once. */
+/** How long a failure must last before it is reported, because object stores fail occasionally. Damage is reported at once. */
 const GRACE_MS = 3000
-/** A problem that was not seen again is dropped after this long: reads happen only on demand. */
+/** How long a problem is listed after it was last seen. Reads happen only on demand, so no later success may clear it. */
 const EXPIRY_MS: Partial<Record<ProblemKind, number>> = { read: 60_000, damage: 86_400_000 }
 const LOG_INTERVAL_MS = 60_000
 const PER_KIND_MAX = 100
@@ -53,7 +53,10 @@ export class RemoteProblems {
     this.#entries(kind).delete(subject)
   }
 
-  /** The oldest lasting problem of each kind. A problem with the bucket itself explains all others but damage. */
+  /**
+   * The oldest persistent problem of each kind. A problem with the bucket itself hides all others except damage, because it
+   * explains them.
+   */
   list(): RemoteProblem[] {
     const nowMs = this.#ports.clock.monotonicMs()
     const problems: RemoteProblem[] = []

@@ -26,8 +26,8 @@ import { Uploads } from './uploads.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
 
 /**
- * The request that syncs the metadata can wait behind a forwarded restore, on the same connection. Its timeout would close that
- * connection and fail the restore, so it must outlast one.
+ * The timeout of a metadata sync. The request can queue behind a forwarded restore on the same connection, and a timeout would
+ * close the connection and fail the restore, so it must outlast any restore.
  */
 const SYNC_TIMEOUT_MS = 3_600_000
 
@@ -64,7 +64,7 @@ export class RemoteStorage {
   readonly #trimming = new Map<Partition, boolean>()
   #cancelReview: Cancel = () => undefined
   #cancelCheck: Cancel = () => undefined
-  /** Whether the last read of the bucket showed that it is this cluster's. Local segments leave the disk only then. */
+  /** Whether the last read of the bucket confirmed that this cluster owns it. Local segments are deleted only then. */
   #isConfirmed = false
   #isStopped = false
 
@@ -197,12 +197,15 @@ export class RemoteStorage {
     return {
       remoteBytes: remoteLog?.sizeBytes ?? 0,
       uploadLagBytes,
-      // No record of a rehearsal waits for an upload.
+      // A rehearsal cluster never uploads, so it has no upload lag.
       uploadLagMs: this.bucket.standing === 'rehearsal' ? 0 : Math.round(this.uploads.lagMsOf(partition)),
     }
   }
 
-  /** The first step of DeleteRecords. It needs the controller, and not the bucket. @returns Null on success. */
+  /**
+   * The first step of DeleteRecords: raises the start offset of the copy. It needs the controller, but not the bucket. @returns
+   * Null on success.
+   */
   async deleteRecordsBefore(partition: Partition, offset: number): Promise<ErrorName | null> {
     const { remoteLog, leaderEpoch } = partition
     if (remoteLog?.isTiered !== true || offset <= remoteLog.startOffset) return null
@@ -251,7 +254,10 @@ export class RemoteStorage {
     })
   }
 
-  /** Another history may have deleted objects of an inherited copy. Its leader first replaces them from the disk. */
+  /**
+   * Tells the log whether its copy in the bucket can be relied on. An inherited copy cannot, because another cluster may have
+   * deleted its objects; the leader first replaces them from the disk.
+   */
   #confirmCopy({ log, remoteLog }: Partition): void {
     if (remoteLog?.isTiered === true) log.export.confirmCopy(this.#isConfirmed && !isInherited(remoteLog))
   }
@@ -263,7 +269,10 @@ export class RemoteStorage {
     this.#cancelReview = this.#env.clock.after(this.#parts.config.remoteTaskIntervalMs, () => this.#review())
   }
 
-  /** A read that hangs must not delay the next, or uploads would pause until it times out. */
+  /**
+   * Reads the bucket's owner, and schedules the next read without waiting. Otherwise a hanging read would pause uploads until it
+   * times out.
+   */
   #checkOwner(): void {
     const { bucket } = this
     bucket

@@ -25,7 +25,7 @@ import type { RemoteProblems } from './problems.ts'
 import type { RuntimeConfig } from '../../metadata/config-runtime.ts'
 
 const RETRY_MS = 500
-/** Downloads of restored logs, and separately lookups by time, in progress at once. Each holds one block. */
+/** The most concurrent downloads of restored logs, and separately the most concurrent timestamp lookups. Each holds one block in memory. */
 const LANE_COUNT = 8
 const LOOKUPS_WAITING_MAX = 10_000
 const FILLER_OFFSETS_MAX = 2 ** 31 - 1
@@ -110,7 +110,7 @@ export class ReplicaPort implements RemotePort {
     return null
   }
 
-  /** As the leader. */
+  /** Handles ReadProducerState on the partition's leader. */
   async handleReadProducerState(
     request: RequestOf<'ReadProducerState'>,
   ): Promise<ResponseOf<'ReadProducerState'>> {

@@ -1,8 +1,9 @@
 /**
- * Finds a restore point whose objects are there, and says what a restore from it lacks.
+ * Finds a restore point whose objects exist, and reports what a restore from it lacks.
  *
  * A lost manifest is rebuilt from the segments. If segments are lost too, an earlier point that is intact is preferred. Without one,
- * partitions end early; that needs a flag wherever it can split a transaction or put a position ahead of its output.
+ * partitions end early; the operator must allow that with a flag if it could split a transaction or put a group's offset ahead of
+ * its output.
  */
 import { Rejection } from '../../controller/operation.ts'
 import type { Random } from '../../env/index.ts'
@@ -18,7 +19,7 @@ import { isObjectLost, unlessLost } from './store/object-format.ts'
 import { findSource, listNames } from './restore-source.ts'
 import type { RestoreSource, SavedCopy, Target } from './restore-source.ts'
 
-/** An older point would lose more of every partition than the damage does of a few. */
+/** The most earlier restore points to consider. An older point would lose more data in all partitions than the damage does in a few. */
 const EARLIER_POINTS_MAX = 8
 
 type Request = RequestOf<'RestoreFromBucket'>
@@ -27,7 +28,7 @@ interface Inspected {
   readonly copy: SavedCopy
   /** The object that is missing or corrupt. */
   readonly damage: string | null
-  /** `tail`: only its newest records are lost. `holes`: others too. */
+  /** Which records are lost. `tail`: only the newest. `holes`: earlier records too. */
   readonly loss: 'none' | 'tail' | 'holes'
   /** The copy was stored without its last records, because its uploads were disabled. */
   readonly endsEarly: boolean
@@ -35,7 +36,7 @@ interface Inspected {
 
 type Findings = (Inspected & { readonly name: string; readonly original: SavedCopy })[]
 
-/** @param checked - An earlier result, which stands if it still is the newest point. @throws {Rejection | ObjectStoreError} */
+/** @param checked - An earlier result, which is reused if it is still the newest restore point. @throws {Rejection | ObjectStoreError} */
 export async function chooseSource(
   manifests: Manifests,
   request: Request,
@@ -88,7 +89,7 @@ function findEarlier(
   })
 }
 
-/** Rebuilds nothing, because it may try every kept point. */
+/** Finds the newest intact restore point before `before`. It rebuilds no manifests, because it may have to try every kept point. */
 async function findIntactBefore(
   manifests: Manifests,
   request: Request,
@@ -157,7 +158,10 @@ async function inspectAll(manifests: Manifests, { topics }: RestoreSource, nowMs
   return findings
 }
 
-/** Reads the manifest, and a byte of the newest segment, which is the first that a copy of a live prefix misses. */
+/**
+ * Returns a copy's totals from its manifest. It also reads one byte of the newest segment, which is the object most likely to be
+ * missing if the bucket was copied while in use.
+ */
 async function readTotal(manifests: Manifests, { log }: SavedCopy): Promise<Part> {
   const { directory, startOffset } = log
   manifests.forget(logKey(directory, log.manifest))
@@ -197,10 +201,11 @@ async function rebuild(
       ? [log.endOffset, log.endOffset]
       : [Math.max(log.startOffset, total.baseOffset), total.endOffset]
   const holes = gaps.filter((gap) => gap.endOffset <= endOffset && gap.baseOffset >= startOffset)
-  // An earlier copy of a compacted log covers the same offsets, but may hold keys whose tombstones have expired since.
+  // Require an exact match for a compacted log. An earlier copy covers the same offsets, but may hold keys whose tombstones have
+  // expired since.
   const isWhole = isExact || (log.isTiered && gaps.length === 0)
   const isPrefix = holes.length === 0 && startOffset === log.startOffset && endOffset < log.endOffset
-  // A compacted log is downloaded, so it cannot have entries without objects.
+  // A compacted log is downloaded in full, so it cannot have gaps. Keep only the segments after the last hole.
   const entries = log.isTiered
     ? withGaps(segments, holes, nowMs)
     : segments.filter((part) => part.baseOffset >= (holes.at(-1)?.endOffset ?? 0))

@@ -32,7 +32,10 @@ import type { RetentionParts } from '../../broker/retention-port.ts'
 import { effectiveConfigs } from '../../metadata/copied-configs.ts'
 
 const POLL_MS = { first: 20, max: 1000 }
-/** Uploads get at least this long, however short the interval is. A backlog gets no longer. */
+/**
+ * The minimum time that a restore point waits for uploads, however short the upload interval is. It is also the maximum for
+ * partitions with a backlog.
+ */
 const WAIT_MS = 5000
 
 export interface WriterParts extends RetentionParts {
@@ -79,7 +82,8 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
       copyKindOf(topic, own) ?? (hasCopy && mayBeCompacted(topic, own, parts.retention) ? 'compacted' : null)
     )
   }
-  // A later generation begins with data, so its first point has nothing to fall back on.
+  // Whether partitions may be behind. The first point of a later generation must be complete: that generation starts with data,
+  // and has no previous point to fall back on.
   const allowsLag =
     isVersionFinalized(parts.image(), VersionLevel.BUCKET_HISTORY) && (previous !== null || generation === 1)
   const isRequired = (topic: string): boolean =>
@@ -94,7 +98,7 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
   )
   const marked = cut.partitions.filter(({ topicId }) => kinds.get(topicId) !== null)
   const { copies, details } = await awaitCopies(parts, { ...cut, partitions: marked }, copiedCount, allowsLag)
-  // A partition without a leader has no mark, and keeps its last known end.
+  // A partition without a leader has no position in the cut, so it keeps its last known end offset.
   const ends = new Map(
     [...(previous?.partitions.map((copy) => ({ ...copy, ...copy.log })) ?? []), ...cut.partitions].map(
       (each) => [remoteLogKey(each.topicId, each.partition), each.endOffset],
@@ -149,7 +153,11 @@ export function completeToOf({ behind, timestampMs }: StoredPoint): number | nul
   return timeMs < 0 ? null : timeMs
 }
 
-/** @returns Null if nothing is behind. */
+/**
+ * Describes the partitions that are behind in a restore point.
+ *
+ * @returns Null if no partition is behind.
+ */
 export function describeLag({ behind }: StoredPoint, { topicsById }: ClusterImage): string | null {
   const [first, ...others] = behind.filter(({ cause }) => cause !== null)
   if (first === undefined) return null
@@ -158,7 +166,10 @@ export function describeLag({ behind }: StoredPoint, { topicsById }: ClusterImag
   return `Cannot complete a restore point: ${name} is behind (${first.cause})${more}. Points are stored, but group positions and linked transactions in them are older`
 }
 
-/** Positions first, so that none is ahead of its output. Other internal topics last, so that they cover what records refer to. */
+/**
+ * The order in which topics are cut. Group offsets come first, so that none is ahead of its consumer's output. Other internal
+ * topics come last, so that they cover everything that records refer to.
+ */
 function phasesOf({ topicsByName }: ClusterImage): string[][] {
   const names = [...topicsByName.keys()].filter((name) => name !== TRANSACTION_STATE_TOPIC)
   return [
@@ -168,7 +179,12 @@ function phasesOf({ topicsByName }: ClusterImage): string[][] {
   ]
 }
 
-/** @param cut - With the copied partitions only. @param count - Of the copied partitions, marked or not. */
+/**
+ * Polls the leaders until they have uploaded up to the cut.
+ *
+ * @param cut - Lists only the copied partitions.
+ * @param count - The number of copied partitions, including those that have no position in the cut.
+ */
 async function awaitCopies(
   parts: WriterParts,
   cut: Cut,
@@ -197,7 +213,7 @@ async function awaitCopies(
   const startMs = clock.monotonicMs()
   const intervalMs = config.remoteUploadDelayMs
   let pending = [...byLeader.keys()]
-  // Without `allowsLag` it ends because each leader reports a failure once an upload stops making progress.
+  // Without `allowsLag` the loop still ends, because a leader reports a failure once its upload stops making progress.
   for (let pauseMs = POLL_MS.first; pending.length > 0; pauseMs = Math.min(POLL_MS.max, 1.5 * pauseMs)) {
     await sleep(clock, pauseMs)
     if (!isWanted()) throw new CutError('the controller has changed')

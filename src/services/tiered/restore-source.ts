@@ -1,4 +1,4 @@
-/** Chooses the restore point, and the topics in it, that a restore request means. It changes nothing. */
+/** Selects the restore point, and the topics in it, for a restore request. It changes nothing. */
 import { groupBy } from '../../base/group-by.ts'
 import { Rejection } from '../../controller/operation.ts'
 import type { ObjectStore } from '../../env/object-store.ts'
@@ -20,7 +20,7 @@ const NAMED_MAX = 10
 type Request = RequestOf<'RestoreFromBucket'>
 
 export interface SavedCopy extends PartitionCopy {
-  /** Every record that was committed before this time is in it; -1 if there is no such time. */
+  /** The copy contains every record committed before this time; -1 if there is no such time. */
   readonly completeToMs: number
   readonly behind: BehindPartition | null
   /** The entries of a manifest that must be stored in place of a lost one. */
@@ -41,7 +41,7 @@ export interface RestoreSource extends RestorePointName {
   /** Whether the generation has records that this restore does not use. */
   readonly leavesNewer: boolean
   readonly image: ClusterImage
-  /** Empty in a point of a cluster below level 5. */
+  /** The default topic configs of the saved cluster. Empty if it was below feature level 5. */
   readonly topicDefaults: Configs
   /** All topics of the restore point. */
   readonly all: readonly SavedTopic[]
@@ -55,11 +55,12 @@ export interface Target {
 }
 
 /**
- * A whole cluster comes from the newest restore point of an earlier owner that has topics left to restore. Single topics come
- * from the newest point that has them all, which may be this cluster's own if they were deleted. A producer may have recreated a
- * deleted topic, so among its own points an earlier topic with records is preferred to a later one without.
+ * Selects the restore point for a request. A whole cluster comes from the newest restore point of an earlier owner that has
+ * topics left to restore. Single topics come from the newest point that has them all, which may be this cluster's own if they
+ * were deleted. A producer may have recreated a deleted topic, so among its own points an earlier topic with records is preferred
+ * to a later one without.
  *
- * @param before - Only earlier points of its generation count. @throws {Rejection | ObjectStoreError}
+ * @param before - If given, only earlier points of the same generation are considered. @throws {Rejection | ObjectStoreError}
  */
 export async function findSource(
   store: ObjectStore,
@@ -89,7 +90,7 @@ export async function findSource(
   }
   const notes: string[] = []
   const seen = new Set<number>()
-  /** An older point can show a restored topic without the objects by which it is recognized. */
+  /** Remember the topics found to be restored: an older point may list such a topic without the objects that identify it. */
   const restoredIds = new Set<string>()
   let withoutRecords = null as RestoreSource | null
   let withoutUserTopics: RestoreSource | null = null
@@ -108,7 +109,7 @@ export async function findSource(
     const mayHaveUsedIds = isOwn || (isOwner && isChosen && request.topics !== null)
     const source = { ...name, ...read, notes, isOwn, mayHaveUsedIds, leavesNewer: !isLast || hasNewer }
     if (request.topics === null) {
-      // It would bring back the users, ACLs and configs that were removed since.
+      // Reject a whole restore from the cluster's own point: it would bring back users, ACLs and configs that were removed since.
       if (isOwn && isChosen)
         throw new Rejection(
           'INVALID_REQUEST',
@@ -123,7 +124,8 @@ export async function findSource(
     } else {
       const wanted = new Set(request.topics)
       const topics = read.all.filter(({ saved }) => wanted.has(saved.name) && !isInternalTopic(saved.name))
-      // A copy under another name does not stand in for a deleted topic. Eras let the two share their objects.
+      // A topic restored under another name does not count as the deleted topic. The two can share objects, because each writes
+      // in its own era (writer epoch).
       const isInUse =
         isOwn && isVersionFinalized(current, VersionLevel.BUCKET_HISTORY) ? isUnderItsName : isRestored
       for (const { saved } of topics.filter(isInUse)) restoredIds.add(saved.id)
@@ -184,7 +186,10 @@ export async function listRemaining(
   return notes
 }
 
-/** Notes on the points that have more of the named topics than `source`, which the request did not choose. @throws {ObjectStoreError} */
+/**
+ * Notes on other restore points that have more data for the named topics than the automatically chosen `source`. @throws
+ * {ObjectStoreError}
+ */
 export async function listAlternatives(store: ObjectStore, source: RestoreSource): Promise<string[]> {
   const endOf = ({ copies }: SavedTopic): number => copies.reduce((sum, { log }) => sum + log.endOffset, 0)
   const open = new Map(source.topics.map((topic) => [topic.saved.name, topic]))
@@ -214,7 +219,10 @@ function hasRecords({ copies }: SavedTopic): boolean {
   return copies.some(({ log }) => log.sizeBytes > 0)
 }
 
-/** The names under which `later` has another topic, without records. Both lists have the same names in the same order. */
+/**
+ * The topic names for which `earlier` has records, while `later` has a different, empty topic. Both lists have the same names in
+ * the same order.
+ */
 function findReplaced(earlier: readonly SavedTopic[], later: readonly SavedTopic[]): string[] {
   return earlier
     .filter(

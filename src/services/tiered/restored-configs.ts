@@ -1,4 +1,7 @@
-/** The configs of the topics of a restore from the bucket. Retention deletes from the bucket too, so a limit applies only if it is known to be the original's. */
+/**
+ * Decides the configs of topics that are restored from the bucket. Retention also deletes from the bucket, so a retention limit
+ * is applied only if it is known to be the original topic's.
+ */
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import { replicationFactorOf } from '../../controller/bucket-restore.ts'
@@ -37,7 +40,7 @@ export async function planConfigs(
   { image, config, nowMs }: ConfigTarget,
 ): Promise<{ readonly configs: ReadonlyMap<string, Configs>; readonly notes: readonly string[] }> {
   const clusterWide = configsOf(source.image, { type: BROKER_RESOURCE, name: ALL_BROKERS })
-  // A whole cluster comes with its cluster-wide configs.
+  // Restoring a whole cluster also restores its cluster-wide configs.
   const defaults = effectiveConfigs(
     brokerLayers(image, config.nodeId, config.given).map((layer) =>
       request.topics === null && layer.source === 'dynamic default broker'
@@ -46,7 +49,7 @@ export async function planConfigs(
     ),
   )
   const inherited = { ...clusterDefaults(clusterWide), ...source.topicDefaults }
-  // A dedicated controller may have another settings file than the brokers.
+  // Defaults recorded by a dedicated controller are not certain, because its settings file may differ from the brokers'.
   const certain = source.image.dedicatedControllers.length > 0 ? clusterDefaults(clusterWide) : inherited
   const reliable =
     image.dedicatedControllers.length > 0
@@ -62,7 +65,8 @@ export async function planConfigs(
       acceptConfigs({ own, inherited: values }, replicationFactorOf(topic.saved, request))
     if (isInternalTopic(name)) return { id, configs: accept({}).own, notes: [] }
     const configs = withInherited(accept({ ...inherited, ...policyShownBy(topic), ...certain }), reliable)
-    // They come from one node's settings, and the target's contradict them.
+    // The inherited limits that are stricter than the target's defaults. They came from only one node's settings, so they are not
+    // treated as certain.
     const stricter = stricterInherited(configs, own, defaults)
     const isKnown = (key: string): boolean => key in own || (key in certain && !stricter.includes(key))
     const extent = {
@@ -87,7 +91,7 @@ export async function planConfigs(
   }
 }
 
-/** Only tiered and compacted topics have a copy, and none is both. */
+/** Infers `cleanup.policy` from the kind of copy. Only tiered and compacted topics have a copy, and no topic is both. */
 function policyShownBy({ copies }: SavedTopic): Configs {
   const copy = copies.find(({ log }) => log.sizeBytes > 0)
   return copy === undefined ? {} : { 'cleanup.policy': copy.log.isTiered ? 'delete' : 'compact' }

@@ -1,6 +1,6 @@
 /**
  * Serves RestoreFromBucket on the active controller: checks the request, takes the bucket over unless this cluster owns it, and
- * commits the topics. A request that is refused leaves the bucket to its owner, and so does a rehearsal.
+ * commits the topics. A rejected request or a rehearsal (a read-only trial restore) does not change the bucket's owner.
  */
 import { pushAll } from '../../base/arrays.ts'
 import { sleep } from '../../base/wait.ts'
@@ -113,10 +113,10 @@ export class Restorer {
     const isProbe = request.validateOnly && request.withSchemas
     if (!isOwner && !request.isRehearsal && !request.isForced && !isProbe) await this.#checkStopped(owner)
     if (!request.validateOnly && (!isOwner || (request.isForced && !source.isOwn))) {
-      // An earlier attempt may have taken the bucket without waiting for the previous owner's lease.
+      // Wait out the previous owner's lease, because an earlier attempt may have taken the bucket without waiting.
       if (isOwner) await sleep(clock, silenceMsFor(await readHeartbeat(bucket.store)))
       else await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
-      // The previous owner may have stored a newer restore point, and deleted what the older one used.
+      // Choose again: the previous owner may have stored a newer restore point, and deleted objects of the older one.
       const checked = source
       source = await choose(source)
       if (source !== checked) plan = await this.#plan(source, request)
@@ -188,7 +188,7 @@ export class Restorer {
       refuse('this cluster has tiered topics in another bucket. Restore into a new cluster')
   }
 
-  /** From this record on, the cluster never writes to the bucket, whatever its credentials allow. */
+  /** Commits the record that makes this cluster a rehearsal. From then on it never writes to the bucket, whatever its credentials allow. */
   async #beginRehearsal(): Promise<void> {
     const { controller, keeper, random } = this.#parts
     const from = controller.image.bucketClaim
@@ -207,7 +207,7 @@ export class Restorer {
       nowMs: clock.wallTimeMs(),
     })
     const positions = await this.#readPositions(source, request)
-    // A restore beside the original topics must not reconfigure the groups that read them.
+    // A restore next to the original topics must not reconfigure the groups that read the originals.
     const positioned =
       request.prefix === '' && !source.isOwn ? [...positions.positions, ...positions.queues] : []
     const withheldUsers =

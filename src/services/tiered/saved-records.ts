@@ -8,7 +8,11 @@ import type { Manifests } from './store/manifests.ts'
 import { batchesIn, blocksOf } from './store/remote-lookup.ts'
 import type { CopyRange } from './store/remote-lookup.ts'
 
-/** Batch by batch. @throws {ObjectStoreError} */
+/**
+ * Yields the records of a copy, one batch at a time.
+ *
+ * @throws {ObjectStoreError}
+ */
 export async function* readSavedRecords(
   manifests: Manifests,
   log: CopyRange,

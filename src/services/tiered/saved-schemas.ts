@@ -16,7 +16,7 @@ import type { Manifests } from './store/manifests.ts'
 import { unlessLost } from './store/object-format.ts'
 import type { CopyRange } from './store/remote-lookup.ts'
 
-/** Of each topic. */
+/** How many partitions and batches of each topic are sampled for schema IDs. */
 const SAMPLE = { partitionCount: 8, batchCount: 16 }
 
 /** @returns JSON: versions as a registry exports them. @throws {Rejection | ObjectStoreError} */
@@ -44,7 +44,7 @@ export async function readSavedSchemas(
     }
   }
   const known = new Set(versions.map(({ id }) => id))
-  // The restore itself reports lost records.
+  // Ignore lost objects here; the restore itself reports them.
   if (known.size > 0)
     await mapConcurrently(sampled, SAMPLE.partitionCount, (copy) => unlessLost(sample(copy)))
   const names = new Set(topics.map(({ saved }) => saved.name))

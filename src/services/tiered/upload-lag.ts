@@ -5,7 +5,7 @@ const SAMPLES_MAX = 32
 
 export class UploadLag {
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  /** Ascending: the records below `endOffset` were committed no earlier than about `atMs`. */
+  /** Samples in ascending order. The records that a sample adds, up to `endOffset`, were committed at about `atMs` or later. */
   #samples: { endOffset: number; readonly atMs: number }[] = []
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {

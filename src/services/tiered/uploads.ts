@@ -26,18 +26,24 @@ import type { UploaderPorts } from './partition-uploader.ts'
 import type { RemoteProblems } from './problems.ts'
 
 const STEPS_MAX = 16
-/** Partitions with a backlog leave the other turns to the rest. */
+/** The most concurrent upload steps for partitions with a backlog. The remaining slots stay free for other partitions. */
 const BACKLOG_STEPS_MAX = 12
 const BACKLOG_BYTES = 2 ** 20
 /** Objects above this size are uploaded in one of a few lanes, which bounds their memory. */
 const SMALL_OBJECT_BYTES = 2 ** 21
 const LANE_COUNT = 3
-/** The reads of one object, which end in part of a batch. Reusing them halves an uploading leader's garbage collection. */
+/**
+ * The size of the buffer pool: enough for the reads of one object, each of which may end in a partial batch. Reusing the buffers
+ * halves an uploading leader's garbage collection.
+ */
 const FREE_BYTES_MAX = 1.25 * OBJECT_BYTES
 const BACKOFF = { initialMs: 100, maxMs: 5000 }
 /** A cut is abandoned when one of its uploads has failed for this long, because its marks block compaction. */
 const FAILING_MS_MAX = 20_000
-/** Bounds on a response to a poll. What does not fit is reported as unknown, or found by the daily listing. */
+/**
+ * The limits on a PollUploads response. Producers that do not fit are reported as unknown, and replaced objects that do not fit
+ * are found by the daily listing.
+ */
 const PRODUCERS_MAX = 100_000
 const REPLACED_MAX = 50_000
 
@@ -53,7 +59,7 @@ export interface UploadsParts extends Pick<UploaderPorts, 'commit' | 'nowMs' | '
 
 interface Task {
   readonly uploader: PartitionUploader
-  /** The newest mark, until the uploader has finished with the previous one. */
+  /** The mark of the newest cut. It waits here until the uploader has finished with the previous mark. */
   nextMark: Mark | null
   /** The stable offset of the uploader's last mark. */
   markedOffset: number
@@ -78,7 +84,7 @@ export class Uploads {
   readonly #waiting = new Set<Task>()
   /** The newest cut that marked a partition here. */
   #cut: { readonly id: string; readonly tasks: Task[] } | null = null
-  /** By directory. */
+  /** The names of replaced objects that have not been reported to the controller yet, by directory. */
   #replaced = new Map<string, string[]>()
   #replacedCount = 0
   #activeCount = 0
@@ -113,7 +119,7 @@ export class Uploads {
     return this.#tasks.get(partition)?.uploader.lag.ageMs ?? 0
   }
 
-  /** Looks at every partition. Call it periodically. */
+  /** Checks every led partition for upload work. Call it periodically. */
   review(): void {
     for (const [partition, task] of this.#tasks) {
       if (task.uploader.isLeading) continue
@@ -138,7 +144,7 @@ export class Uploads {
     }
     const task = this.#taskOf(partition)
     const { marked } = task.uploader
-    // The copy of a compacted log would start over with each new mark, and a large one would never finish.
+    // Let a compacted log finish its current mark first. If its copy started over with each new mark, a large one would never finish.
     const continues =
       kind === 'compacted' && marked?.copy === null && marked.mark.isValid && task.failure === null
     if (continues) task.nextMark?.release()
@@ -197,7 +203,7 @@ export class Uploads {
     this.#isStopped = true
   }
 
-  /** Why a partition will not reach its mark. */
+  /** Why a partition's upload will not reach its mark, or null if it still can. */
   #findFailure({ uploader, failure, nextMark }: Task): string | null {
     const { marked, partition } = uploader
     const name = `${partition.topic}-${partition.index}`
@@ -259,7 +265,7 @@ export class Uploads {
     task.uploader.marked = task.nextMark = null
   }
 
-  /** Marks stop compaction, so they are renewed only while their upload can proceed. */
+  /** Advances and renews a task's marks. A mark blocks compaction, so it is renewed only while its upload can proceed. */
   #updateMarks(task: Task): void {
     const { uploader, nextMark } = task
     if (uploader.marked?.copy === null && !uploader.marked.mark.isValid) {
@@ -280,7 +286,7 @@ export class Uploads {
   #consider(task: Task): void {
     const { uploader } = task
     this.#updateMarks(task)
-    // Also samples the lag, so it runs even if the task cannot.
+    // Call `findStep` even if the task cannot run now, because it also samples the upload lag.
     const hasStep = uploader.isLeading && uploader.findStep() !== null
     if (task.isActive) return
     if (!hasStep) task.failure = null
@@ -296,7 +302,7 @@ export class Uploads {
       const isBacklog = isLeading && hasBacklog(task)
       if (isBacklog && this.#backlogCount >= BACKLOG_STEPS_MAX) continue
       this.#waiting.delete(task)
-      // A rehearsal only finishes the loading of its logs.
+      // A rehearsal cluster never uploads. Its only step is to finish loading restored logs.
       const step =
         isLeading && (isOwned || partition.remoteLog?.isLoading === true) ? task.uploader.findStep() : null
       if (step !== null) this.#run(task, step, isBacklog).catch(this.#parts.onDefect)
@@ -313,7 +319,7 @@ export class Uploads {
     this.#backlogCount += Number(isBacklog)
     try {
       await step().catch((error: unknown) => {
-        // A trim has overtaken the step. The next one continues from the new start offset.
+        // Ignore a failure caused by a concurrent trim of the log. The next step continues from the new start offset.
         if (partition.startOffset === startOffset || !isEffectOfTrim(error)) throw error
       })
       task.failure = null
@@ -344,7 +350,7 @@ export class Uploads {
   async #upload(partition: Partition, names: ObjectNames, range: UploadRange): Promise<UploadedSegment> {
     const { bucket, nowMs } = this.#parts
     const { log } = partition
-    // A little that is due does not queue behind the backlog of another partition.
+    // Small uploads are urgent, so that they do not queue behind another partition's backlog.
     const isUrgent =
       log.export.bytesFrom(range.startOffset) < BACKLOG_BYTES && !hasMissedCut(this.#tasks.get(partition))
     const admit = (bytes: number): Promise<void> => this.#pacer.admit(bytes, isUrgent)
@@ -371,7 +377,10 @@ export class Uploads {
   }
 }
 
-/** The records or their file are gone, or the controller has a later end offset of the copy. */
+/**
+ * Whether a concurrent trim can explain the error: the records or their file are gone, or the controller has a later end offset
+ * for the copy.
+ */
 function isEffectOfTrim(error: unknown): boolean {
   if (error instanceof CommitError) return error.error === 'INVALID_UPDATE_VERSION'
   if (error instanceof FileError) return error.code === 'FILE_NOT_FOUND' || error.code === 'FILE_CLOSED'
@@ -382,7 +391,7 @@ function hasMissedCut(task: Task | undefined): boolean {
   const marked = task?.uploader.marked
   if (task === undefined || marked?.copy !== null) return false
   const { remoteLog, log } = task.uploader.partition
-  // The end of a compacted log's copy also goes back when it starts over.
+  // Offsets cannot tell for a compacted log, because its copy's end offset goes back when the copy starts over.
   if (log.config.isCompacted) return task.nextMark !== null
   return Math.max(remoteLog?.endOffset ?? 0, log.logStartOffset) < marked.previousOffset
 }

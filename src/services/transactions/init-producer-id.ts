@@ -1,8 +1,8 @@
 /**
  * InitProducerId (API key 22): gives an idempotent producer an id that no producer ever had (KIP-98).
  *
- * Every call gives a new id with epoch 0, also one that asks to bump the epoch of its old id (KIP-360): the ids of
- * producers without a transactional id are not kept anywhere, and a fresh id serves the same end.
+ * Without a transactional ID, every call returns a new producer ID with epoch 0, even a request to bump the epoch (KIP-360). Such
+ * IDs are not stored anywhere, and a new ID has the same effect.
  *
  * With a transactional id, the coordinator of that id responds.
  */

@@ -18,7 +18,7 @@ import { errorByCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 
 const BACKOFF: BackoffOptions = { initialMs: 20, maxMs: 1000 }
-/** About half a minute of failures, which is longer than a failover takes. */
+/** The attempt at which a warning is logged: after about half a minute of failures, which is longer than a failover takes. */
 const WARNING_ATTEMPT = 40
 
 export interface DeliveryPorts {
@@ -42,7 +42,7 @@ interface Target {
 export class MarkerDelivery {
   readonly #ports: DeliveryPorts
   readonly #transaction: Transaction
-  /** Created by the first retry, which most deliveries never need. */
+  /** Cancels the pauses between retries. Created by the first retry, because most deliveries need none. */
   #retries: AbortController | null = null
   #isCancelled = false
 
@@ -80,11 +80,12 @@ export class MarkerDelivery {
     }
   }
 
-  /** Leaves out the partitions of deleted topics. */
+  /** Groups the partitions by leader, and omits those of deleted topics. */
   #groupByLeader(targets: readonly Target[]): Map<number | null, Target[]> {
     const { image, shardIndex, coordinatorEpoch } = this.#ports
     const { topicsByName } = image()
-    // An image from before this coordinator's election may lack a topic that its predecessor knew.
+    // A missing topic counts as deleted only if the image includes this coordinator's election. An older image may lack a topic
+    // that the previous coordinator knew.
     const knownEpoch = topicsByName.get(TRANSACTION_STATE_TOPIC)?.partitions[shardIndex]?.leaderEpoch ?? -1
     const stateOf = ({ topic, partition }: Target): PartitionImage | undefined =>
       topicsByName.get(topic)?.partitions[partition]
@@ -139,7 +140,10 @@ export class MarkerDelivery {
   }
 }
 
-/** A partition that has seen a later epoch of the producer has ended this transaction, and will never accept the marker. */
+/**
+ * Whether a marker needs no retry. INVALID_PRODUCER_EPOCH counts too: a partition that has seen a later producer epoch has
+ * already ended this transaction.
+ */
 function isSettled(error: ErrorName): boolean {
   return error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH'
 }

@@ -63,7 +63,7 @@ async function writeMarker(
   if (typeof partition === 'string') return partition
   if (partition.isUnderMinIsr) return 'NOT_ENOUGH_REPLICAS'
   if (topic === CONSUMER_OFFSETS_TOPIC) {
-    // The group coordinator is the only writer of its log.
+    // Write the marker through the group coordinator, which is the only writer of its log.
     const shard = groups.shardAt(index)
     if (typeof shard === 'string') return 'NOT_LEADER_OR_FOLLOWER'
     const error = await errorOf(shard.writeMarker(marker))
@@ -73,7 +73,7 @@ async function writeMarker(
   }
   if (isInternalIn(image(), topic)) return 'INVALID_TOPIC_EXCEPTION'
   const refusal = partition.findRefusal(MARKER)
-  // An earlier copy of the marker counts only once it is committed.
+  // The partition needs no new marker, but a marker written earlier counts only once it is committed.
   if (partition.omitsMarker(producerId))
     return refusal !== null || partition.isFullyReplicated ? 'NONE' : 'NOT_ENOUGH_REPLICAS'
   if (refusal !== null) return refusal.error

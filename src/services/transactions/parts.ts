@@ -1,11 +1,11 @@
-/** What the handlers of transactions may use. */
+/** The transaction service's components that its request handlers may use. */
 import type { StateKind } from '../../broker/limits/ledger.ts'
 import type { TransactionCoordination } from './transaction-coordination.ts'
 import type { GroupServices } from '../groups/parts.ts'
 
 export interface TransactionParts {
   readonly transactions: TransactionCoordination
-  /** By transactional ID. */
+  /** The kind of retained state under which transactions are accounted, keyed by transactional ID. */
   readonly transactionKind: StateKind<string>
 }
 

@@ -54,7 +54,7 @@ export const transactionService: ServiceDefinition<
       stateKinds: [kind],
       metrics: () => transactionFamilies(transactions),
       connect({ limits: { state } }) {
-        // A partition leader can add partitions for the producer, and does not say who that is.
+        // A partition leader can add partitions on a producer's behalf without naming the user, so charge the ID's last writer.
         transactions.growth = {
           isAllowed: (id) => state.findLimit(state.lastWriterOf(kind, id), kind, id, false) === null,
           measure: (id) => state.charge(state.lastWriterOf(kind, id), kind, id),

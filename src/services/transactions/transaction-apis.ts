@@ -96,7 +96,7 @@ export const transactionApis: ApiDeclarations<TransactionApi, TransactionService
     authorize: transactionRules.AddPartitionsToTxn,
     handle: handleAddPartitionsToTxn,
     pipelining: 'none',
-    // The coordinator charges the partitions, also those that a Produce adds.
+    // The coordinator accounts for the partitions' memory itself, including partitions that a Produce adds.
     limits: BY_REQUEST,
     retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
     isReadOnly: false,

@@ -38,7 +38,7 @@ import type {
 import type { RetentionParts } from '../../broker/retention-port.ts'
 import { handleAddPartitionsToTxn } from './transaction-requests.ts'
 
-/** From a partition leader. It can wait for markers, which therefore have another connection. */
+/** A partition leader's AddPartitionsToTxn call to the coordinator. It can wait for markers, so markers use a separate connection. */
 export const ADD_PARTITIONS: PeerCall<'AddPartitionsToTxn', TransactionServices> = {
   api: 'AddPartitionsToTxn',
   connection: 'verification',
@@ -47,7 +47,10 @@ export const ADD_PARTITIONS: PeerCall<'AddPartitionsToTxn', TransactionServices>
   handle: handleAddPartitionsToTxn,
 }
 
-/** A log can be reopened without a metadata change, and its transactions must end even if no client asks for them. */
+/**
+ * How often the shards are checked, in ms. A log can be reopened without a metadata change, and its transactions must end even if
+ * no client request arrives.
+ */
 const REFRESH_MS = 5000
 const ID_BYTES_MAX = 32_767
 const BATCH_BYTES_MAX = 8_388_608
@@ -83,7 +86,7 @@ export class TransactionCoordination {
       image,
       partitions,
       writeTimeoutMs: WRITE_TIMEOUT_MS,
-      // A producer is blocked during each of these writes.
+      // Write without a batching delay, because a producer is blocked during each write.
       roundMs: 0,
       createShard: (shardIndex, write, coordinatorEpoch, read) => {
         const delivery: DeliveryPorts = {
@@ -109,7 +112,10 @@ export class TransactionCoordination {
     })
   }
 
-  /** False while a broker of a release that would serve aborted records can still be in the cluster. */
+  /**
+   * Whether transactions are enabled. False while the cluster may still contain a broker of an older release, which would serve
+   * aborted records.
+   */
   get isEnabled(): boolean {
     return isVersionFinalized(this.#parts.image(), VersionLevel.TRANSACTIONS)
   }
@@ -153,7 +159,7 @@ export class TransactionCoordination {
     return this.#coordinators.shards()
   }
 
-  /** As the coordinator: adds all of the partitions or none, or verifies each. */
+  /** Handles AddPartitionsToTxn on the coordinator. Adds all partitions or none; for a verify-only request, checks each partition. */
   async addPartitions(request: PartitionsRequest): Promise<PartitionsResult> {
     const { transactionalId, topics } = request
     const { topicsByName } = this.#parts.image()
@@ -179,7 +185,7 @@ export class TransactionCoordination {
     )
   }
 
-  /** As a partition leader. */
+  /** Creates the verifier with which a partition leader checks a producer's writes with the coordinator. */
   verifier(writer: TransactionalWriter): PartitionVerifier {
     return new PartitionVerifier((request) => this.#callCoordinator(request), writer)
   }

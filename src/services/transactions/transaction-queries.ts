@@ -1,4 +1,4 @@
-/** What tools read about transactions (KIP-664): DescribeProducers (61), DescribeTransactions (65) and ListTransactions (66). */
+/** The admin queries about transactions (KIP-664): DescribeProducers (61), DescribeTransactions (65) and ListTransactions (66). */
 import { sleep } from '../../base/wait.ts'
 import { SubscriptionPattern } from '../groups/state/subscription-pattern.ts'
 import { TRANSACTION_STATES } from './state/transaction-record.ts'
@@ -24,7 +24,7 @@ export function handleDescribeProducers(
   { partitions }: TransactionServices,
   request: RequestOf<'DescribeProducers'>,
 ): ResponseInputOf<'DescribeProducers'> {
-  // Each partition once, so that a small request cannot cause a huge response.
+  // Deduplicate the partitions, so that a small request cannot cause a huge response.
   const requested = partitionSets(
     request.topics.map(({ name, partitionIndexes }) => ({ name, partitions: partitionIndexes })),
   )

@@ -15,7 +15,7 @@ const FENCED_ERROR_VERSION = 2
 export const BATCHED_ADD_VERSION = 4
 /** The first version of EndTxn and TxnOffsetCommit that follows the protocol of KIP-890. */
 const EPOCH_BUMP_VERSION = 5
-/** Versions of TxnOffsetCommit. */
+/** The first TxnOffsetCommit versions that support COORDINATOR_LOAD_IN_PROGRESS and TRANSACTION_ABORTABLE. */
 const LOADING_ERROR_VERSION = 2
 const ABORTABLE_ERROR_VERSION = 4
 
@@ -49,7 +49,7 @@ export async function handleAddOffsetsToTxn(
   { apiVersion }: RequestContext,
 ): Promise<ResponseInputOf<'AddOffsetsToTxn'>> {
   const { transactionalId, groupId } = request
-  // A producer sends this before it looks for the group's coordinator.
+  // The offsets topic may not exist yet, because a producer sends this request before it looks up the group's coordinator.
   await groups.ensureTopic()
   const index = groups.partitionOf(groupId)
   if (index === null) return { errorCode: errorCode('COORDINATOR_NOT_AVAILABLE') }

@@ -1,14 +1,13 @@
 /**
- * The groups of a shard, of both protocols: made by records of the log or by a first join, found by name, gone when the log
- * has nothing of them any more.
+ * The groups of a shard, of both protocols, by group ID. A group is created by a replayed record or by its first join, and is
+ * dropped when the log has no record of it any more.
  *
- * A group is of one kind at a time. While it has members, it becomes one of the other kind in one batch of
- * records (consumer/conversion.ts). Once it is empty, members of the other one may join under its name; then
- * a group of each kind has it for a while, of which one is empty, and what the log has of that one is removed
- * by housekeeping.ts, not at once: until the new group is in the log, the old one records since when the
- * group has had no consumer (docs/development/faults.md G7).
+ * A group with members converts to the other protocol in one batch of records (consumer/conversion.ts). If a group is empty,
+ * members of the other protocol may join under its ID. Two groups then share that ID for a while. The empty group's records are
+ * removed later, by housekeeping.ts: until the new group is in the log, they record since when the group has had no consumer
+ * (docs/development/faults.md G7).
  *
- * Invariant: of two groups of one name, at most one has members.
+ * Invariant: if two groups share an ID, at most one has members.
  */
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { CoordinatorRecord } from './records/coordinator-record.ts'
@@ -25,12 +24,12 @@ import { PatternResolver } from './consumer/pattern-resolver.ts'
 export type GroupRecord = Exclude<CoordinatorRecord, { kind: 'OffsetCommit' } | ShareRecord>
 
 /**
- * Groups of one shard. Each takes some kilobytes when it is empty, so that clients that make up names could fill the memory;
- * 50 shards of as many groups are a million.
+ * The most groups in one shard, which makes a million across 50 shards. Even an empty group takes a few kilobytes, so clients
+ * that invent group IDs could otherwise exhaust memory.
  */
 export const GROUPS_MAX = 20_000
 
-/** How long an id that was given out before a group was upgraded is good, in ms: its owner comes back at once if at all. */
+/** How long a member ID that was issued before a group's upgrade stays valid, in ms. Its client rejoins at once, if at all. */
 const NEWCOMER_MS = 60_000
 
 export class GroupRegistry {
@@ -48,13 +47,13 @@ export class GroupRegistry {
     return this.#classic.size + this.#consumer.size >= GROUPS_MAX
   }
 
-  /** Names, each once. */
+  /** The IDs of all groups, without duplicates. */
   *groupIds(): IterableIterator<string> {
     yield* this.#classic.keys()
     for (const groupId of this.#consumer.keys()) if (!this.#classic.has(groupId)) yield groupId
   }
 
-  /** The group of that name: of two, the one with members, or else the one that was the last to have some. */
+  /** Finds a group. If two share the ID, returns the group with members, or else the group that became empty last. */
   find(groupId: string): ClassicGroup | ConsumerGroup | null {
     const classic = this.#classic.get(groupId)
     const consumer = this.#consumer.get(groupId)
@@ -77,7 +76,7 @@ export class GroupRegistry {
     return this.#consumer.get(groupId) ?? null
   }
 
-  /** The classic group of that name, made if need be. */
+  /** Returns the classic group with this ID, creating it if necessary. */
   obtainClassic(groupId: string): ClassicGroup {
     let group = this.#classic.get(groupId)
     if (group === undefined) {
@@ -87,7 +86,7 @@ export class GroupRegistry {
     return group
   }
 
-  /** The group of the consumer protocol of that name, made if need be. */
+  /** Returns the consumer-protocol group with this ID, creating it if necessary. */
   obtainConsumer(groupId: string): ConsumerGroup {
     let group = this.#consumer.get(groupId)
     if (group === undefined) {
@@ -101,8 +100,8 @@ export class GroupRegistry {
   }
 
   /**
-   * The records that make a group of the consumer protocol of a classic one that has members, or why that cannot be, for people.
-   * Once they are replayed, `endClassic` has to be called in the same turn.
+   * Returns the records that convert a non-empty classic group to the consumer protocol, or a human-readable reason why it cannot
+   * be converted. Once the records are replayed, call `endClassic` in the same turn.
    */
   upgradeRecords(groupId: string): CoordinatorRecord[] | string {
     const epochMin = this.#consumer.get(groupId)?.state.epoch ?? 0
@@ -110,7 +109,10 @@ export class GroupRegistry {
     return upgradeRecords(groupId, this.#classic.get(groupId)!.present, epochMin, now)
   }
 
-  /** The classic group has become one of the consumer protocol: those who wait in it are sent there. */
+  /**
+   * Closes a classic group that was converted to the consumer protocol. Its waiting members are told to rejoin, and the new group
+   * accepts their IDs.
+   */
   endClassic(groupId: string): void {
     const classic = this.#classic.get(groupId)!
     const { classic: members } = this.#consumer.get(groupId)!
@@ -145,14 +147,14 @@ export class GroupRegistry {
     group.close()
   }
 
-  /** The records that remove both groups of that name from the log. */
+  /** The tombstones of both the classic and the consumer-protocol group with this ID. */
   tombstones(groupId: string): CoordinatorRecord[] {
     const classic = this.#classic.get(groupId)?.tombstones() ?? []
     const consumer = this.#consumer.get(groupId)?.tombstones() ?? []
     return [...classic, ...consumer]
   }
 
-  /** The records that remove the empty group of two, once the other one is in the log. */
+  /** If two groups share an ID, returns the tombstones of the empty group, once the other group is in the log. */
   shadowTombstones(groupId: string): CoordinatorRecord[] {
     const classic = this.#classic.get(groupId)
     const consumer = this.#consumer.get(groupId)
@@ -166,7 +168,7 @@ export class GroupRegistry {
     for (const group of this.#consumer.values()) group.loaded()
   }
 
-  /** Topics of these names came, went or have more partitions. */
+  /** Notifies the groups that these topics were created, deleted or given more partitions. */
   topicsChanged(names: ReadonlySet<string>): void {
     this.#patterns.topicsChanged(names)
     for (const group of this.#consumer.values()) group.topicsChanged(names)
@@ -195,7 +197,7 @@ export class GroupRegistry {
 
   #replayConsumer(record: ConsumerGroupRecord): void {
     const { groupId } = record.key
-    // What removes something of a group that is not there has nothing to remove.
+    // Ignore a tombstone for a group that does not exist.
     if (record.value === null && !this.#consumer.has(groupId)) return
     this.obtainConsumer(groupId).replay(record)
     if (record.value === null) this.dropConsumer(groupId)

@@ -1,19 +1,19 @@
 /**
  * The state machine of one partition of `__consumer_offsets`, in one leader epoch: groups of all types and committed
- * offsets. One method for each request, about one group; requests about several are the handlers' to take apart.
+ * offsets. Each method handles one request for one group. The API handlers split requests that name several groups.
  *
  * Invariants (docs/development/faults.md):
- * - State changes by `replay` alone, of the log and of what is written alike.
+ * - Only `replay` changes the state, both while loading the log and for new writes.
  * - G3: a member's request is rejected unless the sender is a member of the current generation or epoch.
  * - G4, G5: a response that reveals state, or confirms a write, is sent when all earlier writes are
  *   committed. A plain rejection of a member is sent at once.
  * - G9: fetched offsets, descriptions, lists, and the reasons why a deletion is refused pass the read barrier.
  *
- * Methods of members (join to leave, heartbeats) turn failures of the log into error responses themselves.
+ * The membership methods (join, sync, heartbeat, leave) turn failures of the log into error responses themselves.
  * All others reject with CoordinatorFailure, whose `error` is for the whole request.
  *
- * A classic group that a member of the consumer protocol joins becomes one of that protocol, and goes back when the last such
- * member is gone, as `group.consumer.migration.policy` allows. In between its classic members are that group's. Offsets stay.
+ * If `group.consumer.migration.policy` allows it, a classic group is upgraded when a consumer-protocol member joins, and
+ * downgraded when the last such member leaves. Its classic members and its offsets are kept.
  */
 import { pushAll } from '../../../base/arrays.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
@@ -44,26 +44,26 @@ import type { VisibleTopics } from './consumer/pattern-visibility.ts'
 import { GROUP_BYTES, GroupSizes } from './group-sizes.ts'
 import { hasCopies } from '../../../metadata/mirrored-topics.ts'
 
-/** Who sent a request. */
+/** The sender of a request. */
 export interface GroupClient {
   /** Version of the request. */
   readonly apiVersion: number
-  /** As it names itself; empty if it does not. */
+  /** The client ID, or empty if the client sent none. */
   readonly clientId: string
-  /** Its address, for descriptions. */
+  /** The client's address, shown in group descriptions. */
   readonly clientHost: string
-  /** Absent: all topics. */
+  /** The topics that the client may describe; absent if it may describe all. */
   readonly visibleTopics?: VisibleTopics
 }
 
 /** The part of an OffsetFetch request for one group, in the form of v8. */
 export interface OffsetQuery {
   readonly groupId: string
-  /** Of a member of the consumer protocol, else null. */
+  /** The member ID of a consumer-protocol member; null for other clients. */
   readonly memberId: string | null
-  /** Of such a member, else -1. */
+  /** The member epoch of a consumer-protocol member; -1 for other clients. */
   readonly memberEpoch: number
-  /** Null: all that the group has offsets of. */
+  /** The topics to fetch; null for all topics in which the group has offsets. */
   readonly topics: readonly FetchTopic[] | null
 }
 
@@ -78,7 +78,7 @@ const FETCH_BY_ID_VERSION = 10
 const COMMIT_GROUP_NOT_FOUND_VERSION = 9
 /** The first DescribeGroups version that gets GROUP_ID_NOT_FOUND. Earlier versions get a group in state Dead. */
 const DESCRIBE_GROUP_NOT_FOUND_VERSION = 6
-/** First version of LeaveGroup in which several may leave at once (KIP-345). */
+/** The first LeaveGroup version that can remove several members at once (KIP-345). */
 const LEAVE_MANY_VERSION = 3
 /** The value of the authorized operations when the client did not request them. */
 const OPERATIONS_NOT_ASKED = -2_147_483_648
@@ -105,7 +105,7 @@ export class GroupShard {
 
   constructor(given: GroupContext) {
     this.#time = new RetentionClock(given.clock)
-    // The time at which a group became empty starts the retention of its offsets, too.
+    // Groups use the retention clock for timestamps, because the time at which a group became empty starts the retention of its offsets.
     const context = { ...given, clock: this.#time.stampingClock() }
     this.#context = context
     this.#groups = new GroupRegistry(context)
@@ -140,7 +140,7 @@ export class GroupShard {
     return this.#sizes.groupIds()
   }
 
-  /** Whether the offsets take over three quarters of what a shard may hold. */
+  /** Whether the offsets use more than three quarters of the shard's memory limit. */
   get isCrowded(): boolean {
     return this.#offsets.bytes > OFFSETS_BYTES_MAX * 0.75
   }
@@ -157,20 +157,20 @@ export class GroupShard {
     this.shareGroups.close()
   }
 
-  /** Topics were created, deleted or given more partitions. To be called with each change of the image, once it is in effect. */
+  /** Handles topics that were created, deleted or given more partitions. Call it after each metadata change has taken effect. */
   topicsChanged(delta: ImageDelta): void {
     const names = findTopicChanges(delta)
     if (names.size > 0) this.#groups.topicsChanged(names)
     if (delta.deletedTopics.length > 0) this.shareGroups.removeDeletedTopics()
   }
 
-  /** All groups as they stand, for metrics: changes that are not committed yet are among it. */
+  /** All groups, for metrics. Their state includes changes that are not committed yet. */
   *groups(): IterableIterator<Group | ShareGroup> {
     yield* this.shareGroups.all()
     for (const groupId of this.#groups.groupIds()) yield this.#groups.find(groupId)!
   }
 
-  /** All committed offsets as they stand, for metrics, likewise. */
+  /** The offsets of all groups, for metrics. They include writes that are not committed to the log yet. */
   committedOffsets(): IterableIterator<CommittedPlace> {
     return this.#offsets.places(this.#context.image())
   }
@@ -191,7 +191,7 @@ export class GroupShard {
       if (answer !== null) return answer
     }
     const isNew = groups.findClassic(groupId) === null
-    // An id is given by a group: who has one takes this for a group that was here and is gone.
+    // Only a group issues member IDs, so a request with an ID refers to a group that no longer exists.
     if (isNew && memberId !== '') return refuse('UNKNOWN_MEMBER_ID')
     if (isNew && groups.isFull) return refuse(this.#reportFull(groupId))
     const answer = groups.obtainClassic(groupId).join(request, client)
@@ -251,7 +251,7 @@ export class GroupShard {
     if (this.shareGroups.find(groupId) !== null)
       return consumerFault('GROUP_ID_NOT_FOUND', 'Cannot accept the heartbeat: the group is a share group')
     if (isNew && memberEpoch !== JOIN_EPOCH) {
-      // Java's consumer joins again after the first error, and fails permanently after Kafka's.
+      // The Java consumer rejoins after UNKNOWN_MEMBER_ID, but fails permanently after GROUP_ID_NOT_FOUND, which is Kafka's error.
       return consumerFault(
         hasCopies(this.#context.image()) ? 'UNKNOWN_MEMBER_ID' : 'GROUP_ID_NOT_FOUND',
         'Cannot accept the heartbeat: the consumer group does not exist',
@@ -272,7 +272,7 @@ export class GroupShard {
     return answer
   }
 
-  /** A join by which a classic group becomes one of the consumer protocol, in one batch. */
+  /** Handles a join that converts a classic group to the consumer protocol. The conversion and the join are written in one batch. */
   #upgrade(
     request: RequestOf<'ConsumerGroupHeartbeat'>,
     client: GroupClient,
@@ -289,7 +289,7 @@ export class GroupShard {
     if (typeof records === 'string') return refuse(records)
     const consumer = groups.obtainConsumer(groupId)
     const answer = consumer.heartbeat(request, client, records)
-    // What a heartbeat writes is replayed within the call.
+    // A heartbeat's records are replayed synchronously, so a group that is still empty means that the join was rejected.
     if (consumer.isEmpty) groups.dropConsumer(groupId)
     else groups.endClassic(groupId)
     return answer
@@ -338,7 +338,7 @@ export class GroupShard {
     return { throttleTimeMs: 0, topics: committed }
   }
 
-  /** The caller has verified, in this turn, that the shard's partition is in the producer's transaction. */
+  /** Handles TxnOffsetCommit. The caller must have verified, in this turn, that the shard's partition is in the producer's transaction. */
   async txnOffsetCommit(request: RequestOf<'TxnOffsetCommit'>): Promise<ResponseInputOf<'TxnOffsetCommit'>> {
     const { groupId, producerId, producerEpoch } = request
     const image = this.#context.image()
@@ -360,7 +360,7 @@ export class GroupShard {
     return this.#context.write([], marker)
   }
 
-  /** @param apiVersion - Of OffsetFetch. */
+  /** @param apiVersion - The version of the OffsetFetch request. */
   async offsetFetch(
     query: OffsetQuery,
     apiVersion: number,
@@ -385,7 +385,7 @@ export class GroupShard {
     }
     if (groupId === '') return refuse('INVALID_GROUP_ID')
     if (group === null && !this.#offsets.has(groupId)) return refuse('GROUP_ID_NOT_FOUND')
-    // Of what members of other kinds read, nothing is known.
+    // The subscriptions of other protocol types cannot be parsed, so any topic may be in use.
     if (group !== null && !group.isEmpty && group.protocolType !== 'consumer')
       return refuse('NON_EMPTY_GROUP')
     const image = this.#context.image()
@@ -410,7 +410,7 @@ export class GroupShard {
 
   // Groups
 
-  /** @param apiVersion - Of DescribeGroups. */
+  /** @param apiVersion - The version of the DescribeGroups request. */
   async describeGroup(groupId: string, apiVersion: number): Promise<DescribedGroup> {
     const group = this.#groups.find(groupId)
     const described = group?.kind === 'classic' ? group.describe() : null
@@ -431,7 +431,7 @@ export class GroupShard {
     }
   }
 
-  /** The groups in any of the states and of any of the types, upper and lower case alike; all if none is named. */
+  /** Lists the groups that match the state and type filters, ignoring case. An empty filter matches all groups. */
   async listGroups({
     statesFilter,
     typesFilter,
@@ -452,7 +452,7 @@ export class GroupShard {
     return listed
   }
 
-  /** DeleteGroups of one: the group and its offsets, all of them when it is acknowledged. */
+  /** Deletes one group and all its offsets. Resolves once the whole deletion is committed. */
   async deleteGroup(groupId: string): Promise<ErrorName> {
     const shareGroup = this.shareGroups.find(groupId)
     if (shareGroup !== null) return this.shareGroups.delete(shareGroup)
@@ -463,7 +463,7 @@ export class GroupShard {
       await this.#context.read()
       return fault
     }
-    // The group last: a deletion that was cut short can be repeated.
+    // Delete the group itself last, so that an interrupted deletion can be repeated.
     const records = [...this.#offsets.removeAll(groupId), ...this.#groups.tombstones(groupId)]
     const written = writeInPieces(this.#context, records)
     // Drop the group in this turn, before any member can join it again.
@@ -500,7 +500,7 @@ export class GroupShard {
   ): ErrorName | null {
     const member = { memberId, groupInstanceId, generationIdOrMemberEpoch: generationId }
     const group = this.#groups.find(groupId)
-    // Producers know only the errors of the first version of OffsetCommit.
+    // Pass API version 0, because producers understand only the errors of the first OffsetCommit version.
     if (group === null) return this.#findCommitFault(groupId, member, 0, partitions)
     const error = group.findCommitFault(member, 0, true, partitions)
     return error === 'STALE_MEMBER_EPOCH' ? 'ILLEGAL_GENERATION' : error

@@ -2,25 +2,25 @@
 import { isBytes } from '../../../bytes/is-bytes.ts'
 import type { CoordinatorRecord } from './records/coordinator-record.ts'
 
-/** The objects, maps and timers of an empty group. One that has only offsets has few. */
+/** The estimated memory of an empty group's objects, maps and timers. A `simple` group has only offsets. */
 export const GROUP_BYTES = { simple: 896, share: 1536, withMembers: 3072 } as const
-/** What a record becomes apart from its value: a member's session, or entries in indexes. */
+/** The estimated memory that a record costs besides its value, such as a member's session or index entries. */
 const RECORD_BYTES = 384
-/** An update of share state is merged into the snapshot in slot 0. */
+/** The estimated memory of a share state update. It is small, because updates are merged into the snapshot in slot 0. */
 const UPDATE_BYTES = 128
-/** One byte of packed marks becomes up to this many in memory. */
+/** The most bytes of memory that one byte of packed cancellation marks expands to. */
 const MARK_FACTOR = 16
 const OBJECT_BYTES = 96
 const FIELD_BYTES = 32
 
 interface GroupSize {
   bytes: number
-  /** By record key, without offsets. */
+  /** The estimated bytes of each record, by record key. Offset commits are not listed. */
   records?: Map<string, number>
 }
 
 export class GroupSizes {
-  /** Has no group of 0 bytes. */
+  /** The sizes by group ID. A group is removed when its size reaches 0. */
   readonly #groups = new Map<string, GroupSize>()
 
   sizeOf(groupId: string): number {

@@ -15,19 +15,22 @@ export interface Group {
   readonly stateName: string
   /** `consumer` for consumers; empty while a classic group has never had a member. */
   readonly protocolType: string
-  /** Whether it has no member. */
+  /** Whether the group has no members. */
   readonly isEmpty: boolean
-  /** Wall clock, ms: since when it has had no member, for the expiry of offsets (G7); null while it has one, or if unknown. */
+  /**
+   * When the group became empty, in wall-clock ms, for the expiry of offsets (docs/development/faults.md G7). Null while it has
+   * members, or if unknown.
+   */
   readonly emptySinceMs: number | null
 
-  /** Whether a member reads the topic. True as well while it has members and it is not known what they read. */
+  /** Whether any member subscribes to the topic. Also true if the group has members whose subscriptions are unknown. */
   isSubscribedTo(topic: string): boolean
 
   /**
-   * Why a commit must be refused (G3), or null if it may go ahead.
+   * Returns the error that rejects an offset commit, or null if the commit is allowed (docs/development/faults.md G3).
    *
-   * @param member - `generationIdOrMemberEpoch` is negative and `memberId` empty for a client that is no member.
-   * @param apiVersion - Of the request: which errors its sender knows.
+   * @param member - `generationIdOrMemberEpoch` is negative and `memberId` empty for a client that is not a member.
+   * @param apiVersion - The request's version, which determines the errors that its sender understands.
    * @param partitions - The existing partitions that the request commits.
    */
   findCommitFault(
@@ -36,17 +39,14 @@ export interface Group {
     isTransactional: boolean,
     partitions: Iterable<CommittedPartition>,
   ): ErrorName | null
-  /**
-   * Why committed offsets must not be returned, or null. `memberId` is null and the epoch negative for no
-   * member.
-   */
+  /** Returns the error that rejects an offset fetch, or null. For a non-member, `memberId` is null and the epoch is negative. */
   findFetchFault(member: { readonly memberId: string | null; readonly memberEpoch: number }): ErrorName | null
   /** Why the group cannot be deleted, such as NON_EMPTY_GROUP, or null. */
   findDeleteFault(): ErrorName | null
 
-  /** The records that remove the group itself from the log; its offsets are the offset store's. */
+  /** The tombstones that remove the group from the log. The offset store removes the group's offsets separately. */
   tombstones(): CoordinatorRecord[]
-  /** The log was read to its end: starts the sessions of the members found in it. */
+  /** Called when the log has been fully replayed. Starts the sessions of the loaded members. */
   loaded(): void
   /** Ends all timers, and fails all waiting requests with the error. Nothing is called afterwards. */
   close(error: ErrorName): void
@@ -60,6 +60,6 @@ export interface CommittedPartition {
 export interface CommittingMember {
   readonly memberId: string
   readonly groupInstanceId: string | null
-  /** Generation of a classic member, or epoch of one of the consumer protocol. */
+  /** The generation of a classic member, or the member epoch of a consumer-protocol member. */
   readonly generationIdOrMemberEpoch: number
 }

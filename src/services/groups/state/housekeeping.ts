@@ -3,9 +3,9 @@
  * the remains of groups whose name another group has taken.
  *
  * Invariants (docs/development/faults.md):
- * - G7: offsets go only after the retention without a member that reads them (offset-store.ts), by a clock that jumps of the wall
- *   clock do not move forward (retention-clock.ts, CG-5).
- * - A group goes with, or after, the last of its offsets, never with a member.
+ * - G7: offsets expire only after no member has subscribed to their topic for the retention period (offset-store.ts). The period
+ *   is measured by a clock that ignores forward jumps of the wall clock (retention-clock.ts, CG-5).
+ * - A group is removed no earlier than its last offset, and never while it has members.
  *
  * A round is done in slices, so that a shard with a great many offsets does not stop the rest of the broker.
  */
@@ -19,10 +19,10 @@ import type { RetentionClock } from '../../../coordinator/retention-clock.ts'
 import type { ConfirmExpiry } from '../../../base/expiry.ts'
 import { scheduleExpiryCheck } from '../../../coordinator/expiry-check.ts'
 
-/** Groups looked at in a turn: some ms of work if each has a hundred offsets. */
+/** The number of groups checked in one event-loop turn. That takes a few ms if each has 100 offsets. */
 const GROUPS_PER_TURN = 200
 
-/** Records in one write: some 100 KB, far below what a batch of the topic may hold. */
+/** The most records in one write. That is about 100 KB, far below the topic's batch size limit. */
 const RECORDS_PER_WRITE = 1_000
 
 export class Housekeeping {
@@ -39,7 +39,7 @@ export class Housekeeping {
     this.#time = time
   }
 
-  /** Begins; the first round comes after one interval. */
+  /** Schedules the next cleanup round, one interval from now. */
   start(): void {
     const { config } = this.#context
     this.#cancel = scheduleExpiryCheck(this.#context, config.offsetsRetentionCheckMs, (confirm) =>
@@ -91,7 +91,7 @@ export class Housekeeping {
     logger.debug('Removing expired group state', { event: 'group.cleanup', groupId, records: records.length })
     writeInPieces(this.#context, records).catch((error: unknown) => {
       const cause = error instanceof Error ? error : new Error(String(error))
-      // The next round tries again, here or wherever the shard is by then.
+      // The next round retries, on whichever broker leads the shard by then.
       logger.warn('Cannot remove expired group state', {
         event: 'group.cleanup_failed',
         groupId,
@@ -107,9 +107,9 @@ export class Housekeeping {
 }
 
 /**
- * Writes what need not be written all or none, and resolves when it is committed.
+ * Writes records in several batches, so not atomically, and resolves when all are committed.
  *
- * @throws {CoordinatorFailure} as `GroupContext.write` does; some of the records may be written then.
+ * @throws {CoordinatorFailure} as `GroupContext.write` does. Some of the records may have been written.
  */
 export async function writeInPieces(
   context: Pick<GroupContext, 'write'>,

@@ -1,20 +1,19 @@
 /**
- * The committed offsets of all groups of a shard: decides what a request writes, and folds what was written.
+ * The committed offsets of all groups of a shard: decides what a request writes, and replays the written records.
  * It responds from the current state, and the caller waits until that state is committed before it sends the
  * response (shard-context.ts).
  *
  * Invariants (docs/development/faults.md):
  * - G4: the offset returned for a partition is that of its last record. Only a record can lower or remove an
  *   offset.
- * - G7: nothing that a member of the group reads expires.
+ * - G7: an offset never expires while a member subscribes to its topic.
  * - CG-9: an offset is valid only for the topic that it was committed for. A topic that was deleted, and one
  *   that was recreated under the name, have no offsets, before their records are removed as well as after.
- *   The image that this is judged by is never older than the one the offset was committed in: the shard's
- *   leader has seen its own election, which came after all that earlier leaders saw while they led.
+ *   The metadata image used for this check is never older than the image in which the offset was committed, because it includes
+ *   this leader's election, which followed everything that earlier leaders saw.
  *
- * A commit by name cannot say which topic it means: it goes to the one that has the name here now. Retention
- * that a commit asks for itself (before v5) is not heeded: the record that would carry it has no field for
- * the topic id.
+ * A commit by topic name applies to the topic that currently has that name on this broker. A retention time in the request
+ * (before v5) is ignored, because the record version that stores it has no topic ID.
  */
 import { REDRIVE_GROUP_SUFFIX } from '../../../records/dead-letter-marks.ts'
 import { utf8Size } from '../../../bytes/utf8.ts'
@@ -38,7 +37,7 @@ export type FetchTopic = RequestOf<'OffsetFetch'>['groups'][number]['topics'] ex
   : never
 export type FetchedTopic = ResponseOf<'OffsetFetch'>['groups'][number]['topics'][number]
 
-/** What a group has committed in a partition. */
+/** A group's committed offset in one partition. */
 export interface CommittedPlace {
   readonly groupId: string
   readonly topic: string
@@ -47,11 +46,11 @@ export interface CommittedPlace {
 }
 
 /**
- * What the offsets of one shard may take in memory, by the estimate below: some 400,000 offsets. Beyond it only partitions that
- * have an offset already take another; clients could fill the memory with groups that they make up.
+ * The limit on the estimated memory of one shard's offsets: about 400,000 offsets. Beyond it, only existing offsets can be
+ * updated. Without a limit, clients could exhaust memory with invented groups.
  */
 export const OFFSETS_BYTES_MAX = 67_108_864
-/** What an offset takes beside its metadata and its group's name: the value, an entry in a map, and a share of the maps. */
+/** The estimated memory of an offset, excluding its metadata and group ID: the value, its map entry, and a share of the maps. */
 const OFFSET_BYTES = 160
 const STORED_STRING_BYTES_MAX = 32_767
 
@@ -61,7 +60,7 @@ export interface CommitOptions {
   readonly byId: boolean
   readonly metadataBytesMax: number
   readonly isTransactional?: boolean
-  /** Wall clock, ms. */
+  /** The commit time, in wall-clock ms. */
   readonly nowMs: number
 }
 
@@ -83,7 +82,7 @@ export class OffsetStore {
     this.#bytesMax = bytesMax
   }
 
-  /** What all offsets take, estimated. */
+  /** The estimated memory of all offsets, including pending ones. */
   get bytes(): number {
     return this.#bytes + this.#pending.bytes
   }
@@ -92,7 +91,7 @@ export class OffsetStore {
     return this.#groups.has(groupId) || this.#pending.hasGroup(groupId)
   }
 
-  /** The offsets of a group, including pending ones. */
+  /** The number of a group's offsets, including pending ones. */
   count(groupId: string): number {
     let count = this.#pending.keys(groupId).length
     for (const partitions of this.#groups.get(groupId)?.values() ?? []) count += partitions.size
@@ -154,7 +153,7 @@ export class OffsetStore {
     }
   }
 
-  /** The records of those offsets that can be committed, and the result for each. */
+  /** Validates a commit. Returns the records to write for the accepted offsets, and the result for each partition. */
   commit(
     groupId: string,
     topics: readonly CommitTopic[],
@@ -174,7 +173,7 @@ export class OffsetStore {
     return { records, topics: answers }
   }
 
-  /** What was committed for the topics, or for all (null). */
+  /** Returns a group's committed offsets for these topics, or for all topics if `topics` is null. */
   query(
     groupId: string,
     topics: readonly FetchTopic[] | null,
@@ -182,7 +181,7 @@ export class OffsetStore {
     byId: boolean,
   ): FetchedTopic[] {
     if (topics === null) return this.#fetchAll(groupId, image)
-    // An offset can have 4 KiB of metadata, so a repeated partition that has one is reported once.
+    // Report a repeated partition's offset only once, because each can carry 4 KiB of metadata.
     const reported = new Set<CommittedOffset>()
     // As in Kafka, unknown topic IDs come last.
     const rank = ({ topicId }: FetchTopic): number => (byId && !image.topicsById.has(topicId) ? 1 : 0)
@@ -203,7 +202,7 @@ export class OffsetStore {
     })
   }
 
-  /** All places that groups have committed in topics that there are. A negative offset is none: kafkajs resets to such. */
+  /** All committed offsets in existing topics. Negative offsets, which kafkajs commits to reset a position, are skipped. */
   *places(image: ClusterImage): IterableIterator<CommittedPlace> {
     for (const [groupId, topics] of this.#groups) {
       for (const [topic, partitions] of topics) {
@@ -234,10 +233,10 @@ export class OffsetStore {
   }
 
   /**
-   * The records that remove what a group committed for topics that are no more, and what is too old.
+   * Returns the tombstones for a group's offsets that have expired or whose topic was deleted.
    *
-   * @param group - Null if there are but offsets: a client that is no member commits them.
-   * @param nowMs - Wall clock.
+   * @param group - Null if the group ID has only offsets, committed by clients that are not members.
+   * @param nowMs - Wall-clock time.
    */
   expire(
     groupId: string,
@@ -251,7 +250,8 @@ export class OffsetStore {
   ): OffsetRecord[] {
     const emptySinceMs = group?.emptySinceMs ?? 0
     const hasMembers = group !== null && !group.isEmpty
-    // Without its offsets, a queue's handled dead letters would be redriven again. They go with the dead-letter topic.
+    // The offsets of a redrive group never expire, or dead letters that were already handled would be redriven again. They are
+    // removed with the dead-letter topic.
     const isPermanent = isRedriveGroup(groupId)
     const records: OffsetRecord[] = []
     for (const [topic, partitions] of this.#groups.get(groupId) ?? []) {
@@ -259,7 +259,7 @@ export class OffsetStore {
       // Checked once per topic, because the check may visit every member.
       const isRead = hasMembers && group.isSubscribedTo(topic)
       for (const [index, offset] of partitions) {
-        // A tombstone would also remove the pending offset.
+        // Skip a partition with a pending transactional offset, because a tombstone would remove that too.
         if (this.#pending.has({ group: groupId, topic, partition: index })) continue
         if (!isOf(current, offset) || (!isRead && !isPermanent && isOld(offset)))
           records.push(tombstone(groupId, topic, index))
@@ -280,13 +280,14 @@ export class OffsetStore {
     groupId: string,
     topic: TopicImage | undefined,
     partition: CommitTopic['partitions'][number],
-    /** Records before it in the same request. */
+    /** The number of records already accepted from the same request. */
     recordCount: number,
     { byId, metadataBytesMax, isTransactional }: CommitOptions,
   ): ErrorName | null {
     if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
-    // The progress of redrives lists the dead letters that were handled out of turn, which can be thousands.
+    // A redrive group's metadata is exempt from the limit: it lists the dead letters that were handled out of order, which can be
+    // thousands.
     const lengthMax = isRedriveGroup(groupId) ? Infinity : metadataBytesMax
     if (metadata !== null && isTooLarge(metadata, lengthMax)) return 'OFFSET_METADATA_TOO_LARGE'
     if (isTransactional === true && this.#pending.bytes + recordCount * OFFSET_BYTES > this.#bytesMax)
@@ -422,12 +423,12 @@ function bytesOf({ metadata }: CommittedOffset): number {
   return OFFSET_BYTES + textBytes(metadata)
 }
 
-/** Text takes up to two bytes a unit. */
+/** The memory of a string: up to two bytes per UTF-16 code unit. */
 function textBytes(text: string): number {
   return 2 * text.length
 }
 
-/** The map in a map, made if it is not there. */
+/** Returns the inner map for a key, creating it if necessary. */
 function mapIn<K, L, V>(maps: Map<K, Map<L, V>>, key: K): Map<L, V> {
   let map = maps.get(key)
   if (map === undefined) maps.set(key, (map = new Map<L, V>()))

@@ -12,7 +12,7 @@ type OffsetKey = OffsetRecord['key']
 interface Pending {
   readonly producerId: number
   readonly record: OffsetRecord
-  /** A later record of the partition is in effect. */
+  /** Whether a later offset for the same partition has already taken effect. */
   isSuperseded: boolean
 }
 
@@ -59,7 +59,7 @@ export class PendingOffsets {
     this.#onResize(key.group, bytesOf(record))
   }
 
-  /** Takes note of a record that is outside any transaction. */
+  /** Applies a non-transactional record: it supersedes the partition's pending offsets, or removes them if it is a tombstone. */
   supersede({ key, value }: OffsetRecord): void {
     for (const pending of this.#find(key) ?? []) {
       if (value === null) this.#remove(pending)
@@ -67,7 +67,11 @@ export class PendingOffsets {
     }
   }
 
-  /** @returns The records that take effect. */
+  /**
+   * Ends a producer's transaction.
+   *
+   * @returns The pending offset records that now take effect.
+   */
   end(producerId: number, isCommit: boolean): OffsetRecord[] {
     const effective: OffsetRecord[] = []
     for (const pending of this.#byProducer.get(producerId) ?? []) {

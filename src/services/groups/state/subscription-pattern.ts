@@ -9,10 +9,10 @@
  */
 import { RE2JS } from 're2js'
 
-/** Text of an expression in characters: more than the longest name of a topic, and 20 usual ones in an alternation. */
+/** The maximum length of an expression, in characters. It fits the longest topic name, or an alternation of 20 typical names. */
 export const PATTERN_LENGTH_MAX = 512
 
-/** Instructions of a compiled expression; `orders-.*` has some 10. `a{30}` nested thrice would have 27,000. */
+/** The most instructions in a compiled expression. `orders-.*` has about 10; `a{30}` nested three times would have 27,000. */
 export const PATTERN_PROGRAM_SIZE_MAX = 1000
 
 export class SubscriptionPattern {
@@ -22,7 +22,7 @@ export class SubscriptionPattern {
     this.#program = program
   }
 
-  /** @returns The compiled expression, or what is wrong with it, for people. */
+  /** @returns The compiled expression, or a human-readable reason why it is invalid. */
   static compile(text: string): SubscriptionPattern | string {
     if (text.length > PATTERN_LENGTH_MAX) {
       return `Cannot subscribe with a regular expression: it has ${text.length} characters, at most ${PATTERN_LENGTH_MAX} are allowed`

@@ -15,32 +15,32 @@ import type { KeyStore, LiveLease } from './key-store.ts'
 
 type Request = RequestOf<'ChangeKeys'>
 
-/** What reserved keys may take beyond the limits. */
+/** How much memory reserved keys (the locks and status of mirrors) may use beyond the limits. */
 const RESERVE_BYTES = 8 * 2 ** 20
 
 export interface Writer extends Omit<Lease, 'ttlMs'> {
-  /** Why this user may hold no more, or null. */
+  /** Why this user may store no more, or null if it may. */
   readonly findLimit: () => string | null
 }
 
 export interface DecisionInputs {
   readonly writer: Writer
   readonly bytesMax: number
-  /** Null once the lease is past its deadline. */
+  /** Finds a lease. Returns null once the lease is past its deadline. */
   readonly findLease: (id: number) => LiveLease | null
   readonly holdsLock: (token: number) => boolean
-  /** Store time. */
+  /** The current store time (key-expiry.ts). */
   readonly nowMs: number
 }
 
 export type ChangeDecision =
   | { readonly kind: 'conflict'; readonly index: number; readonly entry: Entry | null }
   | { readonly kind: 'refused'; readonly failure: CoordinatorFailure }
-  /** Without the revision record; empty if nothing changes. */
+  /** `records` excludes the revision record, and is empty if nothing changes. */
   | { readonly kind: 'accepted'; readonly records: readonly KeyRecord[]; readonly deletedCount: number }
 
 export function decideChange(store: KeyStore, request: Request, inputs: DecisionInputs): ChangeDecision {
-  // First: a former holder that saw only a false condition would try again.
+  // Check the token before the conditions: a former lock holder that saw only a failed condition would retry.
   if (request.token !== NO_TOKEN && !inputs.holdsLock(request.token))
     return {
       kind: 'refused',

@@ -1,6 +1,6 @@
 /**
- * The deadlines of keys with a TTL. They are in store time: the ms that coordinators have run, on their monotonic clocks. Each
- * revision records it, and the next coordinator continues from there.
+ * The deadlines of keys with a TTL. They are in store time: the total time in ms for which coordinators have run, measured on
+ * their monotonic clocks. Each revision records it, and the next coordinator continues from there.
  *
  * Invariant: store time runs no faster than real time, so a key lasts at least its TTL. Wall clocks would let a broker with a
  * wrong one delete keys early, and starting each TTL again, as for leases, would let regular restarts keep a key for ever.
@@ -9,13 +9,16 @@ import type { Cancel, Clock } from '../../../env/index.ts'
 import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
 import type { Entry } from './key-record.ts'
 
-/** An idle store records its time this often while a key has a TTL. A failover adds at most this to the TTL, beside the outage. */
+/**
+ * An idle store records its time this often while a key has a TTL. A failover adds at most this to the TTL, plus the duration of
+ * the outage.
+ */
 const CHECKPOINT_MS = 5000
 /** The pause before the next attempt to write a deletion that the log refused. */
 const RETRY_MS = 250
 
 export interface ExpiryWrites {
-  /** Both replay their records within the call, unless the log refuses them. */
+  /** Both functions replay their records synchronously, unless the log rejects the write. */
   readonly expire: (key: string) => void
   readonly checkpoint: () => void
 }
@@ -27,14 +30,14 @@ export class KeyExpiry {
   /** Store time minus monotonic time. */
   #offsetMs = 0
   #cancelCheckpoint: Cancel | null = null
-  /** Monotonic. */
+  /** When a revision last recorded the store time, on the monotonic clock. */
   #recordedAtMs = 0
 
   constructor(clock: Clock, writes: ExpiryWrites) {
     this.#clock = clock
     this.#writes = writes
     this.#deadlines = new DeadlineQueue(clock, (key) => {
-      this.#deadlines.set(key, RETRY_MS) // The replay of the deletion drops it.
+      this.#deadlines.set(key, RETRY_MS) // Replaying the deletion cancels this retry.
       writes.expire(key)
     })
   }
@@ -43,7 +46,7 @@ export class KeyExpiry {
     return this.#deadlines.size > 0
   }
 
-  /** Store time. */
+  /** The current store time. */
   nowMs(): number {
     return Math.floor(this.#clock.monotonicMs() + this.#offsetMs)
   }
@@ -54,7 +57,7 @@ export class KeyExpiry {
     for (const entry of entries) if (entry.ttlMs > 0) this.changed(entry.key, entry)
   }
 
-  /** A revision was written. */
+  /** Notes that a revision was written, which records the store time. */
   recorded(): void {
     this.#recordedAtMs = this.#clock.monotonicMs()
   }
@@ -64,7 +67,7 @@ export class KeyExpiry {
       this.#deadlines.drop(key)
       return
     }
-    // One more, because store time is rounded down.
+    // Add 1 ms, because store time is rounded down.
     this.#deadlines.set(key, Math.max(0, entry.expiresAtMs + 1 - this.nowMs()))
     this.#cancelCheckpoint ??= this.#clock.after(CHECKPOINT_MS, this.#checkpoint)
   }

@@ -7,7 +7,7 @@
 import type { Entry, KeyRecord } from './key-record.ts'
 import { entryBytes } from './key-store.ts'
 
-/** The heap of a revision or a deletion, beside its key. */
+/** The estimated heap size of a revision or a deletion, excluding its key. */
 const CHANGE_BYTES = 192
 
 export interface KeyEvent {
@@ -26,7 +26,7 @@ export class KeyHistory {
   readonly #events = new Map<number, KeyEvent[]>()
   #oldestRevision = 0
   #newestRevision = 0
-  /** Records of the newest revision that have not been replayed. */
+  /** The number of records of the newest revision that have not been replayed yet. */
   #missingCount = 0
   #bytes = 0
 
@@ -38,7 +38,7 @@ export class KeyHistory {
     return this.#oldestRevision
   }
 
-  /** @param revision - Above `oldestRevision`, and not above the store's. */
+  /** @param revision - Must be above `oldestRevision`, and at most the store's revision. */
   eventsAt(revision: number): readonly KeyEvent[] {
     return this.#events.get(revision)!
   }
@@ -47,7 +47,7 @@ export class KeyHistory {
     if (record.kind === 'revision') {
       if (this.#missingCount > 0 || record.revision !== this.#newestRevision + 1)
         this.#restartAt(record.revision - 1)
-      // Only now, so that the newest revision stays whatever its size.
+      // Evict only when the next revision starts, so that the newest revision is kept whatever its size.
       while (this.#bytes > this.#bytesMax) this.#dropOldest()
       this.#newestRevision = record.revision
       this.#missingCount = record.recordCount
@@ -62,7 +62,7 @@ export class KeyHistory {
     }
   }
 
-  /** The log has been replayed to its end. */
+  /** Called when the log has been replayed to its end. */
   loaded(): void {
     if (this.#missingCount > 0) this.#restartAt(this.#newestRevision)
   }

@@ -5,7 +5,7 @@
  *   value := version: int16 = 0 | fields      a tombstone deletes the entry or ends the lease
  *
  * The revision record has one key and is never deleted, so compaction cannot lower the revision. Fields are in the flexible
- * encoding of the protocol; a later version may add tagged ones. Those of TTLs are written from level 4.
+ * encoding of the protocol; a later version may add tagged ones. The TTL fields are written from feature level 4 on.
  */
 import { ByteReader } from '../../../bytes/byte-reader.ts'
 import { bool, bytes, int32, int64, message, string, struct } from '../../../protocol/schema/fields.ts'
@@ -16,15 +16,15 @@ import { decodeWhole, encodePrefixed } from '../../../coordinator/prefixed-messa
 export interface Entry {
   readonly key: string
   readonly value: Uint8Array
-  /** Of the last put. */
+  /** The revision of the last put. */
   readonly revision: number
   readonly createRevision: number
   readonly leaseId: number
-  /** A claim on a lock. It never changes, and ends only with its lease. */
+  /** Whether the entry is a claim on a lock. A claim never changes, and ends only with its lease. */
   readonly isClaim: boolean
   /** The last writer, who is charged for it. */
   readonly user: string
-  /** 0: none. */
+  /** The time to live; 0 for none. */
   readonly ttlMs: number
   /** In store time (key-expiry.ts); 0 without a TTL. */
   readonly expiresAtMs: number
@@ -32,16 +32,16 @@ export interface Entry {
 
 export interface Lease {
   readonly ttlMs: number
-  /** Who was granted the lease. */
+  /** The user to whom the lease was granted. */
   readonly user: string
   readonly clientId: string
   readonly clientHost: string
 }
 
-/** The last recovery that the store has followed. */
+/** The last cluster recovery that the store has adjusted its revision for. */
 export interface Recovery {
   readonly count: number
-  /** The revision at which the store continued; 0 if it never had to. */
+  /** The revision at which the store continued after the recovery; 0 if there was none. */
   readonly revision: number
 }
 

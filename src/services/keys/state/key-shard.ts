@@ -1,11 +1,11 @@
 /**
  * The coordinator of the key store in one leader epoch: one method for each request. They reject with `CoordinatorFailure`.
  *
- * The state runs ahead of the commit, so every response waits for its own write or for the read barrier.
+ * The in-memory state includes uncommitted writes, so every response waits for its own write or for the read barrier.
  *
  * Invariants (docs/development/faults.md K1 to K4):
  * - A lease lasts at least its TTL from the arrival of its last confirmed renewal. Deadlines are on the monotonic clock and are
- *   not stored: each coordinator starts every lease in full. Expiry is a write, so a deposed coordinator ends no lease.
+ *   not stored: a new coordinator restarts every lease with its full TTL. Expiry is a write, so a deposed coordinator ends no lease.
  * - A lease past its deadline is not renewed, gets no key, and is granted no lock, even before its expiry is written.
  * - The same holds for a lease from before a recovery, which may have ended in the writes that were lost. Its keys stay until it
  *   expires or is revoked, because its holder may still be running.
@@ -36,7 +36,7 @@ import type { PollConnection } from './waiting-polls.ts'
 
 /** The pause before the next attempt to write an expiry that the log refused. */
 const EXPIRY_RETRY_MS = 250
-/** Leases in one response, about a megabyte at most. */
+/** The most leases in one response, which keeps it within about a megabyte. */
 const LEASE_PAGE_MAX = 2000
 
 export interface KeyConfig {
@@ -45,7 +45,7 @@ export interface KeyConfig {
 }
 
 export type KeyContext = Pick<ShardContext<KeyRecord, KeyConfig>, 'clock' | 'config' | 'write' | 'read'> & {
-  /** Changes whenever the cluster has continued from an earlier state, by at least the number of times that it has. */
+  /** Counts recoveries, in which the cluster continued from an earlier state. It rises by at least one with each. */
   readonly recoveryCount: () => number
 }
 
@@ -55,7 +55,7 @@ export class KeyShard {
   readonly #history: KeyHistory
   readonly #watches: KeyWatches
   readonly #keyExpiry: KeyExpiry
-  /** Monotonic ms, by lease. */
+  /** The deadline of each lease, in monotonic ms. */
   readonly #deadlines = new Map<number, number>()
   readonly #expiries: DeadlineQueue
   #isActive = false
@@ -146,7 +146,7 @@ export class KeyShard {
     return { revision, entries, hasMore }
   }
 
-  /** Takes effect within the call. */
+  /** Handles ChangeKeys. The change is applied to the state synchronously, and the response waits for its commit. */
   async change(request: RequestOf<'ChangeKeys'>, writer: Writer): Promise<ResponseInputOf<'ChangeKeys'>> {
     checkChange(request)
     const { store } = this
@@ -218,7 +218,7 @@ export class KeyShard {
     return { leases, hasMore }
   }
 
-  /** Never lowers the revision. Skipped revisions end the history, so every watch must list again. */
+  /** Raises the revision to `wanted`, and never lowers it. Skipping revisions clears the history, so every watch must list the keys again. */
   async raiseRevision(wanted: number): Promise<ResponseInputOf<'RaiseRevision'>> {
     if (wanted < 0 || wanted > RAISED_REVISION_MAX) {
       const message = `Cannot raise the revision to ${wanted}: expected 0 to ${RAISED_REVISION_MAX}`
@@ -282,7 +282,7 @@ export class KeyShard {
     return committed
   }
 
-  /** Writes one revision. Polls wake in this turn, so the commit of its batch is their read barrier, too. */
+  /** Writes one revision. Waiting polls wake in this turn, so the batch's commit also serves as their read barrier. */
   async #commit(
     records: readonly KeyRecord[],
     revision = this.store.revision + 1,

@@ -1,5 +1,5 @@
 /**
- * Keys, leases and the queues of locks: the fold of the records of `__millrace_keys`. Pure.
+ * Keys, leases and the queues of locks: the result of replaying the records of `__millrace_keys`. Pure.
  *
  * Invariants (docs/development/faults.md K2):
  * - The claims on a lock are in the order of their creation. The first is the holder, and its revision is the token.
@@ -12,11 +12,11 @@ import { NO_RECOVERY } from './key-record.ts'
 import type { Entry, KeyRecord, Lease, Recovery } from './key-record.ts'
 import { SortedKeys } from './sorted-keys.ts'
 
-/** The heap of an entry beside its key and value: the object, the array, and its slots in the indexes. */
+/** The estimated heap size of an entry, excluding its key and value: the object, the array, and its slots in the indexes. */
 const ENTRY_BYTES = 512
-/** The deadline of an entry with a TTL. */
+/** The additional heap size of an entry with a TTL, for its deadline. */
 const TTL_BYTES = 128
-/** The heap of a lease beside its texts, with its key set and its deadline. */
+/** The estimated heap size of a lease with its key set and deadline, excluding its strings. */
 const LEASE_BYTES = 768
 
 export interface LiveLease extends Lease {
@@ -27,7 +27,7 @@ export function entryBytes({ key, value, user, ttlMs }: Entry): number {
   return ENTRY_BYTES + (ttlMs > 0 ? TTL_BYTES : 0) + 2 * (key.length + user.length) + value.length
 }
 
-/** The locks and the status of mirrors. A failover needs them, also when the store is full. */
+/** Whether the key holds a mirror's lock or status. A failover needs these keys even when the store is full. */
 export function isReservedKey(key: string): boolean {
   return key.startsWith(MIRROR_KEY_PREFIX) && !key.startsWith(MIRROR_LEDGER_PREFIX)
 }
@@ -49,7 +49,7 @@ export class KeyStore {
   /** By lock name. No set is empty. */
   readonly #claims = new Map<string, Set<Entry>>()
   readonly #claimsByToken = new Map<number, Entry>()
-  /** Has no entry of 0. */
+  /** The bytes used by each user. A user is removed when it reaches 0. */
   readonly #bytesByUser = new Map<string, number>()
 
   get revision(): number {

@@ -37,7 +37,7 @@ export class KeyWatches {
     return this.#polls.watchCount
   }
 
-  /** The response is of the state at its end, which may not be committed yet. */
+  /** Handles a WatchKeys poll. The response reflects the state when the poll ends, which may not be committed yet. */
   async serve(request: Request, isVisible: Visibility, connection: PollConnection): Promise<Response> {
     const isNewest = this.#polls.supersede(request)
     const session = isNewest ? this.#sessions.update(request) : null
@@ -47,19 +47,19 @@ export class KeyWatches {
     return this.#poll(request, session, quietRevision, isVisible).response
   }
 
-  /** The newest revision concerns this key. */
+  /** Wakes the polls that watch this key, which the newest revision has changed. */
   wake(key: string): void {
     for (const { pollId } of this.#sessions.wake(key)) this.#polls.wakePoll(pollId)
     this.#polls.wake(key)
   }
 
-  /** Ends every poll and session, without progress for their watches. */
+  /** Ends every poll and session, without advancing their watches' revisions. */
   wakeAll(): void {
     this.#sessions.clear()
     this.#polls.wakeAll()
   }
 
-  /** @param quietRevision - No change up to it concerns the watches. */
+  /** @param quietRevision - The revision up to which no change affects the watches. */
   #poll(
     { watches, claims, session: asked }: Request,
     session: WatchSession | null,
@@ -81,7 +81,7 @@ export class KeyWatches {
         ? { prefixes: session.prefixes, afterRevision: Math.max(asked.afterRevision, quietRevision) }
         : null
     const { events, revision, isDenied } = scanHistory(history, newestRevision, valid, kept, isVisible)
-    // The client then names all its watches, and learns which one is denied.
+    // Drop the session, so that the client sends all its watches again and learns which one is denied.
     if (isDenied && this.#sessions.has(session!)) this.#sessions.drop(session!.pollId)
     const heldClaims: number[] = []
     const lostClaims: number[] = []

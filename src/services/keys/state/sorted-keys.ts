@@ -3,10 +3,10 @@
 const CHUNK_LENGTH_MAX = 512
 
 export class SortedKeys {
-  /** Invariant: none is empty, and their concatenation is ascending. */
+  /** Invariant: no chunk is empty, and the chunks' concatenation is sorted. */
   readonly #chunks: string[][] = []
 
-  /** @param key - Not in the set. */
+  /** @param key - Must not be in the set. */
   add(key: string): void {
     const index = Math.min(this.#chunkOf(key), this.#chunks.length - 1)
     const chunk = this.#chunks[index]
@@ -18,7 +18,7 @@ export class SortedKeys {
     if (chunk.length > CHUNK_LENGTH_MAX) this.#chunks.splice(index + 1, 0, chunk.splice(CHUNK_LENGTH_MAX / 2))
   }
 
-  /** @param key - In the set. */
+  /** @param key - Must be in the set. */
   delete(key: string): void {
     const index = this.#chunkOf(key)
     const chunk = this.#chunks[index]!

@@ -8,7 +8,10 @@ import { PrefixIndex } from '../../../base/prefix-index.ts'
 import type { Clock } from '../../../env/index.ts'
 import type { RequestOf } from '../../../protocol/apis.ts'
 
-/** A client may ask for more, but then learns late that its coordinator was replaced. */
+/**
+ * The longest that a poll waits, whatever the client requests. With longer waits, a client would learn late that its coordinator
+ * was replaced.
+ */
 export const POLL_WAIT_MS_MAX = 30_000
 
 export interface PollConnection {
@@ -34,7 +37,7 @@ export class WaitingPolls {
     this.#revision = revision
   }
 
-  /** The watches and claims that wait. */
+  /** The number of watches and claims that are waiting. */
   get watchCount(): number {
     return this.#watchCount
   }
@@ -48,9 +51,9 @@ export class WaitingPolls {
   }
 
   /**
-   * Call after `supersede`, in the same turn.
+   * Waits for a change that affects the poll. Call it after `supersede`, in the same turn.
    *
-   * @param sessionSize - The items of the poll's session, whose changes come by `wakePoll`; null without one.
+   * @param sessionSize - The number of items in the poll's session, whose changes arrive through `wakePoll`; null without a session.
    * @returns The revision up to which no change concerned the poll.
    */
   wait(
@@ -83,19 +86,19 @@ export class WaitingPolls {
     })
   }
 
-  /** The newest revision concerns this key. */
+  /** Wakes the polls that watch this key, which the newest revision has changed. */
   wake(key: string): void {
     if (this.#byId.size === 0) return
     for (const poll of this.#byPrefix.matching(key)) this.#wake(poll)
   }
 
-  /** The newest revision concerns this client. */
+  /** Wakes this client's poll, because the newest revision affects its session. */
   wakePoll(pollId: string): void {
     const poll = this.#byId.get(pollId)
     if (poll !== undefined) this.#wake(poll)
   }
 
-  /** Ends every poll, without progress for its watches. */
+  /** Ends every poll, without advancing its watches' revisions. */
   wakeAll(): void {
     for (const poll of [...this.#byId.values()]) poll.end(0)
   }

@@ -4,7 +4,7 @@ import { CHANGE_BYTES_MAX } from '../../../protocol/key-limits.ts'
 import { eventBytes } from './key-history.ts'
 import type { KeyEvent, KeyHistory } from './key-history.ts'
 
-/** Lookups and matches of one pass, a few ms. The client asks again from where it ended. */
+/** The most lookups and matches in one pass, which takes a few ms. The client polls again from where the pass ended. */
 const STEPS_MAX = 50_000
 
 export interface Watch {
@@ -19,15 +19,15 @@ export interface KeptWatches {
 }
 
 export interface WatchScan {
-  /** Whole revisions, in order. An event that several watches match is listed once. */
+  /** The events of whole revisions, in order. An event that several watches match is listed once. */
   readonly events: readonly KeyEvent[]
   /** The last revision that the pass covered. */
   readonly revision: number
-  /** A kept watch has missed an event, because its prefix may no longer be read. */
+  /** Whether a session's watch has missed an event, because the client may no longer read its prefix. */
   readonly isDenied: boolean
 }
 
-/** @param watches - Each starts within the history. */
+/** @param watches - Each must start at a revision that the history still covers. */
 export function scanHistory(
   history: KeyHistory,
   newestRevision: number,

@@ -10,22 +10,22 @@ import type { RequestOf } from '../../../protocol/apis.ts'
 import { NO_SESSION, REQUEST_ITEMS_MAX } from '../../../protocol/key-limits.ts'
 import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
 
-/** After this long the client sends everything again, which authorizes it again. */
+/** The maximum age of a session. The client must then send all its watches again, so they are authorized again. */
 const AGE_MS_MAX = 30_000
-/** Of all sessions together: about 70,000 short prefixes. Clients beyond it send everything in each poll. */
+/** The memory limit for all sessions together: about 70,000 short prefixes. Clients that do not fit send all their watches in each poll. */
 const BYTES_MAX = 64 * 1024 * 1024
-/** The heap of a session, and of an item in its sets and indexes beside the text. */
+/** The estimated heap size of a session, and of one item in its sets and indexes, excluding the item's text. */
 const SESSION_BYTES = 2048
 const ITEM_BYTES = 768
 
 export interface WatchSession {
   readonly pollId: string
-  /** Monotonic. */
+  /** When the session started, on the monotonic clock. */
   readonly startedAtMs: number
-  /** Of the last poll that was applied. */
+  /** The sequence number of the last poll that was applied. */
   sequence: number
   bytes: number
-  /** Prefixes and the keys of claims. */
+  /** The watched prefixes and the keys of the awaited claims. */
   readonly items: Set<string>
   /** Each prefix, with itself as the value. */
   readonly prefixes: PrefixIndex<string>
@@ -50,7 +50,8 @@ export class WatchSessions {
   }
 
   /**
-   * Applies the poll's changes. They are all those since its base, so applying one twice or skipping one is harmless.
+   * Applies a poll's changes to its session. A poll carries all changes since its base sequence, so repeating or skipping a poll
+   * is harmless.
    *
    * @returns Null if the poll wants no session, or cannot have it.
    */

@@ -24,16 +24,16 @@ export type RunJob = <Job extends SchemaJob>(job: Job) => Promise<JobResults[Job
 export interface SchemaInput {
   readonly subject: string
   readonly type: SchemaType
-  /** Null: the format, text and references of the latest version, for a request that gives only metadata or rules. */
+  /** The schema's text. Null for a request with only metadata or rules, which reuses the latest version's format, text and references. */
   readonly text: string | null
-  /** Version -1 is the latest. */
+  /** The schemas that this one references. Version -1 means the latest. */
   readonly references: readonly SchemaReference[]
-  /** Undefined: as the subject is configured. */
+  /** Whether to normalize the schema; undefined uses the subject's config. */
   readonly normalizes: boolean | undefined
-  /** Canonical JSON. Null: given as empty. Undefined: not given, which matches any. */
+  /** The metadata as canonical JSON. Null if it was given as empty. Undefined if it was omitted, which matches any metadata. */
   readonly metadata?: string | null | undefined
   readonly ruleSet?: string | null | undefined
-  /** For the trial of an import. */
+  /** The versions that a dry run of an import treats as already written. */
   readonly assumed?: readonly AssumedVersion[] | undefined
 }
 
@@ -42,7 +42,7 @@ export interface Candidate extends Pick<SchemaInput, 'metadata' | 'ruleSet'> {
   readonly references: readonly SchemaReference[]
   readonly source: SchemaSource
   readonly normalizes: boolean
-  /** Why it cannot be parsed. It is then identified by its text. */
+  /** Why the schema cannot be parsed, if it cannot. It is then identified by its text. */
   readonly unchecked: string | undefined
 }
 
@@ -75,7 +75,7 @@ export async function parseCandidate(
     version,
   }))
   const source = getSource(state, { type, text, references }, contextOf(subject), assumed)
-  // By ID, because a permanent deletion frees a version number.
+  // Identify references by schema ID too, because a permanent deletion lets a version number be reused.
   const identity = JSON.stringify(
     sorted.map((one) => [one.name, inContext(one.subject, contextOf(subject)), one.version, one.id]),
   )
@@ -124,7 +124,10 @@ export function isSame(
   )
 }
 
-/** Clients differ in whether they send an empty list or object, such as `"migrationRules":[]`. */
+/**
+ * Whether two metadata or rule set values are equal, ignoring empty lists and objects. Clients differ in whether they send those,
+ * such as `"migrationRules":[]`.
+ */
 function isSameExtra(a: string | null, b: string | null): boolean {
   const withoutEmpty = (text: string): string =>
     /\{\}|\[\]/.test(text)

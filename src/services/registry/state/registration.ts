@@ -35,19 +35,19 @@ export interface Registration extends SchemaInput {
   readonly version: number | null
   /** Treats the subject as if its mode were IMPORT. */
   readonly isImport: boolean
-  /** For an import. */
+  /** Whether an imported version is soft-deleted. */
   readonly isDeleted: boolean
   readonly messageIndexes: 'text' | undefined
   readonly owner: string | undefined
-  /** The cause and remedy for an error, until feature level 4 is finalized. */
+  /** The cause and remedy to report if a request needs feature level 4; null once that level is finalized. */
   readonly missingUpgrade: string | null
 }
 
 export type Registered = Pick<SubjectVersion, 'id' | 'version'> & Pick<StoredSchema, 'unchecked'>
 
-/** The permanent deletion of a subject must fit one batch. */
+/** The most versions of one subject, so that its permanent deletion fits in one batch. */
 export const VERSIONS_MAX = 5000
-/** Characters of earlier versions in one comparison job. */
+/** The most characters of earlier versions in one comparison job. */
 const JOB_CHARACTERS = 2 * SCHEMA_BYTES_MAX
 
 export async function register(
@@ -93,7 +93,8 @@ export async function register(
   if (!isImport && version !== next) throw refuse(`the next version is ${next}, not ${version}`)
   if (state.findVersion(subject, version) !== undefined)
     throw refuse(`version ${version} is another schema, or has another ID`)
-  // The import of another version may be about to complete it.
+  // Also compare without metadata and rules. An earlier import may have omitted them, and the import of another version may be
+  // about to add them.
   const bare =
     input.isImport && stored?.isExact !== true ? { ...candidate, metadata: null, ruleSet: null } : candidate
   if (stored !== undefined && !isSame(stored, candidate) && !isSame(stored, bare))
@@ -104,7 +105,7 @@ export async function register(
 
   let schema = stored ?? toStored(candidate, input, isImport)
   if (stored === undefined && numbering === 'descriptor') schema = { ...schema, messageIndexes: undefined }
-  // New metadata or rules do not change how the producers of a text number its messages.
+  // If only metadata or rules changed, keep the previous version's numbering of Protobuf messages, which its producers still use.
   const previous = latest && schemaOf(state, latest)
   if (
     stored === undefined &&
@@ -136,7 +137,7 @@ export interface ComparisonPlan extends Omit<CompareJob, 'kind' | 'source'> {
   readonly uncheckedVersion: number | undefined
 }
 
-/** @param only - Null: the versions that the subject's level names. */
+/** @param only - The single version to compare with; null for the versions that the subject's compatibility level requires. */
 export function planComparison(
   state: RegistryState,
   subject: string,
@@ -185,12 +186,15 @@ export async function compare(
   return []
 }
 
-/** Confluent's property `confluent:version` is the number of the version that has it. */
+/** Sets Confluent's metadata property `confluent:version`, if present, to the version's own number. */
 function withVersion(metadata: string | null, version: number): string | null {
   return metadata?.replace(/([{,]"confluent:version":)"\d+"/, `$1"${version}"`) ?? null
 }
 
-/** A stored ID keeps its numbering, so a subject with the other one cannot start to share it. */
+/**
+ * Finds an existing ID for the same schema. A stored ID keeps its numbering of Protobuf messages, so a subject with the other
+ * numbering cannot start sharing it.
+ */
 function findId(
   state: RegistryState,
   subject: string,
@@ -209,13 +213,13 @@ function findId(
   )
 }
 
-/** Below feature level 4, a schema is stored so that brokers of level 3 find and read it. */
+/** Builds the stored form of a schema. Below feature level 4, it uses a form that level 3 brokers can find and read. */
 function toStored(candidate: Candidate, input: Registration, isImport: boolean): StoredSchema {
   const { parsed, references, unchecked } = candidate
   const { type } = candidate.source
   const { owner, missingUpgrade } = input
   const { hash, normalHash } = missingUpgrade === null ? parsed : parsed.former
-  // An export says how its records are numbered.
+  // An imported schema states its own numbering of Protobuf messages.
   const numbersByText = input.isImport ? input.messageIndexes === 'text' : missingUpgrade === null
   const hasChoice = parsed.hasTwoNumberings ?? (unchecked !== undefined && type === 'PROTOBUF')
   const schema: StoredSchema = {
@@ -225,7 +229,7 @@ function toStored(candidate: Candidate, input: Registration, isImport: boolean):
     type,
     references,
     owner,
-    // An imported text may have been rounded by its source, and clients still send the original.
+    // An import is never exact: its source may have rounded numbers in the text, while clients still send the original.
     isExact: missingUpgrade === null && !isImport ? true : undefined,
     unchecked,
     messageIndexes: numbersByText && hasChoice ? 'text' : undefined,
@@ -245,7 +249,7 @@ function noveltyOf({ unchecked, messageIndexes, metadata, ruleSet }: StoredSchem
   return (metadata ?? ruleSet) === undefined ? null : 'metadata or rules'
 }
 
-/** An import below feature level 4 left the metadata out. Repeated, it adds it. */
+/** Adds the metadata and rules that an earlier import omitted below feature level 4, when that import is repeated. */
 function complete(
   state: RegistryState,
   known: readonly SubjectVersion[],

@@ -17,7 +17,7 @@ export type VersionSelector = number | 'latest'
 
 type SchemaText = Pick<StoredSchema, 'type' | 'text' | 'references'>
 
-/** A version that an import will have written by the time it writes the one that is being tried. */
+/** A version that a dry run treats as existing, because the real import writes it before the version under test. */
 export type AssumedVersion = SchemaText & Pick<SubjectVersion, 'subject' | 'version' | 'id' | 'isDeleted'>
 
 export function liveVersions(state: RegistryState, subject: string): SubjectVersion[] {
@@ -61,7 +61,7 @@ export function sourceOf(state: RegistryState, version: SubjectVersion): SchemaS
   return getSource(state, schemaOf(state, version), contextOf(version.subject))
 }
 
-/** What a reference names. Version -1 is the latest. */
+/** Finds the version that a reference points to. Version -1 means the latest. */
 export function findTarget(
   state: RegistryState,
   subject: string,
@@ -73,7 +73,7 @@ export function findTarget(
   return assumed.find((one) => one.subject === subject && one.version === version)
 }
 
-/** With the text of everything that the schema references. */
+/** Returns a schema's text together with the text of everything that it references, directly or indirectly. */
 export function getSource(
   state: RegistryState,
   { type, text, references }: SchemaText,
@@ -84,7 +84,7 @@ export function getSource(
   const seen = new Set<string>()
   let size = 0
   const visit = ({ name, subject, version }: SchemaReference, outer: string): void => {
-    // A name that is used for several versions means the first one found.
+    // If one name refers to several versions, the first one found wins.
     if (seen.has(name)) return
     seen.add(name)
     const schema = findTarget(state, inContext(subject, outer), version, assumed)

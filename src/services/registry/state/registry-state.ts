@@ -23,9 +23,9 @@ export interface SubjectVersion extends StoredVersion {
   readonly version: number
 }
 
-/** Heap bytes of an entry with its places in the indexes, beside its text. */
+/** The estimated heap size of an entry and its index slots, excluding its text. */
 const ENTRY_BYTES = 400
-/** How many IDs a lost cluster may have issued beyond the state that was recovered. Producers still use them. */
+/** How many IDs to skip after a recovery. The lost cluster may have issued IDs beyond the recovered state, and producers still use them. */
 const RECOVERY_ID_STEP = 100_000
 const NONE: readonly never[] = []
 
@@ -39,9 +39,9 @@ export class RegistryState {
   readonly modes = new Map<string | null, StoredMode>()
   /** Estimated heap size. */
   sizeBytes = 0
-  /** Its parts; the empty name stands for unrestricted clients. */
+  /** `sizeBytes` by owner. The empty name stands for unrestricted clients. */
   readonly bytesByOwner = new Map<string, number>()
-  /** Ascending by version; never empty. */
+  /** The versions of each subject, ascending. No list is empty. */
   readonly #subjects = new Map<string, readonly SubjectVersion[]>()
   #sortedSubjects: readonly string[] | null = null
   #contexts: readonly string[] | null = null
@@ -71,17 +71,17 @@ export class RegistryState {
     return [{ kind: 'highest-id', value: { id, recoveryCount: this.#countRecoveries() } }]
   }
 
-  /** Sorted; with those that have only soft-deleted versions. */
+  /** All subjects, sorted, including those that have only soft-deleted versions. */
   subjects(): readonly string[] {
     return (this.#sortedSubjects ??= [...this.#subjects.keys()].sort())
   }
 
-  /** Without the default one. */
+  /** All contexts except the default one. */
   contexts(): readonly string[] {
     return (this.#contexts ??= [...new Set(this.subjects().map(contextOf))].filter((one) => one !== ''))
   }
 
-  /** Ascending; with soft-deleted ones. */
+  /** A subject's versions in ascending order, including soft-deleted ones. */
   versionsOf(subject: string): readonly SubjectVersion[] {
     return this.#subjects.get(subject) ?? NONE
   }
@@ -90,7 +90,7 @@ export class RegistryState {
     return this.versionsOf(subject).findLast((one) => one.version === version)
   }
 
-  /** An import can give one schema several IDs, and so can metadata and rules. */
+  /** The IDs of the schemas with this hash. There can be several, because of imports or different metadata and rules. */
   idsOf(context: string, hash: string): Iterable<number> {
     return this.#idsByHash.get(context + hash)
   }
@@ -178,7 +178,7 @@ export class RegistryState {
   }
 }
 
-/** A character takes up to two bytes. */
+/** Estimates the heap size of an entry, at up to two bytes per character. */
 function sizeOf(record: SchemaRecord, entry: SchemaRecord['value'] | undefined): number {
   if (entry === null || entry === undefined) return 0
   const texts = [
@@ -206,7 +206,7 @@ function store<K, V>(map: Map<K, V>, key: K, value: V | null): void {
   else map.set(key, value)
 }
 
-/** Nearly every key has one value, which is stored without a set. */
+/** A map from a key to a set of values. Nearly every key has one value, which is stored without a set to save memory. */
 class MultiMap<K, V> {
   readonly #values = new Map<K, V | Set<V>>()
 

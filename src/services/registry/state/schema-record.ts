@@ -23,23 +23,29 @@ import type { ParsedSchema } from '../../../schemas/schema-job.ts'
 import type { RecordCodec } from '../../../coordinator/record-codec.ts'
 
 export interface Owned {
-  /** The restricted user whose share of the registry's memory it counts against. */
+  /** The restricted user whose share of the registry's memory this entry counts against. */
   readonly owner?: string | undefined
 }
 
 export interface StoredSchema extends ParsedSchema, Owned {
   readonly type: SchemaType
-  /** A subject that names no context is in the schema's. */
+  /** The referenced schemas. A subject without an explicit context is in this schema's context. */
   readonly references: readonly SchemaReference[]
-  /** The fields from here on need feature level 4. With this one, the hashes of `identifyFormerly` do not find the schema. */
+  /**
+   * Set if the schema was identified by its exact text, so the older hashes of `identifyFormerly` do not find it. This field and
+   * the following ones need feature level 4.
+   */
   readonly isExact?: true | undefined
-  /** Why its text could not be parsed when it was imported. */
+  /** Why the schema's text could not be parsed when it was imported. */
   readonly unchecked?: string | undefined
-  /** See `SchemaSource`. Present only where it makes a difference. */
+  /** How Protobuf messages are numbered; see `SchemaSource`. Present only if the two numberings differ for this schema. */
   readonly messageIndexes?: 'text' | undefined
-  /** It was imported with `messageIndexes`, which makes no difference to it, but may to later versions. */
+  /**
+   * Set if the schema was imported with `messageIndexes`, although its numberings do not differ. The preference may matter for
+   * later versions.
+   */
   readonly prefersText?: true | undefined
-  /** Canonical JSON. Schemas that differ in these have the same hashes, and IDs of their own. */
+  /** Canonical JSON, as is `ruleSet`. Schemas that differ only in these two fields have the same hashes, but different IDs. */
   readonly metadata?: string | undefined
   readonly ruleSet?: string | undefined
 }

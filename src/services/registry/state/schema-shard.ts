@@ -3,7 +3,7 @@
  *
  * Invariants (docs/development/faults.md SR2, SR3):
  * - One change is decided at a time, so the state does not move under a decision that waits for a job. Commits overlap.
- * - Every outcome that was taken from the state, errors included, leaves only after a commit or the read barrier.
+ * - Every result that depends on the state, including an error, is returned only after a commit or the read barrier.
  */
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { RegistryError } from '../../../schemas/core/registry-error.ts'
@@ -15,13 +15,13 @@ import type { SchemaRecord } from './schema-record.ts'
 export interface Decision<Result> {
   readonly records: readonly SchemaRecord[]
   readonly result: Result
-  /** Makes it a trial: nothing is written, and the records must fit after this many further bytes. */
+  /** If set, the change is a dry run: nothing is written, and the records must fit on top of this many additional bytes. */
   readonly assumedBytes?: number | undefined
 }
 
 /** The memory that the registry shares with the broker's other state. `owner` is undefined for unrestricted clients. */
 export interface StateBudget {
-  /** The limit that forbids the owner to add anything, after `assumedBytes`; or null. */
+  /** The limit that would forbid the owner to store more after adding `assumedBytes`, or null if there is none. */
   findLimit(owner: string | undefined, assumedBytes: number): string | null
   /** Measures what the owner has stored. */
   charge(owner: string | undefined): void
@@ -32,7 +32,7 @@ export interface SchemaShardOptions {
   readonly read: ShardRead
   /** The limit of `RegistryState.sizeBytes`. */
   readonly bytesMax: number
-  /** How much a restricted user may take of what the others leave. */
+  /** The percentage that a restricted user may take of the memory that other users leave free. */
   readonly userPercent: number
   readonly budget?: () => StateBudget
   /** See `RegistryState`. */
@@ -42,7 +42,7 @@ export interface SchemaShardOptions {
 export class SchemaShard implements Shard<SchemaRecord> {
   readonly #state: RegistryState
   readonly #options: SchemaShardOptions
-  /** The broker bounds the requests in progress. */
+  /** The queue has no limit of its own, because the broker bounds the requests in progress. */
   readonly #changes = new SerialQueue(Infinity)
 
   constructor(options: SchemaShardOptions) {
@@ -97,7 +97,7 @@ export class SchemaShard implements Shard<SchemaRecord> {
   }
 
   close(): void {
-    // A waiting request fails at its next read or write.
+    // Nothing to do: a waiting request fails at its next read or write.
   }
 
   #checkRoom(owner: string | undefined, records: readonly SchemaRecord[], assumedBytes: number): void {

@@ -1,6 +1,6 @@
 /**
  * How the producers and consumers of a subject number nested Protobuf messages (message-indexes.ts). Most of them do not ask the
- * registry, so a version with another numbering would make them take one message for its neighbour.
+ * registry, so a version with another numbering would make them confuse one message type with another.
  */
 import type { Candidate, RunJob } from './candidate.ts'
 import { schemaOf, sourceOf } from './registry-queries.ts'
@@ -9,11 +9,11 @@ import type { StoredSchema } from './schema-record.ts'
 
 export type Numbering = 'text' | 'descriptor'
 
-/** Registrations wait for each other, so one parses only this many earlier versions. */
+/** The most earlier versions that one registration parses. Registrations run one at a time, so each must be brief. */
 const PARSES_MAX = 20
 const MAP_FIELD = /\bmap\b/
 
-/** @returns The numbering that the candidate must have as the subject's next version. Null: any. */
+/** @returns The numbering that the candidate must have as the subject's next version. Null if either will do. */
 export async function findNumbering(
   state: RegistryState,
   subject: string,
@@ -23,15 +23,16 @@ export async function findNumbering(
   if (source.type !== 'PROTOBUF' || !MAP_FIELD.test(parsed.text)) return null
   let parsesLeft = parsed.hasTwoNumberings === true ? PARSES_MAX : 0
   let fallback: Numbering | null = null
-  // The newest version in which the numberings differ decides. A deleted one may still have clients.
+  // The newest version in which the two numberings differ decides. Deleted versions count, because they may still have clients.
   for (const version of state.versionsOf(subject).toReversed()) {
     const schema = schemaOf(state, version)
     if (schema.type !== 'PROTOBUF') continue
-    // Python's serializer shows by its descriptor that it counts map entries, and would be misread otherwise.
+    // Keep the text numbering only if it makes a difference. Python's serializer sends a descriptor and counts map entries, so
+    // its records would otherwise be misread.
     if (schema.messageIndexes === 'text') return parsed.hasTwoNumberings === true ? 'text' : null
     // The subject dates from before feature level 4, when there was one numbering.
     if (schema.isExact !== true && schema.prefersText !== true) fallback = 'descriptor'
-    // The references of a deleted version may be gone.
+    // Do not parse a deleted version that has references, because they may be gone.
     const canParse = schema.unchecked === undefined && (!version.isDeleted || schema.references.length === 0)
     if (!canParse || !MAP_FIELD.test(schema.text) || parsesLeft-- <= 0) continue
     const earlier = await run({

@@ -9,7 +9,7 @@ import type { Clock } from '../../../env/index.ts'
 import type { Block, BlockLocation } from './segment-object.ts'
 
 const PROTECTED_MS = 2000
-/** Bounds the number of entries. */
+/** The minimum size charged for an entry, which bounds the number of entries. */
 const CHARGE_BYTES_MIN = 2 ** 14
 /** Read-ahead pauses for this long after a read that a consumer waits for was postponed. */
 const CONTENDED_MS = 100
@@ -17,9 +17,9 @@ const CONTENDED_MS = 100
 export interface CachedBlock {
   readonly logId: string
   readonly location: BlockLocation
-  /** At most the base offset: the offsets in between do not exist. */
+  /** The first offset that this entry serves. If it is below the block's base offset, the offsets in between have no records. */
   fromOffset: number
-  /** Null while it is being downloaded. */
+  /** The block, or null while it is being downloaded. */
   block: Block | null
   readonly loaded: Promise<Block>
   protectedUntilMs: number
@@ -29,7 +29,7 @@ export interface CachedBlock {
 export class BlockCache {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #bytesMax: number
-  /** The least recently used first. */
+  /** All entries, least recently used first. */
   readonly #entries = new Set<CachedBlock>()
   readonly #byLog = new Map<string, Set<CachedBlock>>()
   #bytes = 0

@@ -1,8 +1,9 @@
 /**
  * Decides which objects of one directory nothing uses, now or later (docs/development/faults.md O5).
  *
- * A manifest adds only objects of its own version to its predecessor. So once the basis has passed an object's version, an object
- * that no root uses will never be used again. Each era has a writer of its own, and is judged by itself.
+ * A root is a manifest pointer whose objects must be kept. The basis is the older of the sweeper's two newest restore points. A
+ * manifest adds only objects of its own version to those of its predecessor. So once the basis has passed an object's version, an
+ * object that no root uses will never be used again. Each era (writer epoch) has its own writer, and is judged separately.
  */
 import { eraOf } from '../../../metadata/remote-logs.ts'
 import { isGap } from './find-segments.ts'
@@ -12,19 +13,19 @@ import type { Manifests, Part } from './manifests.ts'
 import { unlessLost } from './object-format.ts'
 
 export interface Users {
-  /** In the older of the sweeper's two newest restore points. */
+  /** The roots in the older of the sweeper's two newest restore points. */
   readonly basis: readonly Root[]
-  /** In later points, and in the cluster's metadata. */
+  /** The roots in later restore points, and in the cluster's metadata. */
   readonly later: readonly Root[]
-  /** In the other kept points, oldest first. */
+  /** The roots in all other kept restore points, oldest first. */
   readonly older: readonly Root[]
-  /** Objects of lower versions belong to a kept branch. */
+  /** The lowest version that may be deleted. Objects of lower versions belong to a kept branch. */
   readonly firstVersion: number
-  /** The highest era that the cluster has given to a copy. */
+  /** The highest era (writer epoch) that the cluster has assigned to a copy. */
   readonly lastEra: number
 }
 
-/** `open`: a writer may still commit it. */
+/** The decision about an object. `open` means that a writer may still commit it. */
 export type Verdict = 'kept' | 'open' | 'unused'
 
 export class DirectoryUsers {
@@ -45,18 +46,24 @@ export class DirectoryUsers {
     return this.#roots.length === 0
   }
 
-  /** @param endOffset - Of a segment, if it is known. It spares reads. @throws {ObjectStoreError} */
+  /**
+   * Decides whether an object is still used. @param endOffset - The segment's end offset, if known, which saves reads. @throws
+   * {ObjectStoreError}
+   */
   async judge(name: string, endOffset = Infinity): Promise<Verdict> {
     const version = parseVersion(name)
     if (version === null || version < this.#users.firstVersion) return 'kept'
     if (!this.#isSettled(version)) return 'open'
-    // The objects that only a restore point uses have the version after that of its pointer.
+    // Objects that only a restore point uses have a version one higher than the point's manifest pointer.
     for (const root of this.#roots)
       if (version <= root.version + 1 && (await this.#uses(root, name, endOffset))) return 'kept'
     return 'unused'
   }
 
-  /** The objects of an expired root that the others may lack, each with its end offset. @returns Null if its manifest is lost. */
+  /**
+   * Lists the objects of an expired root that no other root may be using, each with its end offset. @returns Null if its manifest
+   * is lost.
+   */
   async listReleased(expired: Root): Promise<[name: string, endOffset: number][] | null> {
     const { manifest: name, liveManifest, startOffset, version } = expired
     if (this.#roots.some((root) => root.manifest === name && root.startOffset <= startOffset)) return []
@@ -98,7 +105,7 @@ export class DirectoryUsers {
       baseOffset === undefined ? this.#listsPage(root, name) : this.#listsSegment(root, name, baseOffset),
     )
     if (isListed === null) this.#lostManifests.add(root.manifest)
-    // A lost manifest is rebuilt from these objects.
+    // If the manifest is lost, keep the object: the manifest will be rebuilt from such objects.
     return isListed ?? true
   }
 

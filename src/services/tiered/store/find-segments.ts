@@ -23,7 +23,7 @@ export interface Gap {
 }
 
 export interface FoundSegments {
-  /** In order. */
+  /** The segments, in offset order. */
   readonly segments: readonly Part[]
   /** The offsets that the copy had, and that no object holds. */
   readonly gaps: readonly Gap[]
@@ -35,9 +35,12 @@ export interface FoundSegments {
 
 export interface SearchOptions {
   readonly nowMs: number
-  /** The entries of a manifest that can still be read. Only what they lack is searched for. */
+  /** The entries of a manifest that is still readable. Only the offsets that they lack are searched for. */
   readonly known?: readonly Part[]
-  /** The copy is that of a restore point, which leaves out open transactions. Of two unmarked objects with the same offsets, its own is smaller. */
+  /**
+   * Whether the copy belongs to a restore point, which omits open transactions. If two untagged objects cover the same offsets,
+   * the smaller one is the restore point's.
+   */
   readonly isCut?: boolean
 }
 
@@ -55,7 +58,7 @@ export async function findSegments(
   )
   const segments: Part[] = []
   const gaps: Gap[] = []
-  // From the end, because the newest object that ends at an offset is the one that was committed.
+  // Build the chain backwards from the end, because the newest object that ends at an offset is the one that was committed.
   let offset = log.endOffset
   let spanning: Part | null = null
   const take = (part: Part): void => {
@@ -72,7 +75,7 @@ export async function findSegments(
   }
   if (spanning !== null && offset > log.startOffset) take(spanning)
   if (offset > log.startOffset) gaps.push({ baseOffset: log.startOffset, endOffset: offset })
-  // A copy lacks the records that left the disk while its uploads were disabled.
+  // A gap is not always a loss: records that left the disk while uploads were disabled were never copied.
   const isExact = totalOf(segments).sizeBytes === log.sizeBytes
   const { known } = options
   const wasCopied = (gap: Gap): boolean => known?.some((part) => overlaps(part, gap)) ?? !isExact
@@ -119,7 +122,7 @@ async function readCandidates(
   return parts
 }
 
-/** The segments with an entry for each gap that names no object, so that a read there fails instead of skipping records. */
+/** Adds a placeholder entry for each gap. It names no existing object, so that a read there fails instead of skipping records. */
 export function withGaps(segments: readonly Part[], gaps: readonly Gap[], nowMs: number): Part[] {
   const entries = gaps.map(({ baseOffset, endOffset }): Part => {
     const next = segments.find((segment) => segment.baseOffset >= baseOffset)

@@ -1,4 +1,4 @@
-/** Which restore points are kept, and which objects they lead to. It changes nothing in the bucket. */
+/** Decides which restore points are kept, and which objects they reference. It changes nothing in the bucket. */
 import { groupBy } from '../../../base/group-by.ts'
 import type { ObjectStore } from '../../../env/object-store.ts'
 import type { RemoteLogImage } from '../../../metadata/remote-logs.ts'
@@ -7,11 +7,14 @@ import { unlessLost } from './object-format.ts'
 import { copiesOf, listRestorePoints, readRestorePoint } from './restore-points.ts'
 import type { PointListing, RestorePoint } from './restore-points.ts'
 
-/** Kept points are at most about this many times closer to each other than to the present. A day of minutes keeps about 70. */
+/**
+ * How restore points are thinned: the spacing between kept points is about their age divided by this. A day with one point per
+ * minute keeps about 70.
+ */
 const THINNING = 8
 const DELETED_TOPIC_POINTS_MAX = 64
 
-/** A pointer whose objects must stay. */
+/** A manifest pointer whose objects must be kept. */
 export type Root = Pick<RemoteLogImage, 'version' | 'manifest' | 'startOffset' | 'endOffset' | 'isTiered'> & {
   readonly liveManifest: string
 }
@@ -20,7 +23,7 @@ export interface PointSummary {
   readonly metadataOffset: number
   /** By directory. */
   readonly roots: ReadonlyMap<string, readonly Root[]>
-  /** Of the copied topics. */
+  /** The IDs of the topics that have a copy. */
   readonly topicIds: ReadonlySet<string>
   readonly behindCount: number
 }
@@ -33,9 +36,9 @@ export interface ListedPoint extends RestorePointName {
 export type KeepReason = 'pin' | 'newest' | 'branch' | 'deleted-topic' | 'retention' | 'unrestored'
 
 export interface KeepRules {
-  /** The owner's. */
+  /** The generation of the bucket's current owner. */
   readonly generation: number
-  /** The points of that generation from this key on are the newest. Default: its last two. */
+  /** The generation's restore points from this key on are kept as the newest. Default: the last two points. */
   readonly basisKey?: string | undefined
   readonly retentionMs: number
   readonly intervalMs: number
@@ -46,7 +49,10 @@ export interface Points extends PointListing {
   readonly points: readonly ListedPoint[]
 }
 
-/** Reads each restore point once. It holds about 200 bytes for each partition that changed between two of them. */
+/**
+ * Caches summaries of the restore points, so that each is read once. It takes about 200 bytes for each partition that changed
+ * between two points.
+ */
 export class PointCatalog {
   readonly #store: ObjectStore
   #summaries = new Map<string, PointSummary>()
@@ -74,7 +80,7 @@ export class PointCatalog {
   }
 }
 
-/** @returns By key; a point that is absent has expired. */
+/** @returns The reason for keeping each restore point, by key. A point that is absent has expired. */
 export function findKept({ points, pinned, branches }: Points, rules: KeepRules): Map<string, KeepReason> {
   const { generation, retentionMs, intervalMs, nowMs } = rules
   const kept = new Map<string, KeepReason>()
@@ -106,7 +112,10 @@ export function findKept({ points, pinned, branches }: Points, rules: KeepRules)
   return kept
 }
 
-/** Keeps the oldest point of each slot. Slots double with age and are aligned, so the choice does not change as points get older. */
+/**
+ * Thins out restore points by keeping the oldest in each time slot. Slots double with age and are aligned, so the choice does not
+ * change as points get older.
+ */
 function thin(points: readonly ListedPoint[], intervalMs: number, nowMs: number): ListedPoint[] {
   return points.filter(({ timestampMs }, index) => {
     let slotMs = intervalMs
@@ -121,7 +130,7 @@ export function rootOf(log: RemoteLogImage, liveManifest = log.manifest): Root {
   return { version, manifest, startOffset, endOffset, isTiered, liveManifest }
 }
 
-/** Shares the roots that have not changed with the previous point. */
+/** Summarizes a restore point. To save memory, unchanged roots are shared with the previous point's summary. */
 export function summarize(point: RestorePoint, previous: PointSummary | null): PointSummary {
   const copies = copiesOf(point)
   const roots = new Map<string, readonly Root[]>()

@@ -36,7 +36,7 @@ export function logKey(directory: string, name = ''): string {
   return `${LOGS}${directory}/${name}`
 }
 
-/** What follows the suffix in the names of new objects. */
+/** The lineage marks (lineage.ts) that follow the suffix in the names of new objects. */
 export interface NameMarks {
   readonly all: string
   readonly manifest: string
@@ -45,7 +45,7 @@ export interface NameMarks {
 /** Names the new objects of one version of one copy. */
 export class ObjectNames {
   readonly directory: string
-  /** Those given out. */
+  /** The names generated so far. */
   readonly names: string[] = []
   readonly #version: number
   readonly #suffix: () => string
@@ -81,7 +81,11 @@ export function parseSegmentName(
   return match && { baseOffset: Number(match[1]), version: Number(match[2]) }
 }
 
-/** @param name - Of a segment, manifest or page, relative to its log's directory. */
+/**
+ * Returns the manifest version in an object's name.
+ *
+ * @param name - The name of a segment, manifest or page, relative to its log's directory.
+ */
 export function parseVersion(name: string): number | null {
   const match = /^index\/(\d+)-[\w-]+\.(manifest|page)$/.exec(name)
   return match === null ? (parseSegmentName(name)?.version ?? null) : Number(match[1])
@@ -92,7 +96,7 @@ export function isInherited({ manifest, version }: RemoteLogImage): boolean {
   return eraOf(parseVersion(manifest) ?? version) < eraOf(version)
 }
 
-/** @param name - As listed, with the slash. */
+/** @param name - The directory name as a listing returns it, with the trailing slash. */
 export function parseDirectory(
   name: string,
 ): { readonly generation: number; readonly metadataOffset: number } | null {

@@ -1,11 +1,12 @@
 /**
- * Which objects of a directory a manifest can have listed. It is part of the manifest's name, so it is known when the manifest is lost.
+ * A manifest's lineage says which objects of a directory the manifest can have listed. The lineage is part of the manifest's
+ * name, so it is known when the manifest is lost.
  *
  * A restored log shares its directory with the log that it came from and with other copies, and they hold different records at the
  * same offsets. So do the objects of a restore point, which leave out open transactions. Marks at the end of a suffix tell them apart:
  *
  *   -cut_<token>               on every object that was written for one restore point
- *   -from_<version>[_<token>]  on a manifest, for each earlier era: the last manifest that the log had in it
+ *   -from_<version>[_<token>]  on a manifest, for each earlier era (writer epoch): the log's last manifest in that era
  *
  * Earlier releases read the marks as part of the suffix.
  */
@@ -13,16 +14,23 @@ import { eraOf } from '../../../metadata/remote-logs.ts'
 import { parseVersion } from './layout.ts'
 import type { NameMarks } from './layout.ts'
 
-/** Keeps a name well below the 255 bytes of a file name. Objects of still earlier eras are not told apart. */
+/**
+ * The most earlier eras recorded in a name, which keeps it well below the 255-byte limit of a file name. Objects of older eras
+ * are not told apart.
+ */
 const ANCESTORS_MAX = 5
 
 interface Ancestor {
   readonly version: number
-  /** Empty unless it was written for a restore point. */
+  /** The restore point's token if the manifest was written for one; otherwise empty. */
   readonly cut: string
 }
 
-/** The marks for the objects of `version`, which succeeds or replaces a manifest. @param cut - Lowercase letters and digits. */
+/**
+ * The name marks for the objects of `version`, whose manifest succeeds or replaces `manifest`.
+ *
+ * @param cut - The restore point's token, of lowercase letters and digits.
+ */
 export function marksAfter(manifest: string, version: number, cut = ''): NameMarks {
   const earlier = lineageOf(manifest).filter((ancestor) => eraOf(ancestor.version) < eraOf(version))
   const marks = earlier.map((each) => `-from_${each.version}${each.cut === '' ? '' : `_${each.cut}`}`)
@@ -45,7 +53,7 @@ export function lineageTest(manifest: string): (segment: string) => boolean {
   }
 }
 
-/** The oldest first, and the manifest itself last. */
+/** Parses a manifest's ancestors from its name: the oldest first, and the manifest itself last. */
 function lineageOf(manifest: string): Ancestor[] {
   const earlier = Array.from(manifest.matchAll(/-from_(\d+)(?:_([a-z\d]+))?/g), ([, version, cut = '']) => ({
     version: Number(version),

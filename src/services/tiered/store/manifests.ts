@@ -21,10 +21,10 @@ const partShape = {
   name: string(),
   baseOffset: int64(),
   endOffset: int64(),
-  sizeBytes: int64(), // of the batches
-  indexBytes: int32(), // of a segment: they follow the batches
+  sizeBytes: int64(), // the size of the record batches
+  indexBytes: int32(), // the size of a segment's index, which follows the batches
   maxTimestampMs: int64(),
-  retentionTimestampMs: int64(), // the largest timestamp, or the upload time if that is missing or later
+  retentionTimestampMs: int64(), // the largest timestamp, or the upload time if the timestamp is missing or in the future
 }
 
 /** A segment object, or a page with the totals of its segments. */
@@ -33,7 +33,7 @@ export type Part = Readonly<Infer<{ readonly shape: typeof partShape }>>
 const PageObject = message('RemotePage', FORMAT, { segments: array(struct(partShape)) })
 const ManifestObject = message('RemoteManifest', FORMAT, {
   timestampMs: int64(),
-  isPartial: bool(), // the copy of a compacted log was written in several steps, and this was not the last
+  isPartial: bool(), // true while a compacted log's copy, written in several steps, is still incomplete
   pages: array(struct(partShape)),
   segments: array(struct(partShape)),
   startedMs: int64({ tag: OWN_TAG_FIRST }), // when the copy of a compacted log last started over, or 0
@@ -55,10 +55,10 @@ export const EMPTY_MANIFEST: Manifest = {
   startedMs: 0,
 }
 
-/** All methods reject with `ObjectStoreError`. */
+/** Reads, writes and caches manifests. All methods reject with `ObjectStoreError`. */
 export class Manifests {
   readonly store: ObjectStore
-  /** The least recently used first. */
+  /** The cached objects by key, least recently used first. */
   readonly #cache = new Map<string, { readonly value: Promise<unknown>; bytes: number }>()
   #cachedBytes = 0
 
@@ -108,7 +108,7 @@ export class Manifests {
     let endOffset = 0
     let excess = excessBytes
     const expires = (part: Part): boolean => {
-      // The largest timestamp may have been in the future only by the uploader's clock.
+      // Also use the largest timestamp once it is in the past: it may have seemed to be in the future only by the uploader's clock.
       const timestampMs = Math.max(
         part.retentionTimestampMs,
         part.maxTimestampMs <= nowMs ? part.maxTimestampMs : -1,

@@ -38,7 +38,7 @@ export function encodeObject<S extends Shape>(schema: Message<S>, body: InferInp
   return bytes
 }
 
-/** @param url - Of the object, for the message. @throws {ObjectStoreError} `OBJECT_CORRUPT` */
+/** @param url - The object's URL, for the error message. @throws {ObjectStoreError} `OBJECT_CORRUPT` */
 export function decodeObject<S extends Shape>(
   schema: Message<S>,
   bytes: Uint8Array,

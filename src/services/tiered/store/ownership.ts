@@ -2,8 +2,9 @@
  * Which cluster may write to a prefix. Owner objects are numbered and created with a conditional write, so of two clusters that
  * claim a prefix at once, one wins. The highest number counts. A restore takes a prefix over by creating the next.
  *
- * A copy of a cluster's disks has the same owner ID. Heartbeats and restore points therefore name their place in the writer's
- * history, and a cluster whose metadata lacks that place knows that another has used the bucket since the two parted.
+ * A copy of a cluster's disks has the same owner ID. Heartbeats and restore points therefore record their position in the
+ * writer's history. A cluster whose metadata lacks that position knows that another cluster has used the bucket since the two
+ * diverged.
  */
 import { ObjectStoreError } from '../../../env/object-store.ts'
 import type { ObjectStore } from '../../../env/object-store.ts'
@@ -15,14 +16,14 @@ import { CONFLICT, HEARTBEAT, OWNERS, padded } from './layout.ts'
 import { encodeObject, FORMAT, readObject, unlessLost } from './object-format.ts'
 
 export const historyShape = { generation: int32(), runId: uuid(), tick: int64() }
-/** A place in a cluster's history. Objects that were written below level 4 have none. */
+/** A position in a cluster's history. Objects that were written below feature level 4 have none. */
 export type HistoryPlace = Infer<{ readonly shape: typeof historyShape }>
 
 const OwnerObject = message('BucketOwner', FORMAT, {
   ownerId: uuid(),
   clusterId: string(),
-  runId: uuid({ tag: OWN_TAG_FIRST }), // of a generation that keeps the owner ID: the run that began it
-  chosenGeneration: int32({ tag: OWN_TAG_FIRST + 1 }), // the last one that an operator gave to one of several claimants
+  runId: uuid({ tag: OWN_TAG_FIRST }), // for a generation that keeps the owner ID: the controller run that began it
+  chosenGeneration: int32({ tag: OWN_TAG_FIRST + 1 }), // the last generation that an operator awarded to one of several competing clusters
 })
 const HeartbeatObject = message('BucketHeartbeat', FORMAT, {
   id: uuid(),
@@ -38,7 +39,7 @@ export interface Owner extends Readonly<Infer<typeof OwnerObject>> {
 }
 
 export interface Heartbeat {
-  /** Differs each time. */
+  /** A random ID that is new for each heartbeat. */
   readonly id: string
   readonly timestampMs: number
   readonly periodMs: number
@@ -51,9 +52,11 @@ export interface BucketView {
 }
 
 /**
- * - `foreign`: another cluster owns the prefix, or this one has not committed its claim yet.
- * - `behind`: a cluster with the same origin has used it, and may still run.
- * - `conflict`: it does run. `displaced`: an operator chose it.
+ * The bucket's ownership state, as this cluster sees it:
+ * - `foreign`: another cluster owns the prefix, or this cluster has not committed its claim yet.
+ * - `behind`: a cluster with the same origin has used the bucket, and may still be running.
+ * - `conflict`: that other cluster is running.
+ * - `displaced`: an operator chose that other cluster as the owner.
  * - `ahead`: the bucket lacks this cluster's newest owner object.
  */
 export type Standing =
@@ -70,7 +73,10 @@ export function standingOf({ owner, heartbeat }: BucketView, claim: BucketClaim 
   return isCurrent ? 'owner' : 'behind'
 }
 
-/** Places of earlier generations count as own, because nothing depends on them any more. */
+/**
+ * Whether a position belongs to this cluster's history. Positions in earlier generations always count, because nothing depends on
+ * them any more.
+ */
 export function isInHistory(
   place: HistoryPlace | null,
   { generation, runs = [], tick = 0 }: BucketClaim,
@@ -97,7 +103,7 @@ export async function readOwner(store: ObjectStore): Promise<Owner | null> {
   return { ...(await readObject(store, OWNERS + padded(generation), OwnerObject)), generation, hasConflict }
 }
 
-/** Tries to become the owner. @returns The owner afterwards, who may be another. @throws {ObjectStoreError} */
+/** Tries to become the owner. @returns The owner afterwards, which may be another cluster. @throws {ObjectStoreError} */
 export async function claimPrefix(
   store: ObjectStore,
   { generation, ...owner }: Pick<Owner, 'generation' | 'ownerId' | 'clusterId'> & Partial<Owner>,
@@ -111,7 +117,7 @@ export async function claimPrefix(
   return readOwner(store)
 }
 
-/** Stores an object whose name is all that counts: a conflict, a pin or a branch. */
+/** Stores a marker object, of which only the name matters: a conflict, a pin or a branch. */
 export function writeMarker(store: ObjectStore, key: string, nowMs: number): Promise<void> {
   return store.put(key, [encodeObject(MarkerObject, { timestampMs: Math.floor(nowMs) })])
 }

@@ -2,7 +2,7 @@
 import { sleep } from '../../../base/wait.ts'
 import type { Clock } from '../../../env/index.ts'
 
-/** A waiting transfer notices a new rate within this time. At a rate that was far too low, it could wait for hours. */
+/** How often a waiting transfer checks for a new rate, in ms. If the rate was set far too low, it could otherwise wait for hours. */
 const RATE_CHECK_MS = 5000
 
 export class Pacer {
@@ -17,7 +17,11 @@ export class Pacer {
     this.#bytesPerSecond = bytesPerSecond
   }
 
-  /** @param isUrgent - It waits only for other urgent transfers, and the rest wait longer for it. */
+  /**
+   * Waits until a transfer may start.
+   *
+   * @param isUrgent - An urgent transfer waits only for other urgent transfers, and delays the non-urgent ones.
+   */
   async admit(bytes: number, isUrgent = false): Promise<void> {
     const nowMs = this.#clock.monotonicMs()
     const rate = this.#bytesPerSecond()

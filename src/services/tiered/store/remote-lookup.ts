@@ -70,7 +70,7 @@ async function findInBlock(
   findsLatest: boolean,
 ): Promise<TimestampedOffset | null> {
   const batches = [...batchesIn((await location.read()).bytes)]
-  // The first release stored headers that understate their timestamps. The index has the true largest one.
+  // Batch headers written by the first release can understate their largest timestamp. Trust them only if they agree with the index.
   const trustsHeaders = batches.some((batch) => maxTimestampAt(batch, 0) >= location.maxTimestampMs)
   let best: TimestampedOffset | null = null
   for (const batch of batches) {

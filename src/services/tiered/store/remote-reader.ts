@@ -15,16 +15,16 @@ import type { Block, BlockLocation } from './segment-object.ts'
 
 const READ_AHEAD_BYTES = 3 * BLOCK_BYTES
 const READ_AHEAD_BLOCKS_MAX = 16
-/** A failure is repeated for this long, so that polling fetches do not repeat the request. */
+/** How long a failure is cached, in ms, so that polling fetches do not repeat the request. */
 const FAILURE_MS = 500
 const ROOM_RETRY_MS = 20
 const ROOM_WAIT_MS = 30_000
-/** Clients choose the offsets, so this bounds the lookups in progress and the remembered failures. */
+/** The most block loads in progress plus cached failures. A limit is needed because clients choose the offsets. */
 const LOADS_MAX = 1024
 const FILLER_OFFSETS_MAX = 2 ** 31 - 1
 
 export interface RemoteSource {
-  /** Names the partition. A restore can continue one directory under another topic. */
+  /** Identifies the partition. The directory alone does not, because a restore can continue a directory under another topic. */
   readonly logId: string
   readonly directory: string
   readonly manifest: string
@@ -123,7 +123,7 @@ export class RemoteReader {
     throw busy()
   }
 
-  /** A failure shows when a consumer gets there. */
+  /** Downloads the next blocks in the background. Failures are ignored here, and surface when a consumer reaches the block. */
   async #readAhead(source: RemoteSource, current: CachedBlock): Promise<void> {
     current.hasReadAhead = true
     let offset = current.location.endOffset
@@ -156,7 +156,7 @@ export class RemoteReader {
   }
 }
 
-/** Offsets that were never copied, at the end of a topic that was restored while its uploads were disabled. */
+/** A filler block for offsets that were never copied. They occur at the end of a topic that was restored while its uploads were disabled. */
 function gapAt(baseOffset: number, endOffset: number): BlockLocation {
   const block = { bytes: fillerBatch(baseOffset, endOffset, -1), recordEndOffset: 0, aborted: [] }
   const read = (): Promise<Block> => Promise.resolve(block)

@@ -27,21 +27,21 @@ const RestorePointObject = message('RestorePoint', FORMAT, {
   metadataOffset: int64(),
   metadata: array(bytes()), // the records of a metadata snapshot
   partitions: array(struct(partitionCopyShape)), // every partition of the topics that can be restored
-  // From level 4 on.
+  // The point's position in the cluster's history; from feature level 4 on.
   place: struct(historyShape, { tag: OWN_TAG_FIRST, nullable: '0+', fallback: null }),
   // The partitions whose entries above are older than this point.
   behind: array(
     struct({
       topicId: uuid(),
       partition: int32(),
-      completeToMs: int64(), // or -1
-      cause: string({ nullable: '0+' }), // null: it is held back, for consistency with one that has a cause
-      isLinked: bool(), // transactions have written to it since
-      newest: struct(partitionCopyShape, { nullable: '0+' }), // more records, at the price of consistency
+      completeToMs: int64(), // the time up to which the partition is complete, or -1
+      cause: string({ nullable: '0+' }), // why it is behind; null if it is only held back for consistency with another partition
+      isLinked: bool(), // whether transactions have written to it since its entry
+      newest: struct(partitionCopyShape, { nullable: '0+' }), // a newer copy, which has more records but may be inconsistent
     }),
     { tag: OWN_TAG_FIRST + 1 },
   ),
-  // From level 5 on: what topics inherit on the controller, of the configs that a copy keeps.
+  // The controller's default values for the topic configs that a restore keeps; from feature level 5 on.
   topicDefaults: array(struct({ name: string(), value: string() }), { tag: OWN_TAG_FIRST + 2 }),
 })
 
@@ -51,11 +51,11 @@ export type PartitionCopy = RestorePoint['partitions'][number]
 export type BehindPartition = RestorePoint['behind'][number]
 
 export interface PointListing {
-  /** The oldest first. */
+  /** The restore points, oldest first. */
   readonly names: readonly RestorePointName[]
   /** The keys of the pinned points. */
   readonly pinned: ReadonlySet<string>
-  /** Ascending. Nothing that was written in these generations or earlier is deleted. */
+  /** The generations with a branch marker, ascending. Nothing that was written in or before these generations is deleted. */
   readonly branches: readonly number[]
 }
 

@@ -34,13 +34,16 @@ import {
 
 /** A block ends with the batch that reaches this size. */
 export const BLOCK_BYTES = 2 ** 22
-/** Holds the index of a segment, unless it lists hundreds of aborted transactions. */
+/**
+ * How many bytes to read from the end of a segment object to find its index. That is enough unless the index lists hundreds of
+ * aborted transactions.
+ */
 const TAIL_BYTES = 2 ** 14
 
 const blockShape = {
   baseOffset: int64(),
   endOffset: int64(),
-  recordEndOffset: int64(), // after the last batch that has a record; 0 if compaction emptied all
+  recordEndOffset: int64(), // the offset after the last batch that has a record; 0 if compaction emptied all batches
   position: int32(),
   sizeBytes: int32(),
   crc: uint32(),
@@ -95,7 +98,7 @@ export class SegmentBuilder {
         block.maxTimestampMs = laterOf(block.maxTimestampMs, span.timestampMs)
   }
 
-  /** Call after at least one batch. */
+  /** Returns the object's bytes and its manifest entry. At least one batch must have been added. */
   finish(
     aborted: readonly AbortedTransaction[],
     nowMs: number,
@@ -148,7 +151,7 @@ export async function describeSegment(
         if (last !== undefined && last.position + last.sizeBytes === position + at)
           return { ...partOf(blocks, position + at, tail.length - at, nowMs), name }
       } catch (error) {
-        // Records and numbers can hold the same four bytes.
+        // The magic number can also occur by chance in records or numbers, so try the next position.
         if (!isObjectLost(error)) throw error
       }
     }
@@ -156,7 +159,7 @@ export async function describeSegment(
   return null
 }
 
-/** Producers can send any int64. */
+/** The later of two timestamps, clamped to a safe integer because producers can send any int64. */
 function laterOf(knownMs: number, timestampMs: number): number {
   return Math.max(knownMs, Math.min(timestampMs, Number.MAX_SAFE_INTEGER))
 }
@@ -164,23 +167,26 @@ function laterOf(knownMs: number, timestampMs: number): number {
 export interface Block {
   readonly bytes: Uint8Array
   readonly recordEndOffset: number
-  /** Of the whole segment. */
+  /** The aborted transactions of the whole segment. */
   readonly aborted: readonly AbortedTransaction[]
 }
 
 /** A block that has not been read yet. */
 export interface BlockLocation {
-  /** Unique in the bucket. */
+  /** An ID for the block that is unique in the bucket. */
   readonly id: string
   readonly baseOffset: number
   readonly endOffset: number
   readonly sizeBytes: number
   readonly maxTimestampMs: number
-  /** Verifies the bytes. @throws {ObjectStoreError} */
+  /** Downloads the block and verifies its checksum. @throws {ObjectStoreError} */
   read(): Promise<Block>
 }
 
-/** The blocks of a segment. One that has a single block is read together with its index, later. @throws {ObjectStoreError} */
+/**
+ * Locates the blocks of a segment. For a segment with a single block, the index is not read now, but later together with the
+ * block. @throws {ObjectStoreError}
+ */
 export async function locateBlocks(
   manifests: Manifests,
   directory: string,

@@ -14,12 +14,12 @@ import { SegmentBuilder } from './segment-object.ts'
 
 /** An object ends at about this size. It is sent in one request, so a failure leaves no parts behind. */
 export const OBJECT_BYTES = 2 ** 25
-/** Bounds how long verification blocks the event loop. */
+/** The size of one log read, which bounds how long verification blocks the event loop. */
 const READ_BYTES = 2 ** 20
 
 export interface UploadRange {
   readonly startOffset: number
-  /** A batch boundary. Every transaction with a record below it has ended, or is dropped. */
+  /** The end of the range, at a batch boundary. Every transaction with a record below it has ended, or is dropped. */
   readonly endOffset: number
   readonly bytesMax: number
   /** The batches to leave out. */
@@ -48,7 +48,7 @@ export async function uploadSegment(
 ): Promise<UploadedSegment> {
   const lease = new BufferLease(buffers)
   const builder = new SegmentBuilder()
-  // Listed before the reads, because entries leave the log together with their batches.
+  // List the aborted transactions before reading, because their entries are deleted from the log together with their batches.
   const abortedBefore = log.aborted.overlapping(startOffset, endOffset)
   let offset = startOffset
   while (offset < endOffset) {
@@ -74,7 +74,7 @@ export async function uploadSegment(
   const name = names.segment(part.baseOffset)
   await admit(part.sizeBytes)
   await store.put(logKey(names.directory, name), chunks)
-  // Not after a failure: a write that timed out may still be reading them.
+  // Release the buffers only on success: an upload that timed out may still be reading them.
   lease.release()
   return { part: { ...part, name }, lastEpoch: builder.lastEpoch }
 }

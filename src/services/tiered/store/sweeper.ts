@@ -2,7 +2,8 @@
  * The only place that deletes the objects of logs: expired and superseded ones, those of deleted topics, and orphans of failed uploads.
  *
  * It judges by the two newest restore points that its own controller stored, and calls the older one the basis. A point that it merely
- * finds in the bucket may come from another history, so it can keep an object but never condemn one (docs/development/faults.md O5).
+ * finds in the bucket may come from another history, so it can keep an object but never cause one to be deleted
+ * (docs/development/faults.md O5).
  *
  * Candidates come from expired points and from the leaders' reports. Listings find the rest: once a day, and after a failover.
  * The last restore point of an earlier owner stays, with its objects, for the topics that have not been restored.
@@ -23,7 +24,7 @@ import { copiesOf, imageOf, readRestorePoint, writeRestorePoint } from './restor
 
 const REMOVALS_MAX = 1000
 const PARALLEL_MAX = 4
-/** About 30 MiB. A directory whose candidates do not fit is listed. */
+/** The most deletion candidates kept in memory, about 30 MiB. If a directory's candidates do not fit, the directory is listed instead. */
 const CANDIDATES_MAX = 200_000
 
 export interface Sweep extends KeepRules {
@@ -35,7 +36,7 @@ export interface Sweep extends KeepRules {
 
 export class Sweeper {
   removedCount = 0
-  /** As of the last sweep. */
+  /** Whether the bucket had branch markers at the last sweep. */
   keepsBranches = false
   readonly catalog: PointCatalog
   readonly #manifests: Manifests
@@ -68,7 +69,10 @@ export class Sweeper {
     }
   }
 
-  /** Must not run beside a restore or a change of pins, which bring objects back into use. @throws {ObjectStoreError} */
+  /**
+   * Deletes unused objects. Must not run concurrently with a restore or a change of pins, which bring objects back into use.
+   * @throws {ObjectStoreError}
+   */
   async sweep(sweep: Sweep): Promise<void> {
     const { points, kept, branch } = await this.#readKept(sweep)
     const basis = kept.find(({ key }) => key === sweep.basisKey)
@@ -134,7 +138,7 @@ export class Sweeper {
     const { key } = listed
     const point = await readRestorePoint(this.#store, key)
     const [saved, current] = [imageOf(point, `${this.#store.url}/${key}`), this.#image()]
-    // This cluster has continued from that generation, and has everything that it wants.
+    // This cluster itself continued from that generation, so it has nothing left to restore from the point.
     if (saved.bucketClaim?.ownerId === current.bucketClaim?.ownerId) return null
     const restoredIds = new Set<string>()
     const copies = groupBy(copiesOf(point), ({ topicId }) => topicId)
@@ -179,7 +183,7 @@ export class Sweeper {
     }
   }
 
-  /** Makes candidates of the objects that an expired point may have been the last to use. */
+  /** Marks as deletion candidates the objects that only an expired restore point may have been using. */
   async #release(
     point: ListedPoint,
     generation: number,
@@ -189,7 +193,7 @@ export class Sweeper {
     const release = async ([directory, roots]: readonly [string, readonly Root[]]): Promise<void> => {
       const users = usersOf(directory)
       for (const root of roots) {
-        // An earlier owner may have uploaded more than its points show.
+        // List the whole directory for an earlier owner's point, because that owner may have uploaded more than its points show.
         const released =
           users.isEmpty || point.generation < generation ? null : await users.listReleased(root)
         if (released === null) this.#unlisted.add(directory)
@@ -199,7 +203,10 @@ export class Sweeper {
     await forEachInParallel([...(point.summary?.roots ?? [])], release, PARALLEL_MAX)
   }
 
-  /** One request deletes the objects of many directories. A directory counts as swept when all of them are gone. */
+  /**
+   * Deletes the unused objects of directories, batching many directories into one request. A directory counts as swept only once
+   * all its unused objects are deleted.
+   */
   async #sweepDirectories(
     directories: readonly string[],
     usersOf: (directory: string) => DirectoryUsers,

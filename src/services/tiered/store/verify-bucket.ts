@@ -16,11 +16,11 @@ import type { PartitionCopy, RestorePoint } from './restore-points.ts'
 import { locateBlocks } from './segment-object.ts'
 
 const PARALLEL_MAX = 8
-/** For each partition; the count includes the rest. */
+/** The most problems listed per partition. `problemCount` also counts the unlisted ones. */
 const PROBLEMS_MAX = 20
 /**
- * Each further attempt reads only the objects that are new, so it is far shorter than the lifetime of a
- * restore point.
+ * The most attempts to verify a copy that keeps changing. A retry reads only new objects, so it takes far less time than a
+ * restore point is kept.
  */
 const ATTEMPTS_MAX = 10
 
@@ -28,9 +28,9 @@ export interface BucketReport {
   readonly url: string
   /** The cluster that owns the prefix, or null. */
   readonly clusterId: string | null
-  /** Of the restore point that the check began with, or null. */
+  /** The time of the restore point that the check began with, or null. */
   readonly timestampMs: number | null
-  /** Those that concern no single partition. */
+  /** The problems that concern no single partition. */
   readonly problems: readonly string[]
   readonly partitions: readonly VerifiedCopy[]
 }
@@ -98,7 +98,7 @@ export async function verifyStore(store: ObjectStore, options: VerifyStoreOption
   return { url: store.url, clusterId: owner?.clusterId ?? null, timestampMs, problems, partitions }
 }
 
-/** A restore point, or the newest of its generation once the cluster has deleted it. */
+/** Tracks a restore point. If the cluster deletes that point, this switches to the newest point of the same generation. */
 class MovingPoint {
   hasMoved = false
   readonly #store: ObjectStore
@@ -121,7 +121,7 @@ class MovingPoint {
       if (name === undefined) return null
       this.#name = name
       const url = `${this.#store.url}/${name.key}`
-      // The point of an earlier cluster is rewritten as its topics are restored.
+      // Reuse the cached point only for the newest generation: an earlier cluster's point is rewritten as its topics are restored.
       if (this.#last?.url === url && generation === names.at(-1)!.generation) return this.#last
       try {
         return (this.#last = { point: await readRestorePoint(this.#store, name.key), url })
@@ -133,7 +133,8 @@ class MovingPoint {
 }
 
 /**
- * A point is deleted before its objects. So damage counts only if the point still has the same copy afterwards.
+ * Verifies a copy while the cluster may be deleting old restore points. A point is deleted before its objects, so damage counts
+ * only if the point still has the same copy afterwards.
  *
  * @returns Null if the partition was deleted meanwhile.
  */
@@ -158,7 +159,7 @@ async function verifyMoving(
   }
 }
 
-/** @param sound - The keys of the segments that have passed. It adds to them. */
+/** @param sound - The keys of the segments that have already passed verification. This function adds to the set. */
 async function verifyCopy(
   manifests: Manifests,
   { partition, log }: PartitionCopy,

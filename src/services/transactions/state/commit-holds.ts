@@ -1,24 +1,24 @@
 /**
- * The holds of one transaction shard. While a hold lasts, no transaction that touches its topics is decided to commit, so a
- * consistent cut sees each transaction in all of its partitions or in none.
+ * Holds on commits in one transaction shard. A hold delays the commit decision of every transaction that touches its topics. A
+ * consistent cut (a snapshot of offsets across partitions) thus sees each transaction in all of its partitions or in none.
  *
  * Invariants:
  * - A hold that has expired or was broken is forgotten, so `release` cannot confirm it.
  * - Holds delay commits for at most `HOLD_MS_MAX` in a row, and for a fifth of the time in the long run. Time in which no
- *   commit waits is free.
+ *   commit waits does not count.
  */
 import type { Cancel, Clock } from '../../../env/index.ts'
 import type { Transaction } from './transaction-record.ts'
 
 export const HOLD_MS_MAX = 5000
-/** Credit earned per ms in which no commit waits. */
+/** The credit (time for which holds may delay commits) earned per ms in which no commit waits. */
 const CREDIT_RATE = 0.25
-/** With less credit, a new hold would probably be broken. */
+/** The least credit with which a new hold is accepted, in ms. With less, the hold would probably be broken early. */
 const CREDIT_MS_MIN = 250
 const HOLDS_MAX = 64
 const HOLDS_PER_TENANT_MAX = 4
 
-/** Null: all topics. */
+/** The topics that a hold covers; null for all topics. */
 export type HeldTopics = ReadonlySet<string> | null
 
 export class CommitHolds {
@@ -27,7 +27,7 @@ export class CommitHolds {
     string,
     { readonly topics: HeldTopics; readonly tenant: string; readonly cancelExpiry: Cancel }
   >()
-  /** Set while commits wait. */
+  /** The current delay; null unless commits are waiting. */
   #delay: { readonly ended: Promise<void>; readonly end: () => void } | null = null
   #creditMs = HOLD_MS_MAX
   #settledAtMs: number
@@ -38,7 +38,7 @@ export class CommitHolds {
   }
 
   /**
-   * @param tenant - The user whose holds are limited, or empty.
+   * @param tenant - The user whose limit on holds applies, or empty for no such limit.
    * @returns Null, or why the hold is rejected.
    */
   add(cutId: string, topics: HeldTopics, tenant = ''): string | null {

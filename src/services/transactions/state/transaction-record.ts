@@ -10,7 +10,7 @@ import { hasVersion } from '../../../protocol/schema/versions.ts'
 import type { RecordCodec } from '../../../coordinator/record-codec.ts'
 import { decodeWhole, encodePrefixed } from '../../../coordinator/prefixed-message.ts'
 
-/** Indexed by the stored status. */
+/** The transaction states, indexed by the status code in the record. */
 export const TRANSACTION_STATES = [
   'Empty',
   'Ongoing',
@@ -41,11 +41,11 @@ export interface Transaction extends ProducerIdentity {
   readonly previousProducerId: number
   /** The producer id that takes over when the markers are written, if the epoch overflows. */
   readonly nextProducerId: number
-  /** The epoch before the last bump, while its holder may still ask for the current one. */
+  /** The epoch before the last bump. A producer with that epoch may still retry, and gets the current one. */
   readonly lastProducerEpoch: number
   readonly timeoutMs: number
   readonly topics: readonly TopicPartitions[]
-  /** Wall clock. */
+  /** When the transaction started, in wall-clock ms. */
   readonly startMs: number
   readonly updateMs: number
   /** 2 if the decision bumped the epoch (KIP-890), otherwise 0. */

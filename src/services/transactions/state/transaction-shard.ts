@@ -43,7 +43,7 @@ import type { Decision, DecisionInputs, EndRequest } from './transitions.ts'
 import type { ConfirmExpiry } from '../../../base/expiry.ts'
 import { scheduleExpiryCheck } from '../../../coordinator/expiry-check.ts'
 
-/** A loaded transaction that seems overdue by more than this may only show a wrong clock, and gets its whole timeout again. In ms. */
+/** If a loaded transaction is overdue by more than this, in ms, the clock may be wrong, so its full timeout restarts. */
 const OVERDUE_MS_MAX = 600_000
 export interface TransactionConfig {
   readonly transactionalIdExpirationMs: number
@@ -60,7 +60,7 @@ export interface TransactionCounters {
 
 export interface TransactionContext extends ShardContext<TransactionRecord, TransactionConfig> {
   readonly counters: TransactionCounters
-  /** Null while the controller is unavailable. */
+  /** Allocates a producer ID. Resolves with null while the controller is unavailable. */
   readonly nextProducerId: () => Promise<number | null>
   /** See `DecisionInputs`. */
   readonly firstProducerId?: () => number
@@ -75,9 +75,9 @@ export interface TransactionContext extends ShardContext<TransactionRecord, Tran
  */
 const COMPLETION_WAIT_MS = 250
 const RETRY_MS = 200
-/** A hold does not wait for a commit whose markers take longer. */
+/** A hold on commits is rejected if the markers of an already decided commit take longer than this, in ms. */
 const STUCK_AFTER_MS = 2000
-/** The objects for one topic of a transaction. */
+/** The estimated memory of the objects for one topic of a transaction. */
 const TOPIC_BYTES = 256
 const PARTITION_BYTES = 8
 const ID_BYTES = 448
@@ -86,9 +86,9 @@ const EXPIRY_CHECKS_PER_TURN = 1000
 interface Completion {
   readonly waited: Promise<void>
   readonly stop: Cancel
-  /** Monotonic. */
+  /** When the completion started, on the monotonic clock. */
   readonly startedMs: number
-  /** Called by `stop`. */
+  /** Callbacks to run when `stop` is called. */
   readonly watchers: Set<() => void>
   cancelDelivery: Cancel | null
   isDelivered: boolean
@@ -101,8 +101,10 @@ export class TransactionShard {
   /** The timeout of an open transaction, or the retry of a step that failed. */
   readonly #deadlines: DeadlineQueue
   readonly #completions = new Map<string, Completion>()
-  /** Separate budgets, so that a client cannot use up the time of the cuts for uploads. */
-  /** Each has slots and time of its own, so that none can use up another's. */
+  /**
+   * The holds on commits, by requester. Each kind has its own slots and time budget, so that a client cannot use up the budget of
+   * uploads.
+   */
   readonly #holds: Readonly<Record<'uploads' | 'operators' | 'tenants', CommitHolds>>
   /** The IDs whose commit waits for a hold. They do not time out meanwhile. */
   readonly #heldIds = new Set<string>()
@@ -147,7 +149,7 @@ export class TransactionShard {
     for (const completion of this.#completions.values()) completion.stop()
   }
 
-  /** For metrics: includes uncommitted changes. */
+  /** The number of transactional IDs in a state, for metrics. It includes uncommitted changes. */
   count(state: TransactionState): number {
     return this.#table.count(state)
   }
@@ -191,7 +193,8 @@ export class TransactionShard {
       const error = findWriteError(current, producer)
       if (error !== null) return error
       const next = addPartitions(current, topics, this.#time.stampMs())
-      // A transaction whose decision could not be stored would never end.
+      // Reject partitions that would make the record exceed the batch size limit. The transaction's decision could not be stored,
+      // so it would never end.
       return storedBytesMax(id, next) > this.#context.batchBytesMax() ? 'INVALID_REQUEST' : next
     })
   }
@@ -237,7 +240,7 @@ export class TransactionShard {
     const holds = this.#holds[isForUploads ? 'uploads' : tenant === '' ? 'operators' : 'tenants']
     const rejection = holds.add(cutId, topics, tenant)
     if (rejection !== null) return rejection
-    // Oldest first, so one that is already stuck is found without waiting.
+    // Check the oldest completions first, so that one that is already stuck is found without waiting.
     for (const [id, completion] of [...this.#completions]) {
       const transaction = this.#table.find(id)
       const isCommitting = this.#completions.get(id) === completion && transaction?.state === 'PrepareCommit'
@@ -273,7 +276,7 @@ export class TransactionShard {
     })
   }
 
-  /** Null unless the change is a commit that a hold delays. */
+  /** Returns a promise to wait for if the change is a commit that a hold delays; otherwise null. */
   #findDelay(next: Transaction): Promise<void> | null {
     if (next.state !== 'PrepareCommit') return null
     const { uploads, operators, tenants } = this.#holds
@@ -341,7 +344,7 @@ export class TransactionShard {
       isDelivered: false,
     }
     this.#completions.set(id, completion)
-    // Not in this call, which is part of a write.
+    // Defer the first step, because this call runs inside a write.
     this.#context.clock.endOfTurn(() => this.#advance(id))
   }
 
@@ -376,7 +379,7 @@ export class TransactionShard {
       this.#context.counters[prepared.state === 'PrepareCommit' ? 'committed' : 'aborted']++
       return
     }
-    // This also covers a decision that was loaded from the uncommitted end of the log.
+    // Wait until the decision is committed. It may have been loaded from the uncommitted end of the log.
     await this.#context.write([])
     if (!this.#isActive) return
     completion.cancelDelivery = this.#context.deliverMarkers(prepared, () => {

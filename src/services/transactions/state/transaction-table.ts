@@ -3,7 +3,7 @@ import type { Transaction, TransactionRecord, TransactionState } from './transac
 
 /** A shard above this estimate accepts no new id: about 200,000 ids of 40 characters. */
 export const TABLE_BYTES_MAX = 67_108_864
-/** An entry without its name. This also exceeds the fixed part of a record and its batch. */
+/** The estimated memory of an entry, excluding its ID. It is also an upper bound on the fixed part of a record and its batch. */
 const ENTRY_BYTES = 256
 const TOPIC_BYTES = 8
 const PARTITION_BYTES = 4
@@ -17,7 +17,7 @@ export class TransactionTable {
     return this.#bytes >= TABLE_BYTES_MAX
   }
 
-  /** Whether the IDs take over three quarters of what a shard may hold. */
+  /** Whether the IDs use more than three quarters of the shard's memory limit. */
   get isCrowded(): boolean {
     return this.#bytes > TABLE_BYTES_MAX * 0.75
   }

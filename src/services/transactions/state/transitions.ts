@@ -17,7 +17,7 @@ import type {
 export const EPOCH_MAX = 32_766
 const EPOCH_BUMP_VERSION = 2
 
-/** The decision must be made again with `freshProducerId`. */
+/** A result that tells the caller to allocate a producer ID, and to decide again with `freshProducerId`. */
 export const NEEDS_PRODUCER_ID = Symbol('needs a producer id')
 
 /** The next state, the current state if nothing changes, or an error. */
@@ -26,7 +26,10 @@ export type Decision = Transaction | ErrorName | typeof NEEDS_PRODUCER_ID
 export interface DecisionInputs {
   readonly nowMs: number
   readonly freshProducerId: number | null
-  /** A lower producer ID is from before a recovery, which may have lost its later epochs. It gets no further one. */
+  /**
+   * The first producer ID issued since the last recovery. The recovery may have lost later epochs of a lower ID, so a lower ID
+   * gets no new epoch.
+   */
   readonly firstProducerId?: number
 }
 
@@ -85,7 +88,7 @@ export function initialize(
 
 /** Why the producer cannot write in a transaction now, or null. */
 export function findWriteError(current: Transaction, producer: ProducerIdentity): ErrorName | null {
-  // After an overflow, the producer knows its next id before the markers are written.
+  // After an epoch overflow, the producer learns its next ID before the markers are written, and must retry.
   if (isPrepared(current) && findIdentityError(nextIdentity(current), producer) === null)
     return 'CONCURRENT_TRANSACTIONS'
   return findIdentityError(current, producer) ?? (isPrepared(current) ? 'CONCURRENT_TRANSACTIONS' : null)
@@ -123,7 +126,7 @@ export function partitionSets(topics: readonly TopicPartitions[]): Map<string, S
 
 export interface EndRequest extends ProducerIdentity {
   readonly isCommit: boolean
-  /** The protocol of KIP-890. */
+  /** Whether ending the transaction bumps the producer epoch (KIP-890). */
   readonly bumpsEpoch: boolean
 }
 
@@ -212,7 +215,7 @@ function withFreshId(
     state: 'Empty',
     producerId: freshProducerId,
     producerEpoch: 0,
-    // A client can claim any int64.
+    // A client can send any int64 as its producer ID, but only a safe integer is stored.
     previousProducerId: Number.isSafeInteger(previousProducerId) ? previousProducerId : NONE,
     nextProducerId: NONE,
     lastProducerEpoch,

@@ -1,5 +1,5 @@
 /**
- * What a server-side assignor (KIP-848) is: a pure function from subscriptions, topics and the last target
+ * The interface of server-side assignors (KIP-848). An assignor is a pure function from subscriptions, topics and the last target
  * assignment to the next one. It decides which member should own a partition. The reconciler decides when the
  * current owner has revoked it.
  *
@@ -11,15 +11,15 @@
 import { assignByRange } from './range.ts'
 import { assignUniformly } from './uniform.ts'
 
-/** Partitions by topic id: ascending, none twice, and no topic without any. */
+/** Partitions by topic ID. Each list is ascending, has no duplicates and is not empty. */
 export type Assignment = ReadonlyMap<string, readonly number[]>
 
 export interface AssignorMember {
   readonly memberId: string
   readonly instanceId: string | null
-  /** Ids of the topics it subscribes to that exist; none twice. */
+  /** The IDs of the existing topics that the member subscribes to, without duplicates. */
   readonly topicIds: readonly string[]
-  /** What it was to have until now; may name what is not there any more. */
+  /** The member's previous target assignment. It may name topics or partitions that no longer exist. */
   readonly current: Assignment
 }
 
@@ -32,7 +32,7 @@ export interface AssignorInput {
 /** The next target assignment; every member has an entry. */
 export type Assignor = (input: AssignorInput) => Map<string, Assignment>
 
-/** By the name that members and `group.consumer.assignors` know them by. */
+/** The assignors, by the name used in heartbeats and in `group.consumer.assignors`. */
 export const assignors: ReadonlyMap<string, Assignor> = new Map([
   ['uniform', assignUniformly],
   ['range', assignByRange],

@@ -8,7 +8,7 @@
  */
 import type { Assignment, AssignorInput, AssignorMember } from './assignor.ts'
 
-/** Costs O(partitions + members x topics of each). */
+/** Runs in O(partitions + members x subscribed topics per member). */
 export function assignByRange(input: AssignorInput): Map<string, Assignment> {
   const members = [...input.members].sort(byInstance)
   const subscribers = new Map<string, AssignorMember[]>()
@@ -40,7 +40,10 @@ export function assignByRange(input: AssignorInput): Map<string, Assignment> {
   return assignments
 }
 
-/** Static members first; ids compare by code unit, as everywhere where the result must not depend on a language. */
+/**
+ * Orders static members first, by instance ID, then dynamic members by member ID. IDs compare by code unit, so that the order
+ * does not depend on the locale.
+ */
 function byInstance(a: AssignorMember, b: AssignorMember): number {
   if (a.instanceId !== null && b.instanceId !== null) return compare(a.instanceId, b.instanceId)
   if (a.instanceId !== null) return -1

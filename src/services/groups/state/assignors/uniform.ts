@@ -1,16 +1,16 @@
 /**
- * The `uniform` assignor: as even as can be, moving as little as can be.
+ * The `uniform` assignor: spreads partitions as evenly as possible while moving as few as possible.
  *
- * Members that all subscribe to the same topics get shares that differ by one at most, and the number of
- * partitions that move is the least possible: only members with more than their share lose partitions, and
- * only the surplus.
+ * If all members subscribe to the same topics, their shares differ by at most one. The number of moved partitions is minimal:
+ * only members with more than their share lose partitions, and only the surplus.
  *
- * With differing subscriptions every partition stays where it is if it may, new ones go to the least loaded subscriber, and
- * then partitions move from a member to another one with at least two fewer until none such is left. Each move makes the sum
- * of squared loads smaller, so that this ends; where it ends, members with equal subscriptions differ by one at most.
+ * If subscriptions differ, each partition stays with its owner where possible, and unassigned partitions go to the least loaded
+ * subscriber. Partitions then move from a member to another with at least two fewer, until no such pair is left. Each move
+ * reduces the sum of squared loads, so the process terminates. Afterwards, members with equal subscriptions differ by at most
+ * one.
  *
- * Inside, members and topics are indexes and the owner of each partition is a number in a typed array: 1,000 members with
- * 10,000 partitions take some milliseconds.
+ * Internally, members and topics are indexes, and partition owners are numbers in typed arrays. 1,000 members with 10,000
+ * partitions take a few milliseconds.
  */
 import type { Assignment, AssignorInput } from './assignor.ts'
 
@@ -72,7 +72,10 @@ class Plan {
     }
   }
 
-  /** All subscribe to all: takes what is over each share, and hands it and what was free to those below theirs. */
+  /**
+   * Balances a group whose members all have the same subscription. Takes the surplus from members above their share, and gives it
+   * and the unassigned partitions to members below their share.
+   */
   fillShares(): void {
     const memberCount = this.#memberIds.length
     if (memberCount === 0) return
@@ -89,7 +92,7 @@ class Plan {
         extraCount--
       }
     }
-    // The highest partitions of all topics go first: what is left of each topic stays spread over the members.
+    // Take the surplus from the highest partition numbers of all topics first, so that each topic stays spread over the members.
     const lengthMax = this.#owners.reduce((max, { length }) => Math.max(max, length), 0)
     for (let partition = lengthMax - 1; partition >= 0; partition--) {
       for (const owners of this.#owners) {
@@ -99,7 +102,7 @@ class Plan {
         this.#loads[owner]!--
       }
     }
-    // One each in turn, so that a topic's partitions spread over members rather than fill one after the other.
+    // Assign round-robin, so that a topic's partitions are spread over the members.
     let takers = [...this.#memberIds.keys()].filter((member) => this.#loads[member]! < shares[member]!)
     let turn = 0
     for (const [topic, owners] of this.#owners.entries()) {
@@ -114,7 +117,10 @@ class Plan {
     }
   }
 
-  /** Subscriptions differ: topics with few subscribers first, since the others can still make up for it. */
+  /**
+   * Balances a group whose subscriptions differ. Topics with few subscribers are assigned first, because topics with many
+   * subscribers can correct the imbalance afterwards.
+   */
   fillAndLevel(): void {
     const topics = [...this.#topicIds.keys()].sort(
       (a, b) => this.#subscribers[a]!.length - this.#subscribers[b]!.length || a - b,
@@ -158,7 +164,7 @@ class Plan {
       this.#give(topic, partition, taker)
       takers.changed(giver)
       takers.changed(taker)
-      // The taker may be a giver, too, of what it had before: its entry there has just become stale.
+      // The receiving member may also be in `givers`, where its entry has just become stale.
       givers.changed(taker)
       if (partitions.length === 0) givers.remove(giver)
       else givers.changed(giver)
@@ -188,9 +194,9 @@ class Plan {
 }
 
 /**
- * Members by load, to find one with the least or the most. While partitions only go from more to less loaded, the least
- * only rises and the most only falls, so that all look-ups together cost as much as there are members, changes and loads.
- * An entry whose member's load has changed since is stale and skipped when it is met.
+ * Groups members by load, to find the least or the most loaded member. Partitions only move from higher to lower loads, so the
+ * minimum only rises and the maximum only falls. All lookups together therefore cost O(members + changes + loads). An entry is
+ * stale if its member's load has changed since it was inserted, and lookups skip it.
  */
 class LoadBuckets {
   readonly #loads: Int32Array
@@ -202,7 +208,7 @@ class LoadBuckets {
   constructor(loads: Int32Array, members: readonly number[]) {
     this.#loads = loads
     this.#members = new Set(members)
-    // Taken from the end of a bucket: of members with equal loads, the first is found first.
+    // Insert in reverse, because lookups take from the end of a bucket: among equal loads, the first member is then found first.
     for (let index = members.length - 1; index >= 0; index--) this.#insert(members[index]!)
   }
 

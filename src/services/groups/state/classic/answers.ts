@@ -11,12 +11,16 @@ import type { ReadonlyMemberTable } from './member-table.ts'
 
 /** The generation ID that means "no generation". */
 export const NO_GENERATION = -1
-/** First version of LeaveGroup in which several may leave at once (KIP-345). */
+/** The first LeaveGroup version that can remove several members at once (KIP-345). */
 export const LEAVE_MANY_VERSION = 3
-/** From this version on the name of the protocol is null where there is none, before that empty (KIP-559). */
+/** From this JoinGroup version on, a missing protocol name is null instead of an empty string (KIP-559). */
 const NULL_PROTOCOL_VERSION = 7
 
-/** @param memberId - The one in the request, or the one the member is to use from now on. */
+/**
+ * Builds a JoinGroup error response.
+ *
+ * @param memberId - The ID from the request, or the ID that the member must use from now on.
+ */
 export function joinFault(error: ErrorName, memberId: string, apiVersion: number): JoinGroupResponse {
   return {
     throttleTimeMs: 0,

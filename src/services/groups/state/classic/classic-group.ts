@@ -88,18 +88,22 @@ export class ClassicGroup implements Group {
     return this.#life.memoryBytes
   }
 
-  /** As it is now, for the move to the consumer protocol. */
+  /** The group's current state, from which it is migrated to the consumer protocol. */
   get present(): ClassicPresent {
     return this.#life
   }
 
-  /** Ids that were given out and are not used yet, and those of members that may know theirs from there alone. */
+  /** The member IDs that were issued but are not used yet, and those of dynamic members still waiting for their first generation. */
   *newcomerIds(): IterableIterator<string> {
     yield* this.#life.pendingIds
     for (const { id, isNew, instanceId } of this.#life.members) if (isNew && instanceId === null) yield id
   }
 
-  /** Lets newcomers join with ids that they were given before the group became this one. @param timeoutMs - For so long. */
+  /**
+   * Lets a new member join with an ID that was issued before the group migrated to the classic protocol.
+   *
+   * @param timeoutMs - How long the ID stays valid.
+   */
   expect(memberId: string, timeoutMs: number): void {
     this.#life.addPending(memberId, timeoutMs)
   }
@@ -121,7 +125,11 @@ export class ClassicGroup implements Group {
     return this.#life.record === null ? [] : [groupRecord(this.groupId, null)]
   }
 
-  /** Has all members join again. @param reason - For the log. */
+  /**
+   * Makes all members rejoin.
+   *
+   * @param reason - The reason to log.
+   */
   rebalance(reason: string): void {
     this.#life.rebalance(reason)
   }
@@ -171,7 +179,7 @@ export class ClassicGroup implements Group {
     }
   }
 
-  /** Heartbeat: keeps the session, and tells a member of a group that rebalances to join again. */
+  /** Handles Heartbeat: renews the member's session, and tells the member to rejoin if the group is rebalancing. */
   heartbeat(request: HeartbeatRequest): Promise<HeartbeatResponse> {
     const life = this.#life
     const member = this.#findSpeaker(request)
@@ -184,7 +192,7 @@ export class ClassicGroup implements Group {
     return whenCommitted(this.#context, heartbeatAnswer(error), heartbeatAnswer)
   }
 
-  /** LeaveGroup: takes each member out that can be found; the others rebalance once for all of them. */
+  /** Handles LeaveGroup: removes each named member that exists, then starts a single rebalance for the remaining members. */
   leave(request: LeaveGroupRequest, apiVersion: number): Promise<LeaveGroupResponse> {
     const life = this.#life
     if (life.state === 'Dead') return Promise.resolve(leaveAnswer(life.closedWith, []))
@@ -243,7 +251,7 @@ export class ClassicGroup implements Group {
     const life = this.#life
     if (life.state === 'Dead') return life.closedWith
     const { memberId, groupInstanceId, generationIdOrMemberEpoch: generation } = member
-    // Tools, and consumers that assign partitions to themselves: as long as no member can mind.
+    // Admin tools and consumers with manually assigned partitions may commit without a generation, but only while the group is empty.
     if (generation < 0 && life.state === 'Empty') return null
     if (generation >= 0 || memberId !== '' || groupInstanceId !== null) {
       const found = life.members.identify(memberId, groupInstanceId)
@@ -264,7 +272,7 @@ export class ClassicGroup implements Group {
     return state === 'Empty' ? null : 'NON_EMPTY_GROUP'
   }
 
-  /** A member that commits is alive, heartbeat or not. */
+  /** Renews a member's session. An offset commit proves liveness just as a heartbeat does. */
   keepAlive(memberId: string): void {
     const member = this.#life.members.find(memberId)
     if (member !== undefined) this.#life.touch(member)
@@ -272,13 +280,13 @@ export class ClassicGroup implements Group {
 
   // Helpers
 
-  /** The member that sends a sync or a heartbeat, or why it may not. */
+  /** Returns the member that sent a SyncGroup or Heartbeat, or the error that rejects the request. */
   #findSpeaker(request: { memberId: string; groupInstanceId: string | null }): ReadonlyMember | ErrorName {
     const { state, closedWith, members } = this.#life
     return state === 'Dead' ? closedWith : members.identify(request.memberId, request.groupInstanceId)
   }
 
-  /** Finds who leaves and puts it into `gone`, or forgets its pending id. */
+  /** Adds the leaving member to `gone`, or drops its ID if that is still pending. Returns the error code for that member. */
   #findLeaving(memberId: string, instanceId: string | null, gone: Set<ReadonlyMember>): ErrorName {
     const { members, pendingIds } = this.#life
     if (instanceId === null && pendingIds.has(memberId)) {

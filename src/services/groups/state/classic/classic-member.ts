@@ -17,14 +17,14 @@ export interface MemberClaim {
   readonly clientHost: string
   readonly sessionTimeoutMs: number
   readonly rebalanceTimeoutMs: number
-  /** Metadata by the name of the protocol, in the member's order of preference. Never empty; the bytes are the member's own. */
+  /** The member's metadata by protocol name, in its order of preference. Never empty. The bytes are copies, not views of the request. */
   readonly protocols: ReadonlyMap<string, Uint8Array>
 }
 
 export class ClassicMember {
-  /** Changes when another process takes the instance over. */
+  /** The member ID. It changes when another process takes over a static member's instance ID. */
   id: string
-  /** Of a static member (KIP-345), else null. */
+  /** The instance ID of a static member (KIP-345), or null for a dynamic member. */
   readonly instanceId: string | null
   claim: MemberClaim
   /** The member's assignment in the current generation. Empty until the leader has supplied it. */
@@ -50,16 +50,16 @@ export class ClassicMember {
     return this.join !== null || this.sync !== null
   }
 
-  /** Metadata for the protocol; empty if it does not support it. */
+  /** The member's metadata for a protocol; empty if the member does not support that protocol. */
   metadata(protocolName: string | null): Uint8Array {
     return (protocolName === null ? undefined : this.claim.protocols.get(protocolName)) ?? NOTHING_ASSIGNED
   }
 }
 
-/** A member as code outside the group's transitions sees it. */
+/** A read-only view of a member, for code that must not change the group. */
 export type ReadonlyMember = Readonly<ClassicMember>
 
-/** A group as another one can be made of it. */
+/** The state of a classic group that is needed to migrate it to or from the consumer protocol. */
 export interface ClassicPresent {
   readonly members: Iterable<
     Readonly<

@@ -1,5 +1,5 @@
 /**
- * What consumers put into the metadata and the assignments of the classic protocol (KIP-429, KIP-792, KIP-881), which a
+ * The format of consumer subscriptions and assignments in the classic protocol (KIP-429, KIP-792, KIP-881), which a
  * coordinator has to understand when a group moves between the protocols:
  *
  *   subscription := version: int16 | topics: [string] | userData: bytes | v1: owned: [topic] | v2: generation: int32
@@ -9,10 +9,10 @@
  *
  *   [x] := count: int32 | that many x      string := length: int16 | UTF-8      bytes := length: int32 | bytes; -1 null
  *
- * Big-endian. Later versions only append, so that what is known here is found in any of them. An assignment has had one layout
+ * Big-endian. Later versions only append, so the fields above can be read from any version. An assignment has had one layout
  * in all versions; we write version 0, as every client reads it.
  *
- * Invariant: reading costs no more than a constant times the bytes that are there, whatever counts they announce.
+ * Invariant: the cost of reading is linear in the input size, whatever counts the input declares.
  */
 import { assert } from '../../../../base/assert.ts'
 import { ByteReader } from '../../../../bytes/byte-reader.ts'
@@ -20,7 +20,7 @@ import { ByteWriter } from '../../../../bytes/byte-writer.ts'
 import { DecodeError } from '../../../../bytes/decode-error.ts'
 import { utf8Size } from '../../../../bytes/utf8.ts'
 
-/** First versions of the subscription with these fields. */
+/** The first subscription versions with owned partitions, a generation, and a rack ID. */
 const OWNED_VERSION = 1
 const GENERATION_VERSION = 2
 const RACK_VERSION = 3
@@ -30,12 +30,12 @@ const ASSIGNMENT_VERSION_MAX = 3
 const NO_GENERATION = -1
 const GENERATION_BYTES = 4
 const NULL_LENGTH = -1
-/** Least bytes of a string, of a partition, and of a topic with partitions. */
+/** The minimum encoded size of a string, of a partition, and of a topic with its partition list. */
 const STRING_BYTES_MIN = 2
 const PARTITION_BYTES = 4
 const TOPIC_BYTES_MIN = STRING_BYTES_MIN + 4
 
-/** Partitions of one topic, by the name it had. */
+/** Partitions of one topic, which is identified by name instead of ID. */
 export interface NamedPartitions {
   readonly topic: string
   readonly partitions: readonly number[]
@@ -53,7 +53,7 @@ export interface ConsumerSubscription {
   readonly rackId: string | null
 }
 
-/** @returns Null when the bytes are no subscription. */
+/** @returns Null if the bytes are not a valid subscription. */
 export function readSubscription(metadata: Uint8Array): ConsumerSubscription | null {
   return read(metadata, (reader, version) => {
     const topics = readArray(reader, STRING_BYTES_MIN, () => readString(reader))
@@ -65,12 +65,12 @@ export function readSubscription(metadata: Uint8Array): ConsumerSubscription | n
   })
 }
 
-/** @returns Null when the bytes are no assignment. No bytes are one, of nothing. */
+/** @returns Null if the bytes are not a valid assignment. Empty input is an empty assignment. */
 export function readAssignment(assignment: Uint8Array): readonly NamedPartitions[] | null {
   return assignment.length === 0 ? [] : read(assignment, (reader) => readTopics(reader))
 }
 
-/** @returns No bytes when the assignment has no user data, or cannot be read that far. */
+/** @returns The assignment's user data. Empty if there is none or the assignment is malformed. */
 export function readUserData(assignment: Uint8Array): Uint8Array {
   const userData = read(assignment, (reader) => {
     readTopics(reader)
@@ -79,7 +79,7 @@ export function readUserData(assignment: Uint8Array): Uint8Array {
   return userData ?? new Uint8Array(0)
 }
 
-/** Whether user data is only what sticky assignors remember of a member: its partitions, its generation, or both in that order. */
+/** Whether the user data holds only a sticky assignor's state for a member: its partitions, its generation, or both in that order. */
 export function isStickyState(userData: Uint8Array): boolean {
   if (userData.length === GENERATION_BYTES) return true
   const reader = new ByteReader(userData)
@@ -92,7 +92,7 @@ export function isStickyState(userData: Uint8Array): boolean {
   return reader.remaining === 0 || reader.remaining === GENERATION_BYTES
 }
 
-/** @param subscription - As in Kafka, the assignment gets its version. Without one: version 0. */
+/** @param subscription - The member's subscription, whose version the assignment takes, as in Kafka. The default is version 0. */
 export function writeAssignment(topics: readonly NamedPartitions[], subscription?: Uint8Array): Uint8Array {
   const writer = new ByteWriter()
   const [high = 0, low = 0] = subscription ?? []
@@ -117,7 +117,7 @@ function read<T>(bytes: Uint8Array, body: (reader: ByteReader, version: number) 
     const version = reader.int16()
     return version < 0 ? null : body(reader, version)
   } catch (error) {
-    // What does not decode is a protocol of the client's own, and none of the group's faults.
+    // Bytes that do not decode belong to a client's custom protocol, which is not an error.
     if (error instanceof DecodeError) return null
     throw error
   }
@@ -130,7 +130,7 @@ function readTopics(reader: ByteReader): NamedPartitions[] {
   })
 }
 
-/** @param itemBytesMin - What an item takes at least: so many that cannot be there are not looked for. */
+/** @param itemBytesMin - The minimum size of an item, used to reject a count that cannot fit in the remaining bytes. */
 function readArray<T>(reader: ByteReader, itemBytesMin: number, item: () => T): T[] {
   const count = reader.int32()
   if (count < 0 || count * itemBytesMin > reader.remaining) reader.fail('an array', `declares ${count} items`)

@@ -19,7 +19,7 @@ export async function whenCommitted<Response>(
   }
 }
 
-/** Resolves with the response that the waiter is given. */
+/** Creates a waiter, passes it to `begin`, and resolves with the response that completes the waiter. */
 export function waitFor<Response>(
   apiVersion: number,
   begin: (waiter: Waiter<Response>) => void,

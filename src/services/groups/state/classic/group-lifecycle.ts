@@ -27,9 +27,9 @@
  *   and on `close`.
  * - Only members that have received the generation must send SyncGroup. One that has not done so within the
  *   rebalance timeout is removed.
- * - Members wait for the join of others only while `#joinTimer` or a write is there to end it.
+ * - Members wait for other members to join only while `#joinTimer` or a pending write will end the wait.
  *
- * Soft state only, but for `record`, which is the fold of the log: the last record holds the whole state. The
+ * Only `record` is replayed from the log: the last record holds the whole state. The
  * live state is built from it by `load`, and written from then on.
  *
  * @see KIP-62 (session and rebalance time-outs), KIP-134 (initial delay), KIP-345 (static members), KIP-814.
@@ -55,8 +55,8 @@ import { TakeOvers } from './take-overs.ts'
 export type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
 
 /**
- * How long the join of a newcomer may wait, in ms: it may not know its id, so it cannot send heartbeats, and if it has gone
- * and come back it is here twice. Kafka's number.
+ * How long a new member's JoinGroup may wait, in ms; the same value as in Kafka. A new member may not know its ID, so it cannot
+ * send heartbeats. Without this timeout, a client that reconnected would be in the group twice.
  */
 export const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 
@@ -66,7 +66,7 @@ export const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
  */
 const ROUND_MS_MIN = 1_000
 
-/** Longest wait for more members after a generation that was out of date when written, in ms. */
+/** The longest delay before retrying a generation that became obsolete while it was being written, in ms. */
 const BEGIN_DELAY_MS_MAX = 1_000
 
 /**
@@ -82,42 +82,42 @@ const GENERATION_MAX = 2 ** 31 - 1
  */
 export const PENDING_MEMBERS_MAX = 10_000
 
-/** The objects of a member, with its session. */
+/** The estimated memory of a member's objects, including its session. */
 const MEMBER_BYTES = 1024
 
 export class GroupLifecycle {
   readonly groupId: string
   readonly #members = new MemberTable()
-  /** Dynamic members that were given an id and have not come back with it yet (KIP-394), in the order of their age. */
+  /** The IDs issued to dynamic members that have not rejoined with them yet (KIP-394), oldest first. */
   readonly #pendingIds = new Set<string>()
-  /** The last record of the group in the log, or on its way into it; null when there is none. */
+  /** The group's last record, whether committed or still being written. Null if there is none. */
   #record: GroupRecordValue | null = null
   #state: ClassicState = 'Empty'
   /** When the group entered its state, in wall-clock ms. Null if the record did not store that time. */
   #stateSinceMs: number | null = null
   /** The last generation that was sent to members; 0 before the first. */
   #generation = 0
-  /** Empty until the first member comes. */
+  /** Empty until the first member joins. */
   #protocolType = ''
-  /** Of the generation; null before the first and without members. */
+  /** The protocol of the current generation. Null before the first generation, and while the group is empty. */
   #protocolName: string | null = null
   /** The error for requests that arrive after `close`. */
   #closedWith: ErrorName = 'COORDINATOR_NOT_AVAILABLE'
 
-  /** Counts what changes the members or what they want, which makes a generation that is being written out of date. */
+  /** Counts changes to the members or their protocols. Such a change makes a generation that is being written obsolete. */
   #changeCount = 0
 
   readonly #context: GroupContext
   readonly #sessions: MemberSessions
   /** The last generation number that was allocated, whether or not it was sent to members. */
   #numberTaken = 0
-  /** The next generation is being written, or is about to be again. */
+  /** Whether the next generation is being written, or is waiting to be written again. */
   #isBeginning = false
-  /** Generations of this round that were out of date when they were written. */
+  /** The number of generations in this round that became obsolete while being written. */
   #missCount = 0
   #joinDeadlineMs = 0
   readonly #joinTimer: RoundTimer
-  /** Of the first round after Empty. */
+  /** The delay of the first round after the group leaves the Empty state. */
   readonly #initialDelay: InitialDelay
   /** The members that have received the generation and have not sent SyncGroup yet. */
   readonly #owingSync = new Set<string>()
@@ -234,7 +234,7 @@ export class GroupLifecycle {
     this.#sessions.clear()
   }
 
-  /** Keeps an id for a newcomer for so long. */
+  /** Reserves an ID for a new member for `timeoutMs`. */
   addPending(memberId: string, timeoutMs: number): void {
     const [oldest] = this.#pendingIds
     if (oldest !== undefined && this.#pendingIds.size >= PENDING_MEMBERS_MAX) this.removePending(oldest)
@@ -242,14 +242,14 @@ export class GroupLifecycle {
     this.#sessions.startFor(memberId, timeoutMs)
   }
 
-  /** Forgets a pending id, for whose join a round may have waited. */
+  /** Drops a pending ID, and completes the round if that ID was the last one it waited for. */
   removePending(memberId: string): void {
     if (!this.#pendingIds.delete(memberId)) return
     this.#sessions.drop(memberId)
     this.#completeIfAllJoined()
   }
 
-  /** Takes in a newcomer and lets it wait for the next generation. */
+  /** Adds a new member and makes its JoinGroup wait for the next generation. */
   admit(
     member: ClassicMember,
     protocolType: string,
@@ -388,7 +388,7 @@ export class GroupLifecycle {
       for (const member of members) this.#sessions.failSync(member, 'REBALANCE_IN_PROGRESS')
     }
     this.#stopSyncRound()
-    // Their joins wait; from here on they are members that have joined the round.
+    // Members with a pending takeover already have a waiting JoinGroup, so they now count as having joined this round.
     this.#takeOvers.clear()
     this.#missCount = 0
     this.#enter('PreparingRebalance')
@@ -401,14 +401,14 @@ export class GroupLifecycle {
     this.#initialDelay.start(delayMs, members.rebalanceTimeoutMs(), () => this.#complete())
   }
 
-  /** Gives the members the rebalance time-out from now on. */
+  /** Waits up to the rebalance timeout, starting now, for all members to rejoin. */
   #awaitJoins(): void {
     this.#setJoinDeadline()
     this.#joinTimer.start(this.#roundMs(), () => this.#complete())
     this.#completeIfAllJoined()
   }
 
-  /** How long a round may take: as long as the member that wants most, in ms. */
+  /** How long a round may take, in ms: the longest rebalance timeout of any member. */
   #roundMs(): number {
     return Math.max(ROUND_MS_MIN, this.#members.rebalanceTimeoutMs())
   }
@@ -426,7 +426,7 @@ export class GroupLifecycle {
     if (this.#haveAllJoined) this.#complete()
   }
 
-  /** Ends the joining: who has not joined goes, but for static members, which have their session's time to come back. */
+  /** Ends the join phase. Dynamic members that have not rejoined are removed. Static members stay until their session expires. */
   #complete(): void {
     this.#joinTimer.stop()
     for (const member of [...this.#members]) {
@@ -440,7 +440,7 @@ export class GroupLifecycle {
     }
     if (this.#members.size === 0) this.#becomeEmpty()
     else if (this.#members.electLeader()) this.#begin()
-    else this.#awaitJoins() // Static members alone are left, and none of them is here to lead.
+    else this.#awaitJoins() // Only static members are left, and none has rejoined to become the leader.
   }
 
   #becomeEmpty(): void {
@@ -456,7 +456,7 @@ export class GroupLifecycle {
     )
   }
 
-  /** Writes the next generation down, so that no other can have its number, and announces it. */
+  /** Writes the next generation to the log, so that its number is never reused, and then announces it to the members. */
   #begin(): void {
     const generation = this.#takeNumber()
     const protocolName = this.#members.selectProtocol()
@@ -508,7 +508,7 @@ export class GroupLifecycle {
     for (const member of members) {
       member.previousAssignment = member.assignment
       member.assignment = NOTHING_ASSIGNED
-      if (member.join === null) continue // Static and away: it keeps its session's time, and owes nothing.
+      if (member.join === null) continue // An absent static member: its session keeps running, and no SyncGroup is expected from it.
       this.#owingSync.add(member.id)
       this.#sessions.answerJoin(member, generationAnswer(this, member))
     }
@@ -518,8 +518,8 @@ export class GroupLifecycle {
   // Assigning
 
   /**
-   * Writes what the leader assigned, then completes the SyncGroup requests. Members it left out get nothing;
-   * names it invented are ignored.
+   * Writes the leader's assignments, then completes the SyncGroup requests. Omitted members get an empty assignment, and unknown
+   * member IDs are ignored.
    */
   #assign(said: SyncGroupRequest['assignments']): void {
     const { generation, protocolName } = this
@@ -565,7 +565,7 @@ export class GroupLifecycle {
 
   // Members and their responses
 
-  /** The deadline of a member or of a pending id has come. */
+  /** Handles the expiry of a member's session or of a pending ID. */
   #expire(memberId: string): void {
     const { groupId } = this
     if (this.#pendingIds.has(memberId)) {

@@ -20,7 +20,7 @@ export interface GroupSnapshot {
   readonly generation: number
   readonly protocolName: string | null
   readonly leaderId: string | null
-  /** Wall clock, ms. */
+  /** When the group entered its state, in wall-clock ms. */
   readonly stateSinceMs: number
   readonly members: Iterable<ClassicMember>
   readonly assigned: (member: ClassicMember) => Uint8Array
@@ -47,10 +47,10 @@ export function groupRecordValue(snapshot: GroupSnapshot): GroupRecordValue {
   }
 }
 
-/** Lengths of four strings and two byte strings, and two time-outs. */
+/** The fixed bytes of a member in the record: the lengths of four strings and two byte strings, and two timeouts. */
 const MEMBER_BYTES = 4 * 2 + 2 * 4 + 2 * 4
 
-/** Bytes that a member takes in the record at most, without its assignment: only one protocol's metadata is in it. */
+/** An upper bound on a member's size in the record, excluding its assignment. The record stores the metadata of only one protocol. */
 export function recordBytesOf(
   { id, instanceId }: { readonly id: string; readonly instanceId: string | null },
   { clientId, clientHost, protocols }: MemberClaim,
@@ -66,7 +66,7 @@ export function groupRecord(groupId: string, value: GroupRecordValue | null): Co
   return { kind: 'GroupMetadata', key: { group: groupId }, value }
 }
 
-/** The member as its last generation knew it. */
+/** Restores a member from the group's stored record. */
 export function memberOf(
   stored: GroupRecordValue['members'][number],
   protocolName: string | null,
@@ -76,7 +76,7 @@ export function memberOf(
     clientId: stored.clientId,
     clientHost: stored.clientHost,
     sessionTimeoutMs: sessionTimeout,
-    rebalanceTimeoutMs: rebalanceTimeout < 0 ? sessionTimeout : rebalanceTimeout, // v0 does not have it
+    rebalanceTimeoutMs: rebalanceTimeout < 0 ? sessionTimeout : rebalanceTimeout, // Version 0 of the record has no rebalance timeout.
     protocols: new Map([[protocolName ?? '', stored.subscription]]),
   })
   member.assignment = stored.assignment

@@ -6,11 +6,11 @@ import { groupRecord, groupRecordValue } from './group-record.ts'
 import type { GroupSnapshot } from './group-record.ts'
 
 /**
- * Writes the group as it is in this turn.
+ * Writes the group with its current state.
  *
  * @param done - Called once, never within this call: with null when the record is committed, or with the
- *   error for the waiting requests if the commit cannot be confirmed. The group may be closed before, even
- *   within this call, since a write finds out who leads.
+ *   error for the waiting requests if the commit cannot be confirmed. The group may be closed before `done` runs, even
+ *   within this call, since a write detects a loss of leadership.
  */
 export function writeGroup(
   context: GroupContext,

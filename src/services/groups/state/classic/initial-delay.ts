@@ -1,6 +1,6 @@
 /**
- * The first round of an empty group waits for more members, since most of them start together (KIP-134): for one delay, and
- * for another one as long as members came in the last, within the rebalance time-out.
+ * Delays the first rebalance of an empty group, because members usually start together (KIP-134). The delay is repeated if new
+ * members joined during the previous one, up to the rebalance timeout.
  */
 import type { RoundTimer } from './round-timer.ts'
 
@@ -13,14 +13,14 @@ export class InitialDelay {
     this.#timer = timer
   }
 
-  /** Whether the round may end by this delay alone. */
+  /** Whether the delay is running. While it is, only its expiry can end the join phase. */
   get isRunning(): boolean {
     return this.#isRunning
   }
 
   /**
-   * @param delayMs - One delay.
-   * @param budgetMs - All of them, unless one alone is longer.
+   * @param delayMs - The length of one delay.
+   * @param budgetMs - The limit on the total of all delays. The first delay always runs in full.
    */
   start(delayMs: number, budgetMs: number, onEnd: () => void): void {
     this.#isRunning = true

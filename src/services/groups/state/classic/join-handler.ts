@@ -19,17 +19,17 @@ import {
 } from './join-request.ts'
 import { isSameSubscription } from './subscribed-topics.ts'
 
-/** Who sent a request. */
+/** The sender of a request. */
 export interface ClassicClient {
   /** Version of the request. */
   readonly apiVersion: number
-  /** As it names itself; empty if it does not. Part of the ids it is given, and for descriptions. */
+  /** The client ID, or empty if the client sent none. Used as the prefix of its member IDs, and shown by DescribeGroups. */
   readonly clientId: string
-  /** Its address, for descriptions. */
+  /** The client's address, shown by DescribeGroups. */
   readonly clientHost: string
 }
 
-/** First version whose leader can be told not to assign (KIP-814). */
+/** The first JoinGroup version whose response can tell the leader to skip the assignment (KIP-814). */
 const SKIP_ASSIGNMENT_VERSION = 9
 
 export class JoinHandler {
@@ -91,7 +91,7 @@ export class JoinHandler {
     return this.#rejoin(known, claim, request, apiVersion)
   }
 
-  /** The member that joins again, null for a newcomer (who may have been given its id), or why it cannot be either. */
+  /** Returns the member that is rejoining, null for a new member (which may hold a pending ID), or the error that rejects the request. */
   #findJoining(memberId: string, instanceId: string | null): ReadonlyMember | null | ErrorName {
     const { members, pendingIds } = this.#life
     if (memberId === '') return instanceId === null ? null : (members.findStatic(instanceId) ?? null)

@@ -1,8 +1,7 @@
 /**
  * Validates a JoinGroup request before any of it is stored, and copies its data out of the frame.
  *
- * Kafka bounds session time-outs alone. The other bounds keep what one member can make the coordinator hold, and write into
- * one record, to what clients need.
+ * Kafka limits only the session timeout. The other limits here bound the memory and the record space that one member can use.
  */
 import type { Random } from '../../../../env/index.ts'
 import type { ErrorName } from '../../../../protocol/errors.ts'
@@ -11,16 +10,19 @@ import type { LeaveGroupRequest } from '../../../../protocol/messages/leave-grou
 import type { GroupConfig } from '../../../../coordinator/group-config.ts'
 import type { MemberClaim } from './classic-member.ts'
 
-/** Assignment strategies of one member. Clients have four in all. */
+/** The most assignment strategies that one member may list. The standard clients have four in total. */
 export const PROTOCOLS_MAX = 64
-/** Metadata of one member for all its protocols: as much as a record of the group may have for everything. */
+/** The most metadata bytes that one member may send, summed over all its protocols. */
 export const METADATA_BYTES_MAX = 1_048_576
-/** Characters of a name: of an instance, a protocol, a protocol type. Three bytes each still fit into a record's string. */
+/**
+ * The maximum length of an instance ID, protocol name or protocol type. Even at three bytes per character, it fits in a record's
+ * string field.
+ */
 export const NAME_CHARACTERS_MAX = 4_096
 
-/** First version in which a dynamic member is given its id before it joins (KIP-394). Older clients would never join. */
+/** The first JoinGroup version in which a dynamic member must obtain its ID before it joins (KIP-394). Older clients cannot do that step. */
 export const MEMBER_ID_REQUIRED_VERSION = 4
-/** Characters of the client id or instance id that begin a member id, for people who read logs. */
+/** The most characters of the client ID or instance ID that are used as a member ID's prefix. The prefix makes logs easier to read. */
 const ID_PREFIX_CHARACTERS_MAX = 255
 
 /** @param prefix - Client or instance id. */
@@ -28,7 +30,7 @@ export function newMemberId(prefix: string, random: Pick<Random, 'uuid'>): strin
   return `${prefix.slice(0, ID_PREFIX_CHARACTERS_MAX)}-${random.uuid()}`
 }
 
-/** Why the request cannot be taken, whatever the state of the group, or null. */
+/** Returns the error for a request that is invalid regardless of the group's state, or null if it is valid. */
 export function findJoinFault(request: JoinGroupRequest, config: GroupConfig): ErrorName | null {
   const { sessionTimeoutMs, protocolType, protocols, groupInstanceId } = request
   if (sessionTimeoutMs < config.sessionTimeoutMsMin || sessionTimeoutMs > config.sessionTimeoutMsMax) {

@@ -18,7 +18,7 @@ export class MemberSessions {
   readonly #members: MemberTable
   readonly #deadlines: DeadlineQueue
 
-  /** @param onEnd - Gets the id whose time is up, which has no session then. */
+  /** @param onEnd - Called with the ID whose session expired. The session is already removed by then. */
   constructor(clock: Clock, members: MemberTable, onEnd: (memberId: string) => void) {
     this.#members = members
     this.#deadlines = new DeadlineQueue(clock, onEnd)
@@ -29,7 +29,7 @@ export class MemberSessions {
     this.#deadlines.set(member.id, member.claim.sessionTimeoutMs)
   }
 
-  /** Gives an id so much time, in ms, in place of what it had. */
+  /** Sets an ID to expire after `timeoutMs`, replacing its previous deadline. */
   startFor(memberId: string, timeoutMs: number): void {
     this.#deadlines.set(memberId, timeoutMs)
   }

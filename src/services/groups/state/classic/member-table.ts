@@ -1,6 +1,6 @@
 /**
- * The members of a classic group, with what must be known of all of them at each request without looking at each: who has
- * which instance id, how many support a protocol, how many wait for the next generation.
+ * The members of a classic group, with indexes that spare each request a scan of all members: the member of each instance ID, the
+ * number of members that support each protocol, and the number that wait for the next generation.
  *
  * Invariants:
  * - `#supporters` counts each member once for each protocol it offers.
@@ -29,7 +29,7 @@ export interface ReadonlyMemberTable extends Iterable<ReadonlyMember> {
   selectProtocol(): string
 }
 
-/** A member's protocol without its name and metadata. */
+/** The estimated memory of one protocol entry of a member, excluding its name and metadata. */
 const PROTOCOL_BYTES = 256
 
 export class MemberTable implements ReadonlyMemberTable {
@@ -39,7 +39,10 @@ export class MemberTable implements ReadonlyMemberTable {
   #awaitingJoinCount = 0
   #claimBytes = 0
   #recordBytes = 0
-  /** Who assigns. Null: the next who has joined when the generation begins. */
+  /**
+   * The ID of the group leader, which computes assignments. If null, the first member that has joined is elected when the next
+   * generation begins.
+   */
   leaderId: string | null = null
 
   get size(): number {
@@ -55,7 +58,7 @@ export class MemberTable implements ReadonlyMemberTable {
     return this.#claimBytes
   }
 
-  /** Bytes that the members take in the record of the group, whichever protocol wins, without their assignments. */
+  /** An upper bound on the members' bytes in the group's record, for any selected protocol, excluding assignments. */
   get recordBytes(): number {
     return this.#recordBytes
   }
@@ -73,7 +76,10 @@ export class MemberTable implements ReadonlyMemberTable {
     return id === undefined ? undefined : this.#members.get(id)
   }
 
-  /** The member a request speaks for, or why it may not: no such member, or its instance is now another process (G3). */
+  /**
+   * Returns the member that a request identifies. Returns an error if there is no such member, or if another process has taken
+   * over the instance ID (docs/development/faults.md G3).
+   */
   identify(memberId: string, instanceId: string | null): ClassicMember | ErrorName {
     if (instanceId !== null) {
       const currentId = this.#idByInstance.get(instanceId)
@@ -110,7 +116,7 @@ export class MemberTable implements ReadonlyMemberTable {
     if (this.leaderId === member.id) this.leaderId = null
   }
 
-  /** Gives a static member the id of the process that took it over; its place as leader stays with it. */
+  /** Changes a static member's ID to that of the process that took it over. If the member was the leader, it stays the leader. */
   rename(member: ClassicMember, newId: string): void {
     assert(member.instanceId !== null, `Expected a static member: ${member.id} has no instance id`)
     this.#members.delete(member.id)
@@ -144,15 +150,15 @@ export class MemberTable implements ReadonlyMemberTable {
     return waiter
   }
 
-  /** Whether a newcomer with these protocols leaves one that all support. */
+  /** Whether at least one of these protocols is supported by all current members. */
   supportsAny(protocols: ReadonlyMap<string, unknown>): boolean {
     for (const name of protocols.keys()) if (this.#isSupportedByAll(name)) return true
     return false
   }
 
   /**
-   * The protocol of the next generation: each member votes for what it prefers of those that all support, and most votes
-   * win; of equals, the one that was voted for first.
+   * Selects the protocol of the next generation. Each member votes for its preferred protocol among those that all members
+   * support. On a tie, the protocol that received the first vote wins.
    */
   selectProtocol(): string {
     const votes = new Map<string, number>()
@@ -190,7 +196,7 @@ export class MemberTable implements ReadonlyMemberTable {
     return false
   }
 
-  /** The longest time any member wants to be given for its rejoin, in ms; 0 without members. */
+  /** The longest rebalance timeout of any member, in ms; 0 without members. */
   rebalanceTimeoutMs(): number {
     let longestMs = 0
     for (const { claim } of this) longestMs = Math.max(longestMs, claim.rebalanceTimeoutMs)

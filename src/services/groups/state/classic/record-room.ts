@@ -3,7 +3,7 @@
  * accepts. The check runs before a member is admitted or an assignment is accepted. A full group thus returns
  * an error, instead of finding later that it cannot be written.
  *
- * Invariant: members that are let in fill half of it at most, so that the other half is there for what they are assigned.
+ * Invariant: admitted members fill at most half of the record, which leaves the other half for their assignments.
  */
 import { utf8Size } from '../../../../bytes/utf8.ts'
 import type { JoinGroupRequest } from '../../../../protocol/messages/join-group.ts'
@@ -13,17 +13,17 @@ import { recordBytesOf } from './group-record.ts'
 import { NAME_CHARACTERS_MAX } from './join-request.ts'
 import type { ReadonlyMemberTable } from './member-table.ts'
 
-/** Of a batch and a record, beside members and names: headers, generation, time, lengths; generously. */
+/** A generous estimate of the fixed bytes in a group's batch: headers, generation, timestamp and length fields. */
 const GROUP_BYTES = 256
-/** The leader's id and the protocol's name, in UTF-8. */
+/** The most UTF-8 bytes of the leader's ID and the protocol name together. */
 const NAMES_BYTES_MAX = 2 * 3 * NAME_CHARACTERS_MAX
 const MEMBERS_SHARE = 0.5
-/** As long as what is added to a client id or an instance id to make a member id of it. */
+/** A placeholder as long as the suffix that turns a client ID or instance ID into a member ID. */
 const ID_SUFFIX = '-'.padEnd(23)
 
 export class RecordRoom {
   readonly #members: ReadonlyMemberTable
-  /** For members and what they are assigned, in bytes. */
+  /** The bytes available for members and their assignments. */
   readonly #bytesMax: number
 
   constructor(members: ReadonlyMemberTable, groupId: string, protocolType: string, batchBytesMax: number) {

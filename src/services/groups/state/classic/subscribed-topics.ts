@@ -4,17 +4,17 @@
  *   subscription := version: int16 | topics: [string] | userData: bytes | what later versions added     big-endian
  *   [string]     := count: int32 | that many of (length: int16 | UTF-8)
  *
- * Later versions only append, so that the topics are found in any of them. Nothing behind them matters to a coordinator.
+ * Later versions only append, so that the topics are found in any of them. The coordinator ignores the fields after the topics.
  */
 import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import { ByteReader } from '../../../../bytes/byte-reader.ts'
 import { DecodeError } from '../../../../bytes/decode-error.ts'
 import type { MemberClaim } from './classic-member.ts'
 
-/** Bytes the shortest topic takes: its length. */
+/** The minimum encoded size of a topic name: just its length field. */
 const TOPIC_BYTES_MIN = 2
 
-/** @returns Null when the bytes are no subscription. */
+/** @returns Null if the bytes are not a valid subscription. */
 export function readSubscribedTopics(metadata: Uint8Array): ReadonlySet<string> | null {
   const reader = new ByteReader(metadata)
   try {
@@ -25,7 +25,7 @@ export function readSubscribedTopics(metadata: Uint8Array): ReadonlySet<string> 
     for (let index = 0; index < count; index++) topics.add(reader.string(reader.int16()))
     return topics
   } catch (error) {
-    // The bytes are the client's affair: what does not decode is a protocol of its own, not a fault of the group.
+    // Bytes that do not decode belong to a client's custom protocol, which is not an error.
     if (error instanceof DecodeError) return null
     throw error
   }
@@ -47,17 +47,17 @@ export function isSameSubscription(protocolType: string, a: Uint8Array, b: Uint8
 interface Subscribers {
   readonly protocolType: string
   readonly members: Iterable<{ readonly claim: MemberClaim }> & { readonly size: number }
-  /** Changes with the members and their claims. */
+  /** Increases whenever the members or their protocols change. */
   readonly changeCount: number
 }
 
-/** Looks topics up in the subscriptions of all members, which are read again when one of them has changed. */
+/** Caches the union of all members' subscribed topics. The subscriptions are parsed again after any member changes. */
 export class TopicsOfMembers {
   #changeCount = -1
   /** Null if the subscription of some member is unknown. */
   #topics: ReadonlySet<string> | null = null
 
-  /** Whether a member reads the topic, whichever protocol wins, or may, since that is not known. */
+  /** Whether any member subscribes to the topic under any of its protocols. Also true if the subscriptions cannot be parsed. */
   has(group: Subscribers, topic: string): boolean {
     if (group.members.size === 0) return false
     if (group.protocolType !== 'consumer') return true

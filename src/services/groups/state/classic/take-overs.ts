@@ -1,12 +1,12 @@
 /**
- * Static members of a stable group that came back as another process (KIP-345): their new ID is written
- * before they get a response, and the group does not rebalance.
+ * Handles takeovers, in which a static member of a stable group returns as a new process (KIP-345). The new member ID is written
+ * before the member gets a response, and the group does not rebalance.
  *
- * Take-overs that come while one is being written share the next record, which names all members: a thousand members that
- * restart at once would else write each other a thousand times.
+ * Takeovers that arrive during a write share the next record. Each record lists all members, so otherwise a thousand members
+ * restarting at once would write a thousand full records.
  *
- * Their joins wait in the members like all joins. So when the group rebalances meanwhile, they have simply joined the round,
- * and what is written here is of no more interest.
+ * Their JoinGroup requests wait like any other. If the group starts a rebalance meanwhile, they count as having joined it, and
+ * the outcome of this write is ignored.
  */
 import type { JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
 import type { GroupContext } from '../group-context.ts'
@@ -40,7 +40,7 @@ export class TakeOvers {
     this.#write()
   }
 
-  /** The join of the member is no longer one of these. */
+  /** Stops tracking the member's JoinGroup as a pending takeover. */
   forget(member: ClassicMember): void {
     this.#waiting.delete(member)
   }

@@ -1,4 +1,4 @@
-/** Sets of partitions: as assignments (by topic id), and as requests, responses and records list them. */
+/** Operations on sets of partitions, in two forms: assignments (maps by topic ID), and the lists used in requests, responses and records. */
 import type { Assignment } from '../assignors/assignor.ts'
 
 /** One topic's entry in a list of partitions. */
@@ -7,14 +7,14 @@ export interface TopicPartitions {
   readonly partitions: readonly number[]
 }
 
-/** Topics ascending by id, so that equal assignments make equal bytes. */
+/** Converts an assignment to a list. Topics are sorted by ID, so that equal assignments encode to equal bytes. */
 export function listPartitions(assignment: Assignment): { topicId: string; partitions: number[] }[] {
   return [...assignment]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([topicId, partitions]) => ({ topicId, partitions: [...partitions] }))
 }
 
-/** Puts in order what came from elsewhere: a topic may be listed twice, partitions in any order and more than once. */
+/** Converts a list to an assignment. The list may repeat topics and partitions, and may be in any order. */
 export function gatherPartitions(list: readonly TopicPartitions[]): Assignment {
   const gathered = new Map<string, Set<number>>()
   for (const { topicId, partitions } of list) {
@@ -47,7 +47,7 @@ export function namesAnyOf(list: readonly TopicPartitions[], assignment: Assignm
   })
 }
 
-/** Whether a list names partitions of the assignment alone. */
+/** Whether every partition in the list belongs to the assignment. */
 export function namesOnly(list: readonly TopicPartitions[], assignment: Assignment): boolean {
   return list.every(({ topicId, partitions }) => {
     const assigned = new Set(assignment.get(topicId))
@@ -55,7 +55,7 @@ export function namesOnly(list: readonly TopicPartitions[], assignment: Assignme
   })
 }
 
-/** The partitions of both. */
+/** The union of two assignments. */
 export function unite(a: Assignment, b: Assignment): Assignment {
   if (b.size === 0) return a
   if (a.size === 0) return b

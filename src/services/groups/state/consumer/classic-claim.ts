@@ -11,11 +11,11 @@ import type { ConsumerMember } from './consumer-member.ts'
 import { isSameMetadata } from './group-step.ts'
 import { isSubscriptionWithinBounds } from './heartbeat-checks.ts'
 
-/** The protocol type of members whose words can be read. */
+/** The only protocol type whose subscriptions and assignments the coordinator can parse. */
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 
 export interface ReadClaim {
-  /** Of the strategy that the member prefers. */
+  /** The subscribed topics, taken from the member's preferred assignment strategy. */
   readonly topics: readonly string[]
   readonly rackId: string | null
   /**
@@ -27,7 +27,11 @@ export interface ReadClaim {
   readonly ownedGeneration: number
 }
 
-/** @returns Why the claim cannot be read, for people. */
+/**
+ * Parses the subscriptions in a member's JoinGroup data.
+ *
+ * @returns The parsed data, or a human-readable reason why it is invalid.
+ */
 export function readClaim({ protocols }: MemberClaim): ReadClaim | string {
   const subscriptions: ConsumerSubscription[] = []
   for (const [name, metadata] of protocols) {
@@ -46,7 +50,7 @@ export function readClaim({ protocols }: MemberClaim): ReadClaim | string {
   }
 }
 
-/** The member as the claim describes it; the very same one when nothing changed. */
+/** Applies a JoinGroup's data to a member. Returns `base` itself if nothing changed. */
 export function withClaim(
   base: ConsumerMember,
   instanceId: string | null,
@@ -79,7 +83,7 @@ function isSameAsSaid(member: ConsumerMember, claim: MemberClaim): boolean {
   return before.sessionTimeoutMs === claim.sessionTimeoutMs && hasSameProtocols(before, claim)
 }
 
-/** The claim of a member that speaks the classic protocol. */
+/** Rebuilds the JoinGroup data of a member that uses the classic protocol. */
 export function claimOfMember(member: ConsumerMember & ClassicSpeaker): MemberClaim {
   const { clientId, clientHost, rebalanceTimeoutMs, classicMetadata } = member
   return {

@@ -1,14 +1,14 @@
 /**
- * Members that speak the classic protocol in a group of the consumer protocol (KIP-848): their JoinGroup, SyncGroup, Heartbeat
- * and LeaveGroup. They lead nothing and assign nothing; the group assigns, and moves them as it moves all its members:
+ * Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup for classic members of a consumer-protocol group (KIP-848). None of them
+ * is a group leader. The coordinator computes their assignments and reconciles them like any other member:
  *
  *   Heartbeat: REBALANCE_IN_PROGRESS ─► revokes as its protocol demands ─► JoinGroup, naming what it still has
  *                        ▲                                                   │ its generation is its member epoch
  *                        └── must revoke more, or more has become free ───── SyncGroup: what it may use
  *
  * Invariants:
- * - What such a member was assigned changes by its own JoinGroup alone, and so does its epoch: that is the
- *   only request in which it reports its owned partitions. With an eager assignor that is nothing
+ * - A classic member's assignment and epoch change only through its own JoinGroup, which is the
+ *   only request in which it reports its owned partitions. With an eager assignor it reports none
  *   (docs/development/faults.md G1).
  * - A member that must rejoin, or has joined and has yet to sync, is removed if it does not do so within its
  *   rebalance timeout.
@@ -57,21 +57,21 @@ import { toAssignment, toNamed } from './named-partitions.ts'
 /** The minimum time for a rejoin, in ms, as in classic groups. A member may request a timeout of 0. */
 const REJOIN_MS_MIN = 1_000
 
-/** What became of records: whether they were replayed, which happens within the call or never, and when they are committed. */
+/** The outcome of a write: whether its records were replayed into the state (synchronously or not at all), and a promise for their commit. */
 export interface Written {
   readonly isReplayed: boolean
   readonly committed: Promise<void>
 }
 
-/** The group that the members are in. */
+/** The consumer-protocol group that the classic members belong to. */
 export interface ClassicHost {
   readonly groupId: string
   readonly state: GroupState
   readonly ground: () => StepGround
   readonly deadlines: MemberDeadlines
-  /** Writes what was decided, and takes note of it. Null: it is more than a batch of the log may hold. */
+  /** Writes a decision's records and updates the group. Returns null if the records exceed the batch size limit. */
   readonly apply: (decision: StepDecision) => Written | null
-  /** Removes members. Afterwards the group may be another: a classic one, if no others than such members are left. */
+  /** Removes members. If only classic members remain, the group may be downgraded to a classic group. */
   readonly remove: (members: readonly ConsumerMember[], reasonOf: LeaveReason) => Written
 }
 
@@ -83,7 +83,7 @@ interface Joining {
 export class ClassicMembers {
   readonly #context: GroupContext
   readonly #host: ClassicHost
-  /** Ids given out and not used yet (KIP-394), in the order of their age, and until when they are good: monotonic ms. */
+  /** The member IDs that were issued but are not used yet (KIP-394), oldest first, each with its expiry time in monotonic ms. */
   readonly #pendingIds = new Map<string, number>()
 
   constructor(context: GroupContext, host: ClassicHost) {
@@ -91,13 +91,13 @@ export class ClassicMembers {
     this.#host = host
   }
 
-  /** Ids given out that are still good, and for how long, in ms. */
+  /** The issued member IDs that have not expired, each with its remaining time in ms. */
   *pendingIds(): IterableIterator<[memberId: string, leftMs: number]> {
     const nowMs = this.#context.clock.monotonicMs()
     for (const [memberId, endMs] of this.#pendingIds) if (endMs > nowMs) yield [memberId, endMs - nowMs]
   }
 
-  /** Lets a newcomer join with an id that it was given. The oldest is forgotten when there are too many. */
+  /** Remembers an issued ID so that a new member can join with it. Drops the oldest ID if there are too many. */
   expect(memberId: string, timeoutMs: number): void {
     if (this.#pendingIds.size >= PENDING_MEMBERS_MAX) {
       for (const oldest of this.#pendingIds.keys()) {
@@ -146,7 +146,7 @@ export class ClassicMembers {
     const read = readClaim(claim)
     if (typeof read === 'string') return refuse('INCONSISTENT_GROUP_PROTOCOL')
     if (replaced !== null && !speaksClassic(replaced) && state.members.size - state.classicCount === 1) {
-      // Its place was the last one of the consumer protocol, so that the group is on its way back.
+      // The replaced member was the last one that used the consumer protocol, so its removal may downgrade the group.
       const removal = this.#host.remove([replaced], () => 'a classic member replaces the static member')
       if (!removal.isReplayed) return refuse('COORDINATOR_NOT_AVAILABLE')
       return state.members.size === 0 ? null : this.join(request, client)
@@ -191,7 +191,7 @@ export class ClassicMembers {
     return whenCommitted(written.committed, answer, (error) => joinFault(error, after.memberId, apiVersion))
   }
 
-  /** SyncGroup: tells the member what it may use. */
+  /** Handles SyncGroup: returns the member's current assignment. */
   sync(request: SyncGroupRequest): Promise<SyncGroupResponse> {
     const refuse = (error: ErrorName) => Promise.resolve(syncFault(error))
     const member = this.#findSpeaker(request)
@@ -224,14 +224,14 @@ export class ClassicMembers {
     return whenCommitted(this.#context.write([]), answer, syncFault)
   }
 
-  /** Heartbeat: keeps the session, and tells a member that has a step to make to join again. */
+  /** Handles Heartbeat: renews the session, and tells the member to rejoin if its epoch or assignment must change. */
   heartbeat(request: HeartbeatRequest): Promise<HeartbeatResponse> {
     const member = this.#findSpeaker(request)
     if (typeof member === 'string') return Promise.resolve(heartbeatAnswer(member))
     this.touch(member)
     const ground = this.#host.ground()
-    // There may be no other member to notice that topics have changed. This member's own assignment changes
-    // only when it joins.
+    // Check for topic changes here, because no other member may be there to do it. This member's own assignment changes only when
+    // it joins.
     if (ground.isRefreshDue) {
       const decision = decideStep({
         ...ground,
@@ -251,7 +251,7 @@ export class ClassicMembers {
     return whenCommitted(this.#context.write([]), answer, heartbeatAnswer)
   }
 
-  /** LeaveGroup: of members that speak the classic protocol, and of any that an administrator removes. */
+  /** Handles LeaveGroup, which is sent by classic members, and by administrators to remove members of either protocol. */
   leave(request: LeaveGroupRequest, apiVersion: number): Promise<LeaveGroupResponse> {
     const isMany = apiVersion >= LEAVE_MANY_VERSION
     const leaving = isMany ? request.members : [{ memberId: request.memberId, groupInstanceId: null }]
@@ -301,7 +301,7 @@ export class ClassicMembers {
     return endMs !== undefined && endMs > this.#context.clock.monotonicMs()
   }
 
-  /** Whether all that speak the classic protocol would have a strategy in common, or no classic group could be made of them. */
+  /** Whether all classic members would still share an assignment strategy after this join. Without one, the group could not be downgraded. */
   #canSpeak(place: ConsumerMember, claim: MemberClaim): boolean {
     const { state } = this.#host
     const own = speaksClassic(place) && state.members.has(place.memberId) ? place.classicMetadata : null
@@ -313,7 +313,7 @@ export class ClassicMembers {
     return false
   }
 
-  /** The member that sends a sync or a heartbeat in its generation, or why it may not. */
+  /** Returns the member that sent a SyncGroup or Heartbeat, or an error if the member or its generation is invalid. */
   #findSpeaker(request: {
     readonly memberId: string
     readonly groupInstanceId: string | null
@@ -329,7 +329,7 @@ export class ClassicMembers {
     return typeof member === 'string' || speaksClassic(member) ? member : 'UNKNOWN_MEMBER_ID'
   }
 
-  /** The member of either protocol. */
+  /** Finds a member of either protocol. */
   #findMember(memberId: string, instanceId: string | null): ConsumerMember | ErrorName {
     const { state } = this.#host
     if (instanceId !== null) {

@@ -1,14 +1,14 @@
 /**
- * One group of the consumer protocol (KIP-848): the coordinator computes who shall have which partition, and
- * each member moves there by its own heartbeats, revoking partitions before other members get them.
+ * One group of the consumer protocol (KIP-848): the coordinator computes a target assignment, and each member converges to it
+ * through its own heartbeats, revoking partitions before other members get them.
  *
- * The log is the truth (group-state.ts): a heartbeat is decided on it (heartbeat-decision.ts), the records
- * are written as one batch and replayed, and the response is sent when they are committed. Soft state beside
- * it: deadlines, whether topics may have changed, and when the next target assignment may be computed;
- * `loaded` resets it.
+ * The state replayed from the log is authoritative (group-state.ts). A heartbeat is decided against that state
+ * (heartbeat-decision.ts), the records are written as one batch and replayed, and the response is sent when they are committed.
+ * Three things are kept only in memory, and `loaded` resets them: deadlines, whether topics may have changed, and when the next
+ * target assignment may be computed.
  *
- * Invariants: G1, G2, G3 and G8 of faults.md. A heartbeat that changes nothing writes nothing and costs O(1) but for what it
- * lists itself.
+ * Invariants: G1, G2, G3 and G8 of faults.md. A heartbeat that changes nothing writes nothing and costs O(1) beyond the size of
+ * the request.
  */
 import { assert } from '../../../../base/assert.ts'
 import { errorCode } from '../../../../protocol/errors.ts'
@@ -53,7 +53,7 @@ import type { PatternResolver } from './pattern-resolver.ts'
 import { chooseAssignor } from './target-assignment.ts'
 import { PatternVisibility } from './pattern-visibility.ts'
 
-/** When to try again to remove the expired, in ms, after their removal could not be written. */
+/** The delay before retrying the removal of expired members after its write failed, in ms. */
 const REMOVAL_RETRY_MS = 1000
 
 const TIMEOUT_REASONS: Readonly<Record<DeadlineKind, string>> = {
@@ -61,11 +61,15 @@ const TIMEOUT_REASONS: Readonly<Record<DeadlineKind, string>> = {
   revocation: 'it did not revoke its partitions within the rebalance timeout',
 }
 
-/** The classic group that the group becomes when all members that are left speak the classic protocol. */
+/** The classic group that replaces this group once all remaining members use the classic protocol. */
 export interface Successor {
-  /** What its generation must not be below. */
+  /** The lowest generation that the classic group may start with. */
   generationMin(): number
-  /** The group is in the log, in the place of this one. @param pendingIds - Ids of newcomers, and for how long, in ms. */
+  /**
+   * Starts the classic group, once its record has replaced this group in the log.
+   *
+   * @param pendingIds - The issued but unused member IDs, each with its remaining time in ms.
+   */
   begin(value: GroupRecordValue, pendingIds: readonly (readonly [memberId: string, leftMs: number])[]): void
 }
 
@@ -74,7 +78,7 @@ export class ConsumerGroup implements Group {
   readonly kind = 'consumer'
   readonly protocolType = 'consumer'
   readonly state = new GroupState()
-  /** Members that speak the classic protocol, and their requests. */
+  /** Handles the requests of members that use the classic protocol. */
   readonly classic: ClassicMembers
   readonly #context: GroupContext
   readonly #patterns: PatternResolver
@@ -82,7 +86,7 @@ export class ConsumerGroup implements Group {
   readonly #deadlines: MemberDeadlines
   readonly #successor: Successor
   #replayCount = 0
-  /** A load may have passed over changes of topics, too. */
+  /** Whether subscribed topics may have changed. Initially true, because they may have changed before the group was loaded. */
   #isRefreshDue = true
   readonly #timing: GroupTiming
   readonly #events: GroupEvents
@@ -92,7 +96,7 @@ export class ConsumerGroup implements Group {
    */
   #loadedMs: number | null = null
 
-  /** @param patterns - Of the shard, for all its groups. */
+  /** @param patterns - The resolver shared by all groups of the shard. */
   constructor(context: GroupContext, groupId: string, patterns: PatternResolver, successor: Successor) {
     this.groupId = groupId
     this.#context = context
@@ -159,7 +163,7 @@ export class ConsumerGroup implements Group {
     this.#patterns.keepOnly(this.groupId, new Set())
   }
 
-  /** Topics of these names came, went or have more partitions (`findTopicChanges`). The next heartbeat sees to it. */
+  /** Notes that these topics were created, deleted or given more partitions (`findTopicChanges`). The next heartbeat handles the change. */
   topicsChanged(names: ReadonlySet<string>): void {
     if (this.#isRefreshDue || this.isEmpty) return
     const { members, subscribedNames } = this.state
@@ -170,8 +174,8 @@ export class ConsumerGroup implements Group {
   /**
    * Handles ConsumerGroupHeartbeat, with which a member joins, leaves or stays.
    *
-   * @param upgrade - Written in the same batch, before what the heartbeat makes of it: the members of a classic group.
-   * @returns The response, with the protocol's errors in it; never rejects but for defects.
+   * @param upgrade - The records that convert a classic group. They are written in the same batch, before the heartbeat's records.
+   * @returns The response, which carries any protocol error. The promise rejects only on a bug.
    */
   async heartbeat(
     request: ConsumerGroupHeartbeatRequest,
@@ -282,14 +286,17 @@ export class ConsumerGroup implements Group {
     }
   }
 
-  /** The state as it will be. */
+  /** Returns a copy of the state with these records applied. */
   #foresee(records: readonly CoordinatorRecord[]): GroupState {
     const state = this.state.fork()
     for (const record of records) if (isConsumerGroupRecord(record)) state.replay(record)
     return state
   }
 
-  /** Writes what was decided, and takes note of it. Null: it does not fit a batch of the log, and nothing was done. */
+  /**
+   * Writes a decision's records and updates the in-memory state. Returns null, without applying the decision, if the records
+   * exceed the batch size limit.
+   */
   #apply(decision: StepDecision, before: readonly CoordinatorRecord[] = []): Written | null {
     const records = [...before, ...decision.records]
     if (records.length > 0 && batchBytesOf(records) > this.#context.batchBytesMax()) {
@@ -311,7 +318,7 @@ export class ConsumerGroup implements Group {
     return written
   }
 
-  /** Starts the sessions of members that a classic group had. */
+  /** Starts the sessions of the members taken over from a classic group. */
   #watchUpgraded(): void {
     for (const member of this.state.members.values()) if (speaksClassic(member)) this.classic.touch(member)
   }
@@ -324,7 +331,7 @@ export class ConsumerGroup implements Group {
     if (member.memberId !== memberId) return this.#refuse(fencedInstance(memberId, member))
     let committed: Promise<void>
     if (memberEpoch === STATIC_LEAVE_EPOCH) {
-      // It has stopped, so that nothing is in its hands any more; what it was assigned waits for it until its session ends.
+      // The static member has stopped, so it has nothing left to revoke. Its assignment stays reserved until its session expires.
       const away: ConsumerMember = {
         ...member,
         epoch: STATIC_LEAVE_EPOCH,
@@ -363,10 +370,10 @@ export class ConsumerGroup implements Group {
     if (downgraded !== null) return downgraded
     const { records, patterns } = planRemoval(this.#context, groupId, state, members, left)
     if (members.length > 1 && batchBytesOf(records) > this.#context.batchBytesMax()) {
-      // Each for itself is as good: what must be one batch is the removal of one member.
+      // Split the removal into smaller batches. Only the removal of a single member must be atomic.
       const half = Math.ceil(members.length / 2)
       const first = this.#remove(members.slice(0, half), reasonOf)
-      // By the first half the group may have become a classic one, which sees to the others itself.
+      // Removing the first half may have downgraded the group. The classic group then deals with the second half.
       const others = members.slice(half).filter(({ memberId }) => state.members.has(memberId))
       return first.isReplayed && others.length > 0 ? this.#remove(others, reasonOf) : first
     }
@@ -380,7 +387,10 @@ export class ConsumerGroup implements Group {
     return written
   }
 
-  /** Makes it a classic group of the members that are left, all of which speak that protocol. Null if that cannot be. */
+  /**
+   * Converts the group to a classic group of the remaining members, all of which use the classic protocol. Returns null if that
+   * is not possible.
+   */
   #downgrade(left: readonly ClassicSpeakingMember[]): Written | null {
     const { config, clock, logger } = this.#context
     if (!mayDowngrade(config) || left.length > config.groupSizeMax) return null
@@ -430,7 +440,8 @@ export class ConsumerGroup implements Group {
     )
     if (!isReplayed) this.#deadlines.retry(REMOVAL_RETRY_MS)
     committed.catch((error: unknown) => {
-      // Refused, it is tried again; made and not committed, the shard is closed and its successor sees to it.
+      // Only log the failure. A rejected write is retried. If the write was appended but not committed, the shard is closed and
+      // the next coordinator removes the members.
       const cause = error instanceof Error ? error : new Error(String(error))
       this.#context.logger.warn('Cannot remove timed-out group members', {
         event: 'group.member_removal_failed',
@@ -440,7 +451,7 @@ export class ConsumerGroup implements Group {
     })
   }
 
-  /** Writes as the context does, and tells whether the records were replayed, which the context does within the call or never. */
+  /** Writes records through the context, and reports whether they were replayed. The context replays them synchronously or not at all. */
   #write(records: readonly CoordinatorRecord[]): Written {
     const replayCount = this.#replayCount
     const committed = this.#context.write(records)

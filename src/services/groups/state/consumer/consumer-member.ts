@@ -11,7 +11,7 @@ import { gatherPartitions, listPartitions } from './assignment-sets.ts'
 
 export const JOIN_EPOCH = 0
 export const LEAVE_EPOCH = -1
-/** A static member is away for a moment, and its partitions wait for it. */
+/** The epoch of a static member that has left temporarily. Its partitions stay reserved. */
 export const STATIC_LEAVE_EPOCH = -2
 
 /**
@@ -23,7 +23,7 @@ export const STATIC_LEAVE_EPOCH = -2
  */
 export type MemberState = 'stable' | 'unrevoked' | 'unreleased' | 'unknown'
 
-/** Kafka's numbers. */
+/** The codes that Kafka stores for the member states. */
 const STATE_CODES: Readonly<Record<MemberState, number>> = {
   stable: 0,
   unrevoked: 1,
@@ -40,15 +40,15 @@ export interface ConsumerMember {
   readonly rackId: string | null
   readonly clientId: string
   readonly clientHost: string
-  /** Ascending, none twice. */
+  /** The subscribed topic names, sorted and without duplicates. */
   readonly topicNames: readonly string[]
-  /** Regular expression, or null. */
+  /** The regular expression that the member subscribes with, or null. */
   readonly pattern: string | null
   /** How long the member may take to revoke partitions, in ms. */
   readonly rebalanceTimeoutMs: number
-  /** Assignor it would have the group use, or null. */
+  /** The member's preferred server-side assignor, or null. */
   readonly assignorName: string | null
-  /** Of a member that speaks the classic protocol, else null. */
+  /** The session timeout and protocols of a classic member; null for other members. */
   readonly classicMetadata: MetadataValue['classicMemberMetadata']
 
   /**
@@ -59,7 +59,7 @@ export interface ConsumerMember {
   /** The previous epoch. The member still has it if the response with the current epoch was lost. */
   readonly previousEpoch: number
   readonly state: MemberState
-  /** What it may use. */
+  /** The partitions that the member may use. */
   readonly assigned: Assignment
   /** The partitions that the member must revoke, and may still be using. */
   readonly revoking: Assignment
@@ -123,7 +123,10 @@ export function withCurrent(member: ConsumerMember, value: CurrentValue): Consum
   }
 }
 
-/** A topic without stored epochs was assigned in the record's member epoch, or written by an older broker. */
+/**
+ * Reads the epoch in which each partition was assigned. If a topic has no stored epochs, the record's member epoch is used: the
+ * topic was assigned in that epoch, or an older broker wrote the record.
+ */
 function assignmentEpochsOf(value: CurrentValue): AssignmentEpochs {
   const fallback = Math.max(value.memberEpoch, JOIN_EPOCH)
   const byTopic = new Map<string, Map<number, number>>()
@@ -137,7 +140,7 @@ function assignmentEpochsOf(value: CurrentValue): AssignmentEpochs {
   return byTopic
 }
 
-/** What is left of a member whose assignment was removed, until its metadata goes, too. */
+/** Returns the member as it is after the tombstone of its current assignment, and before the tombstone of its metadata. */
 export function withoutCurrent(member: ConsumerMember): ConsumerMember {
   return {
     ...member,
@@ -197,7 +200,10 @@ export function targetRecord(groupId: string, memberId: string, target: Assignme
   }
 }
 
-/** Removes a member: first what it has, which frees its partitions, then what it was to have, then itself. */
+/**
+ * The tombstones that remove a member: first its current assignment, which frees its partitions, then its target assignment, then
+ * its metadata.
+ */
 export function memberTombstones(groupId: string, memberId: string): CoordinatorRecord[] {
   const key = { groupId, memberId }
   return [

@@ -1,6 +1,6 @@
 /**
- * A group between the protocols while its members are online (KIP-848, "upgrade" and "downgrade"): the records that make a group
- * of the consumer protocol of a classic one, and the other way. Pure; each way is written as one batch with what brought it about.
+ * Builds the records that convert a live group from the classic to the consumer protocol ("upgrade" in KIP-848) and back
+ * ("downgrade"). The functions are pure. A conversion is written in one batch with the change that triggered it.
  *
  * Invariants (docs/development/faults.md G1):
  * - Upgrade: a classic member owns every partition that it may be using, until it rejoins and reports that it
@@ -43,8 +43,10 @@ interface Convert {
 }
 
 /**
- * @param epochMin - What the epoch of the group must not be below.
- * @returns Why the group has to stay classic, for people, if it has to.
+ * Builds the records that convert a classic group to the consumer protocol.
+ *
+ * @param epochMin - The lowest epoch that the converted group may have.
+ * @returns The records, or a human-readable reason why the group must stay classic.
  */
 export function upgradeRecords(
   groupId: string,
@@ -77,7 +79,7 @@ export function upgradeRecords(
   const members = converts.map(({ member }) => ({ ...member, assigned: held.get(member.memberId)! }))
   return [
     groupRecord(groupId, null),
-    // The hash is one of no topics, so that the group looks for them at once.
+    // A hash of 0 stands for no topics, so the group looks up its subscribed topics at once.
     { kind: 'ConsumerGroupMetadata', key: { groupId }, value: { epoch, metadataHash: 0 } },
     ...members.map((member) => metadataRecord(groupId, member)),
     ...members.map(({ memberId, assigned }) => targetRecord(groupId, memberId, assigned)),
@@ -87,8 +89,11 @@ export function upgradeRecords(
 }
 
 /**
- * Kafka refuses any user data in the current assignments. This differs in two ways. It also protects a group whose assignments are
- * outstanding. And it ignores the state that the sticky assignors of librdkafka and Sarama put there, since their members work without it.
+ * Returns the assignor whose user data prevents an upgrade, or null.
+ *
+ * Kafka rejects any user data in the current assignments. This check differs in two ways. It also protects a group whose
+ * assignments are still pending. And it ignores the state that the sticky assignors of librdkafka and Sarama store there, because
+ * their members work without it.
  */
 function findAssignorWithUserData({ members, protocolName }: ClassicPresent): string | null {
   for (const { claim, assignment, previousAssignment } of members) {
@@ -100,7 +105,7 @@ function findAssignorWithUserData({ members, protocolName }: ClassicPresent): st
   return null
 }
 
-/** What each member may be using, every partition once. */
+/** Determines the partitions that each member may be using, and gives each partition to only one member. */
 function shareOut(converts: readonly Convert[], image: ClusterImage): Map<string, Assignment> {
   const owners = new Map<string, Map<number, string>>()
   const lists = new Map<string, TopicPartitions[]>()
@@ -122,11 +127,10 @@ function shareOut(converts: readonly Convert[], image: ClusterImage): Map<string
 }
 
 /**
- * The classic group of members that all speak the classic protocol, in the generation that their epochs lead to, with a
- * rebalance ahead.
+ * Builds the record of a classic group from members that all use the classic protocol. The group starts with a rebalance.
  *
- * @param members - At least one.
- * @returns Null when they have no strategy in common.
+ * @param members - Must not be empty.
+ * @returns Null if the members have no assignment strategy in common.
  */
 export function downgradedGroup(
   members: readonly ClassicSpeakingMember[],

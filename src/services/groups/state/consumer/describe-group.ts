@@ -8,7 +8,7 @@ import type { GroupState } from './group-state.ts'
 
 export type DescribedConsumerGroup = ConsumerGroupDescribeResponseInput['groups'][number]
 
-/** Kafka's numbers for what a member speaks. */
+/** Kafka's codes for a member's protocol. */
 const CLASSIC_MEMBER = 0
 const CONSUMER_MEMBER = 1
 

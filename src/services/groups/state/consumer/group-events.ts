@@ -18,7 +18,7 @@ export class GroupEvents {
     this.#state = state
   }
 
-  /** Call it after the decision's records were replayed. */
+  /** Logs the join and the rebalance that a step caused, if any. Call it after the decision's records were replayed. */
   stepApplied({ after, isNew, replacedId, rebalanceReason }: StepDecision): void {
     if (isNew || replacedId !== null) {
       this.#logger.info('Member joined the group', {
@@ -44,7 +44,7 @@ export class GroupEvents {
     })
   }
 
-  /** Call it after the removal was replayed. */
+  /** Logs the removal of members and the resulting rebalance. Call it after the removal was replayed. */
   removed(members: readonly ConsumerMember[], reasonOf: LeaveReason): void {
     for (const member of members) this.left(member, reasonOf(member))
     const first = members[0]!

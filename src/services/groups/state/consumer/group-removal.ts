@@ -36,7 +36,7 @@ export function planRemoval(
   return { records, patterns }
 }
 
-/** In Kafka's order: dependent records first, the group epoch last. */
+/** The tombstones that delete a group, in Kafka's order: dependent records first, the group epoch last. */
 export function groupTombstones(groupId: string, state: GroupState): CoordinatorRecord[] {
   const memberKeys = [...state.members.keys()].map((memberId) => ({ groupId, memberId }))
   const targetKeys = [...state.targets.keys()].map((memberId) => ({ groupId, memberId }))

@@ -1,14 +1,14 @@
 /**
- * The stored state of one group of the consumer protocol (KIP-848): a fold of its records and nothing else.
+ * The stored state of one group of the consumer protocol (KIP-848): the result of replaying its records, and nothing else.
  *
  * Invariants:
  * - Only `replay` changes it, in live operation as after a load.
  * - epoch >= assignmentEpoch >= the epoch of every member. The group's epoch rises when the target assignment
- *   has to be recomputed, the assignment's when that was done, a member's when the member has followed.
+ *   has to be recomputed, the assignment epoch when it has been recomputed, and a member's epoch when the member has caught up.
  * - `ownerOf` names the one member that holds a partition, in use or still to be revoked (faults.md G1).
  *
- * Records of one key may be missing in a log that is compacted while it is read, so that for a moment an older record of
- * another member says that it holds a partition, too. The later record wins; `rebuildOwners` settles it at the end.
+ * If the log is compacted during a load, some records may be missing, so two members can briefly appear to hold the same
+ * partition. The later record wins, and `rebuildOwners` corrects the owners when the load ends.
  */
 import { assertNever } from '../../../../base/assert.ts'
 import type { CoordinatorRecord, CoordinatorRecordOf } from '../records/coordinator-record.ts'
@@ -31,7 +31,7 @@ export function isConsumerGroupRecord(record: CoordinatorRecord): record is Cons
   return record.kind !== 'GroupMetadata' && record.kind !== 'OffsetCommit'
 }
 
-/** What a regular expression matched when it was last resolved: names, ascending. */
+/** The sorted topic names that each regular expression matched when it was last resolved. */
 export type ResolvedPatterns = ReadonlyMap<string, readonly string[]>
 
 export class GroupState {
@@ -46,7 +46,7 @@ export class GroupState {
   readonly #patterns = new Map<string, readonly string[]>()
   /** Member that holds each partition, by topic id. */
   readonly #owners = new Map<string, Map<number, string>>()
-  /** Members that speak the classic protocol, and how many of them offer each strategy. */
+  /** The number of classic members. `#supporters` counts how many of them offer each assignment strategy. */
   #classicCount = 0
   readonly #supporters = new Map<string, number>()
   /**
@@ -56,12 +56,12 @@ export class GroupState {
   #subscribedNames: ReadonlySet<string> | null = null
   #name: string | null = null
 
-  /** 0 before the first record. */
+  /** The group epoch; 0 before the first record. */
   get epoch(): number {
     return this.#epoch
   }
 
-  /** Of the topics that the target assignment was last decided for; 0 for none. */
+  /** The hash of the topics for which the target assignment was last computed; 0 for no topics. */
   get metadataHash(): number {
     return this.#metadataHash
   }
@@ -70,12 +70,12 @@ export class GroupState {
     return this.#assignmentEpoch
   }
 
-  /** Wall clock, ms; 0 unknown. */
+  /** When the target assignment was computed, in wall-clock ms; 0 if unknown. */
   get assignmentTimestampMs(): number {
     return this.#assignmentTimestampMs
   }
 
-  /** Whether the log has the record by which Kafka 4.0 kept the subscribed topics. */
+  /** Whether the log has a ConsumerGroupPartitionMetadata record, in which Kafka 4.0 stored the subscribed topics. */
   get hasPartitionMetadata(): boolean {
     return this.#hasPartitionMetadata
   }
@@ -98,19 +98,19 @@ export class GroupState {
     return this.#patterns
   }
 
-  /** Kafka's names: Empty, Assigning, Reconciling, Stable. */
+  /** The group's state under Kafka's name: Empty, Assigning, Reconciling or Stable. */
   get name(): string {
     this.#name ??= this.#findName()
     return this.#name
   }
 
-  /** Names of the topics that any member reads, as far as its regular expression is resolved. */
+  /** The topics that any member subscribes to, by name or through a resolved regular expression. */
   get subscribedNames(): ReadonlySet<string> {
     this.#subscribedNames ??= namesRead(this.#members.values(), this.#patterns)
     return this.#subscribedNames
   }
 
-  /** Members that speak the classic protocol. */
+  /** The number of members that use the classic protocol. */
   get classicCount(): number {
     return this.#classicCount
   }
@@ -209,7 +209,7 @@ export class GroupState {
     this.#members.delete(memberId)
   }
 
-  /** Takes what a member held, and its instance id, off the books, unless they have become another's. */
+  /** Removes a member's partitions and instance ID from the indexes, unless another member has taken them over. */
   #forget(member: ConsumerMember): void {
     this.#letGo(member)
     this.#count(member, -1)
@@ -262,7 +262,7 @@ export class GroupState {
   }
 }
 
-/** Names of the topics that any of the members reads, as far as its regular expression is resolved. */
+/** The topics that any of the members subscribes to, by name or through a resolved regular expression. */
 export function namesRead(members: Iterable<ConsumerMember>, patterns: ResolvedPatterns): Set<string> {
   const names = new Set<string>()
   const seen = new Set<string>()

@@ -1,12 +1,12 @@
 /**
- * What a change of one member makes of its group (KIP-848), whichever protocol the member speaks: the records
- * to write and the member as it is then. Reads the state and changes nothing; the caller writes, replays and
- * responds.
+ * Decides how a change to one member affects its group (KIP-848), for members of either protocol. The result is the records to
+ * write and the member's new state. Nothing here changes state: the caller writes, replays and responds.
  *
- *   1. the member as it describes itself now, new, or in the place of a static one
- *   2. regular expressions and subscribed topics, if they may have changed; then the group's epoch
- *   3. the target assignment, if it is behind the group's epoch
- *   4. the member's next step towards its target
+ * A step updates, in order:
+ * 1. the member's metadata, if the member is new, has changed, or replaces a static member;
+ * 2. the regular expressions and subscribed topics, if they may have changed, and then the group epoch;
+ * 3. the target assignment, if it is behind the group epoch;
+ * 4. the member's current assignment, which moves towards its target.
  */
 import { pushAll } from '../../../../base/arrays.ts'
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
@@ -36,16 +36,16 @@ export interface StepGround {
   readonly visibility: PatternVisibility
   /** Whether topics may have changed since the group's epoch was last decided. */
   readonly isRefreshDue: boolean
-  /** Whether a new target assignment has to wait, lest assignments take all the time there is. */
+  /** Whether computing a new target assignment must be deferred, so that assignments do not monopolize the CPU. */
   readonly mustDeferTarget: boolean
 }
 
 export interface StepInput extends StepGround {
   /** The member before this step. For a new or replacing member, it has no member-supplied data yet. */
   readonly base: ConsumerMember
-  /** The static member whose place it takes, or null. */
+  /** The static member that this member replaces, or null. */
   readonly replaced: ConsumerMember | null
-  /** As it describes itself now: `base` itself when nothing changed. */
+  /** The member with the request's data applied; `base` itself if nothing changed. */
   readonly updated: ConsumerMember
   /** The partitions that the member reports as owned; null if the request omits them. */
   readonly owned: readonly TopicPartitions[] | null
@@ -57,16 +57,16 @@ export interface StepDecision {
   readonly records: readonly CoordinatorRecord[]
   readonly before: ConsumerMember
   readonly after: ConsumerMember
-  /** The static member whose place it took, or null. */
+  /** The ID of the static member that was replaced, or null. */
   readonly replacedId: string | null
-  /** Whether all that `isRefreshDue` stands for has been looked at. */
+  /** Whether the topic changes signalled by `isRefreshDue` have been fully processed. */
   readonly isRefreshed: boolean
   /** The member was not in the group, and replaces no other. */
   readonly isNew: boolean
   readonly raisesEpoch: boolean
   /** Why the epoch is raised, for the log; null if it is not. */
   readonly rebalanceReason: string | null
-  /** Time that computing a target assignment took, in ms; null when none was. */
+  /** How long computing the target assignment took, in ms; null if none was computed. */
   readonly targetMs: number | null
 }
 
@@ -107,7 +107,7 @@ export function decideStep(input: StepInput): StepDecision {
     patterns = resolved.patterns
     isRefreshed = resolved.isComplete
     const hash = hashTopics(namesRead(members.values(), patterns), image)
-    // A new expression that is not resolved yet is no reason: it becomes one as soon as it is.
+    // A new regular expression raises the epoch only once it has been resolved.
     const isReadyToRead = updated.pattern === null || patterns.has(updated.pattern)
     const mustRaise =
       isNew || (hasSubscriptionChanged && isReadyToRead) || hasAssignorChanged || resolved.hasChanged
@@ -170,7 +170,7 @@ export function decideStep(input: StepInput): StepDecision {
   }
 }
 
-/** What raises the group's epoch; on the way it removes what Kafka 4.0 left behind. */
+/** The records that raise the group epoch. They also delete Kafka 4.0's obsolete partition metadata record, if there is one. */
 export function epochRecords(
   groupId: string,
   state: GroupState,
@@ -265,7 +265,10 @@ export function patternTombstones(
     }))
 }
 
-/** While its expression is not resolved, a member may keep what it has: it is not known what it does not want. */
+/**
+ * Returns a test for whether the member subscribes to a topic ID. While its regular expression is unresolved, every topic passes,
+ * so the member keeps its partitions.
+ */
 function subscriptionOf(
   member: ConsumerMember,
   patterns: ResolvedPatterns,

@@ -12,7 +12,7 @@ import type { MemberDeadlines } from './member-deadlines.ts'
 
 /** The pause after computing a target assignment, as a multiple of its duration: assignments get about 5 % of the time. */
 const PAUSE_PER_ASSIGNMENT = 19
-/** Pauses add up to this before one takes effect, so that a few quick assignments in a row are not deferred. */
+/** How much pause time may accumulate before assignments are deferred, so that a few quick assignments in a row run at once. */
 const PAUSE_ALLOWANCE_MS = 500
 /** How long a group keeps its target assignment after the next one exceeded the batch size limit. */
 const TOO_LARGE_PAUSE_MS = 10_000
@@ -26,7 +26,7 @@ const REBALANCE_MS_PER_MEMBER = 1
 export class GroupTiming {
   readonly #context: GroupContext
   readonly #groupId: string
-  /** Both on the monotonic clock. */
+  /** The earliest time for the next target assignment. It and the next field use the monotonic clock. */
   #nextTargetMs = -Infinity
   #shortIntervalEndMs = 0
 
@@ -48,12 +48,12 @@ export class GroupTiming {
     this.#nextTargetMs = this.#context.clock.monotonicMs() + TOO_LARGE_PAUSE_MS
   }
 
-  /** Keeps the interval short for one configured interval, since one change is often followed by another. */
+  /** Keeps the heartbeat interval short for the length of one configured interval, because one change is often followed by another. */
   epochRaised(): void {
     this.#shortIntervalEndMs = this.#context.clock.monotonicMs() + this.#configuredIntervalMs()
   }
 
-  /** A classic member chooses its own session timeout. */
+  /** The member's session timeout. A classic member chooses its own; other members use the configured one. */
   sessionMs(member: ConsumerMember): number {
     const { config, image } = this.#context
     return (
@@ -63,7 +63,7 @@ export class GroupTiming {
     )
   }
 
-  /** Short during a rebalance, and when a member's session is about to expire. */
+  /** The heartbeat interval to send to members. It is shortened during a rebalance, and when a member's session is about to expire. */
   heartbeatIntervalMs(state: GroupState, deadlines: MemberDeadlines): number {
     const configuredMs = this.#configuredIntervalMs()
     const isSettled =

@@ -12,21 +12,24 @@ import type { ConsumerMember } from './consumer-member.ts'
 /** Why a request is refused. */
 export interface Refusal {
   readonly error: ErrorName
-  /** For people. */
+  /** A human-readable explanation. */
   readonly message: string
 }
 
-/** From this version on a member makes its own id (KIP-1082). */
+/** From this version on, a member generates its own ID (KIP-1082). */
 const OWN_MEMBER_ID_VERSION = 1
 
-/** Longest member, instance and rack id in characters; ids made by clients have 22 to 36, Kafka's instance ids at most 249. */
+/**
+ * The maximum length of a member, instance or rack ID. Client-generated IDs have 22 to 36 characters, and Kafka's instance IDs at
+ * most 249.
+ */
 const ID_LENGTH_MAX = 255
-/** Topics that one member may name. */
+/** The most topics that one member may subscribe to by name. */
 const SUBSCRIBED_TOPICS_MAX = 10_000
-/** Characters of all their names: with them the record of a member fits a batch of the log many times over. */
+/** The maximum total length of a member's subscribed topic names. It keeps the member's record far below the batch size limit. */
 const SUBSCRIPTION_LENGTH_MAX = 200_000
 
-/** @returns Why the request cannot be meant, whatever the state of the group; null when it can. */
+/** @returns Why the request is invalid regardless of the group's state, or null if it is valid. */
 export function findRequestFault(
   request: ConsumerGroupHeartbeatRequest,
   apiVersion: number,
@@ -77,7 +80,7 @@ export function findRequestFault(
   return null
 }
 
-/** Whether one member may subscribe to so much by name. */
+/** Whether a subscription is within the limits on topic count and total name length. */
 export function isSubscriptionWithinBounds(topicNames: readonly string[]): boolean {
   const length = topicNames.reduce((sum, name) => sum + name.length, 0)
   return topicNames.length <= SUBSCRIBED_TOPICS_MAX && length <= SUBSCRIPTION_LENGTH_MAX

@@ -1,7 +1,7 @@
 /**
- * What one heartbeat of a member that stays or joins makes of its group (KIP-848): finds the member, makes
- * it, or puts it in the place of a static one, and applies the data from its request; the rest is
- * group-step.ts's. Reads the state and changes nothing; consumer-group.ts writes, replays and responds.
+ * Decides the effect of a heartbeat from a joining or existing member (KIP-848). It finds or creates the member, or replaces a
+ * static one, applies the request's data, and leaves the remaining steps to group-step.ts. Nothing here changes state:
+ * consumer-group.ts writes, replays and responds.
  */
 import type { ConsumerGroupHeartbeatRequest } from '../../../../protocol/messages/consumer-group-heartbeat.ts'
 import { SubscriptionPattern } from '../subscription-pattern.ts'
@@ -15,7 +15,7 @@ import { findEpochFault } from './heartbeat-checks.ts'
 import type { Refusal } from './heartbeat-checks.ts'
 import type { VisibleTopics } from './pattern-visibility.ts'
 
-/** Different regular expressions in one group; each costs a look at every topic's name, and a record. */
+/** The most distinct regular expressions in one group. Each costs a scan of all topic names, and a record. */
 const PATTERNS_PER_GROUP_MAX = 100
 
 /** The properties of a heartbeat's sender that are not in the request body. */
@@ -23,20 +23,20 @@ export interface HeartbeatClient {
   readonly apiVersion: number
   readonly clientId: string
   readonly clientHost: string
-  /** Absent: all topics. */
+  /** The topics that the client may describe; absent if it may describe all. */
   readonly visibleTopics?: VisibleTopics
 }
 
 export interface HeartbeatInput extends StepGround {
   readonly request: ConsumerGroupHeartbeatRequest
-  /** As in the request, or made for it. */
+  /** The member ID from the request, or a generated one. */
   readonly memberId: string
   readonly client: HeartbeatClient
 }
 
 interface Found {
   readonly base: ConsumerMember
-  /** The static member whose place it takes, or null. */
+  /** The static member that this member replaces, or null. */
   readonly replaced: ConsumerMember | null
 }
 
@@ -89,12 +89,15 @@ function findPresent(
   const member = instanceId === null ? state.members.get(memberId) : holder
   if (member === undefined || member === null) return unknownMember(memberId)
   if (member.memberId !== memberId) return fencedInstance(memberId, member)
-  // The other protocol has its own requests; it can be changed by joining alone.
+  // A classic member must use the classic requests. It can switch protocols only by joining again.
   if (member.classicMetadata !== null) return unknownMember(memberId)
   return findEpochFault(member, request) ?? { base: member, replaced: null }
 }
 
-/** A static member comes back with the partitions that waited for it, and with an epoch to be found. */
+/**
+ * Prepares a returning static member to join: it keeps its reserved partitions, and its epoch is reset. Other members are
+ * returned unchanged.
+ */
 export function atTheDoor(member: ConsumerMember): ConsumerMember {
   if (member.epoch !== STATIC_LEAVE_EPOCH) return member
   return { ...member, epoch: JOIN_EPOCH, previousEpoch: JOIN_EPOCH, state: 'stable' }

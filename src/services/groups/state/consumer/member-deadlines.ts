@@ -2,28 +2,27 @@
  * The deadlines of one group's members: session timeouts (no heartbeat) and revocation timeouts (partitions
  * not revoked in time). They are not stored, and restart when the group is loaded.
  *
- * A heartbeat moves a deadline, and costs no timer: one timer serves the group, set for a time at which the
- * earliest deadline may have passed, and then set again for what is the earliest by then. A dead member is
- * still detected exactly at its deadline.
+ * A heartbeat moves a deadline without touching a timer. The group has one timer, which fires no later than the earliest deadline
+ * and is then set for the new earliest one. A dead member is still detected exactly at its deadline.
  *
  * A timer that comes much too late means that this process was stalled, and that heartbeats may lie unread in
  * its sockets. Those heartbeats are read first (faults.md ND-1, ND-2).
  */
 import type { Cancel, Clock } from '../../../../env/index.ts'
 
-/** A timer later than this, in ms, was held up by more than a busy turn. */
+/** A timer that fires more than this late, in ms, indicates that the process was stalled. */
 const LATE_MS = 1000
-/** How long what arrived in the meantime gets, in ms, to be read. */
+/** After a stall, expiry waits this long, in ms, so that queued heartbeats can be read. */
 const GRACE_MS = 1000
-/** Whether a member is overdue is looked at no more often than this, in ms: it takes a walk over all of them. */
+/** The minimum interval between checks for overdue members, in ms. Each check scans all members. */
 const OVERDUE_LOOK_MS = 100
 
 export type DeadlineKind = 'session' | 'revocation'
 
 interface Deadlines {
-  /** Monotonic ms. */
+  /** When the session expires, in monotonic ms. */
   session: number
-  /** How long the session was when it began, in ms. */
+  /** The full session timeout, in ms. */
   sessionMs: number
   revocation: number
 }
@@ -38,7 +37,7 @@ export class MemberDeadlines {
   #isAnyOverdue = false
   #overdueLookMs = -Infinity
 
-  /** @param onExpired - Members whose time has come, again and again until each is removed or has a new deadline. */
+  /** @param onExpired - Called with the expired members. A member is reported repeatedly until it is removed or gets a new deadline. */
   constructor(clock: Clock, onExpired: (expired: ReadonlyMap<string, DeadlineKind>) => void) {
     this.#clock = clock
     this.#onExpired = onExpired
@@ -57,7 +56,7 @@ export class MemberDeadlines {
     if (timeMs < this.#timerMs) this.#arm(timeMs)
   }
 
-  /** As `set`, but leaves alone a deadline that there is. */
+  /** Like `set`, but keeps an existing deadline. */
   setUnlessSet(memberId: string, kind: DeadlineKind, delayMs: number): void {
     if ((this.#deadlines.get(memberId)?.[kind] ?? Infinity) === Infinity) this.set(memberId, kind, delayMs)
   }
@@ -73,7 +72,7 @@ export class MemberDeadlines {
     this.#deadlines.clear()
   }
 
-  /** Looks again after `delayMs`: what was to be done about the expired did not succeed. */
+  /** Checks the deadlines again after `delayMs`. Call it when removing the expired members has failed. */
   retry(delayMs: number): void {
     this.#arm(this.#clock.monotonicMs() + delayMs)
   }

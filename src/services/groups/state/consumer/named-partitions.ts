@@ -1,4 +1,4 @@
-/** Partitions as consumers of the classic protocol name them, by topic, and as groups of the consumer protocol hold them, by id. */
+/** Converts partitions between the classic protocol's form (by topic name) and the consumer protocol's form (by topic ID). */
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { Assignment } from '../assignors/assignor.ts'
 import type { NamedPartitions } from '../classic/consumer-protocol.ts'

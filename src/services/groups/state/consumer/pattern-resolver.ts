@@ -1,24 +1,27 @@
 /**
- * Finds the topics that regular expressions match: one resolver for all groups of a shard.
+ * Resolves regular expressions to the topics that they match. One resolver serves all groups of a shard.
  *
- * Ten thousand names times a hostile expression are minutes of work. So it is done in slices: the first
- * within the first call, which is all that a usual expression needs, the rest in the background, with pauses
- * that leave most of the event loop to others (faults.md S5). Until the work is done the result is null, and
- * the group tries again at its next heartbeat. When topics come or go, only their names are looked at.
+ * Matching 10,000 names against a hostile expression can take minutes, so the work is done in time slices. The first slice runs
+ * within the first call, and is enough for a typical expression. Further slices run in the background, with pauses that leave
+ * most of the event loop free (faults.md S5). Until matching is done the result is null, and the group tries again at its next
+ * heartbeat. When topics are created or deleted, only their names are matched.
  *
- * Soft state: what a group goes by is what it wrote down of this (ConsumerGroupRegularExpression records).
+ * The results here are not stored. A group acts on the copy that it wrote to its ConsumerGroupRegularExpression records.
  */
 import type { Cancel } from '../../../../env/index.ts'
 import { isInternalIn } from '../../../../metadata/topic-name.ts'
 import type { GroupContext } from '../group-context.ts'
 import { SubscriptionPattern } from '../subscription-pattern.ts'
 
-/** One turn's share of matching, in ms: some thousand names for a usual expression, at worst one name more than that. */
+/**
+ * The length of one slice of matching, in ms. A typical expression matches a few thousand names in that time. A slice overruns by
+ * at most one name.
+ */
 const SLICE_MS = 5
-/** Background matching takes one part in ten of the event loop. */
+/** The pause after a slice, as a multiple of its duration: background matching gets a tenth of the event loop's time. */
 const PAUSE_PER_WORK = 9
 const PAUSE_MS_MIN = 1
-/** A reference to a topic's name in a set and an array. */
+/** The estimated memory of the references to one topic name, in a set and an array. */
 const NAME_BYTES = 48
 
 interface Entry {
@@ -26,9 +29,9 @@ interface Entry {
   /** The groups that use this expression. */
   readonly groupIds: Set<string>
   readonly matched: Set<string>
-  /** Names that are to be looked at. */
+  /** The topic names that have not been tested yet. */
   pending: string[]
-  /** `matched` in order, once it is complete. */
+  /** The sorted contents of `matched`; null until matching is complete. */
   names: readonly string[] | null
 }
 
@@ -36,7 +39,7 @@ export class PatternResolver {
   readonly #context: Pick<GroupContext, 'clock' | 'image'>
   readonly #entries = new Map<string, Entry>()
   readonly #entriesByGroup = new Map<string, Set<Entry>>()
-  /** Entries with names to look at, in the order in which they came to have some. */
+  /** The entries with pending names, in first-in, first-out order. */
   readonly #queue = new Set<Entry>()
   #cancel: Cancel | null = null
 
@@ -45,9 +48,9 @@ export class PatternResolver {
   }
 
   /**
-   * The topics that a valid expression matches, but no internal ones.
+   * Finds the non-internal topics that a valid expression matches.
    *
-   * @returns Names, ascending; null while they are being looked for.
+   * @returns The sorted names, or null while matching is in progress.
    */
   find(groupId: string, text: string): readonly string[] | null {
     let entry = this.#entries.get(text)
@@ -84,7 +87,7 @@ export class PatternResolver {
     if (entries.size === 0) this.#entriesByGroup.delete(groupId)
   }
 
-  /** The group's part of the memory. An expression also matches topics that the group's members may not see. */
+  /** The group's share of the resolver's memory, in bytes. It includes matched topics that the group's members may not describe. */
   sizeOf(groupId: string): number {
     let bytes = 0
     for (const { matched, pending, groupIds } of this.#entriesByGroup.get(groupId) ?? [])
@@ -92,7 +95,7 @@ export class PatternResolver {
     return bytes
   }
 
-  /** Topics of these names were created or deleted; to be called with each new image, before the groups are told. */
+  /** Notes that these topics were created or deleted. Call it with each new metadata image, before notifying the groups. */
   topicsChanged(names: Iterable<string>): void {
     const { topicsByName } = this.#context.image()
     const changed = [...names].filter((name) => !isInternalIn(this.#context.image(), name))
@@ -143,7 +146,7 @@ export class PatternResolver {
     const { topicsByName } = this.#context.image()
     while (entry.pending.length > 0) {
       const name = entry.pending.pop()!
-      // An expression from a log that would not be let in today matches nothing.
+      // A stored expression that is no longer accepted as valid matches nothing.
       if (typeof pattern !== 'string' && topicsByName.has(name) && pattern.matches(name)) {
         entry.matched.add(name)
         entry.names = null

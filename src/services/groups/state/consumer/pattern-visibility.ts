@@ -1,11 +1,11 @@
 /**
  * Limits the regular expressions of a group to topics that their subscribers may describe. Each expression is resolved with
- * the permissions of the member that last sent a heartbeat with it. Soft state.
+ * the permissions of the member that last sent a heartbeat with it. This state is not stored.
  */
 
 /** The topics that a client may describe. */
 export interface VisibleTopics {
-  /** Its identity changes when ACLs change. */
+  /** A token that is replaced by a new object whenever ACLs change. */
   readonly version: object
   readonly includes: (topic: string) => boolean
 }
@@ -13,7 +13,10 @@ export interface VisibleTopics {
 export class PatternVisibility {
   readonly #byPattern = new Map<string, VisibleTopics | undefined>()
   readonly #versions = new Map<string, object>()
-  /** Of the latest restricted member: stands in after a failover, until an expression's own subscriber has sent one. */
+  /**
+   * The visible topics of the last restricted member that sent a heartbeat. After a failover, they apply to an expression until
+   * one of its own subscribers sends a heartbeat.
+   */
   #latest: VisibleTopics | undefined
 
   /**

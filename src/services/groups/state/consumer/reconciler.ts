@@ -26,9 +26,9 @@ export interface ReconcileInput {
   readonly member: ConsumerMember
   readonly targetEpoch: number
   readonly target: Assignment
-  /** Whether it subscribed to other topics in this very heartbeat. */
+  /** Whether this heartbeat changed the member's subscription. */
   readonly hasSubscriptionChanged: boolean
-  /** Whether it subscribes to the topic of this id; true as well where that is not known yet. */
+  /** Whether the member subscribes to the topic. Also true while its regular expression is unresolved. */
   readonly isSubscribedTo: (topicId: string) => boolean
   /** The partitions that the member reports as owned; null if the request omits them. */
   readonly owned: readonly TopicPartitions[] | null
@@ -120,15 +120,14 @@ function step(input: ReconcileInput, epoch: number): ConsumerMember {
 }
 
 /**
- * Sets the member's epoch. If the epoch is unchanged, so is the previous epoch. A member that lost two
- * responses in a row is as harmless as one that lost one, because it is accepted only if all its partitions
- * are still assigned to it.
+ * Sets the member's epoch. If the epoch is unchanged, so is the previous epoch. That is safe even after several lost responses,
+ * because the previous epoch is accepted only if all the member's partitions are still assigned to it.
  */
 function moved(member: ConsumerMember, epoch: number): ConsumerMember {
   return epoch === member.epoch ? member : { ...member, epoch, previousEpoch: member.epoch }
 }
 
-/** A member that still waits for the same partitions has not changed, and nothing is written for it. */
+/** Whether the member still waits for the same partitions, in which case nothing is written for it. */
 function isWaitingAsBefore(member: ConsumerMember, next: ConsumerMember): boolean {
   if (member.state !== 'unreleased' || next.state !== 'unreleased' || member.epoch !== next.epoch)
     return false

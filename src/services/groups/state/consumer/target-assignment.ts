@@ -1,6 +1,6 @@
 /**
- * What a group's target assignment is made of: the topics its members read, as the cluster has them, and the assignor that
- * most of them ask for. Pure.
+ * Computes a group's target assignment from its members' subscriptions, the cluster's topics, and the assignor that most members
+ * request. The functions are pure.
  */
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../../../metadata/image-delta.ts'
@@ -12,7 +12,7 @@ import type { ResolvedPatterns } from './group-state.ts'
 export interface TargetInput {
   readonly members: ReadonlyMap<string, ConsumerMember>
   readonly patterns: ResolvedPatterns
-  /** What each member was to have until now. */
+  /** Each member's previous target assignment. */
   readonly targets: ReadonlyMap<string, Assignment>
   readonly image: ClusterImage
   readonly assignorName: string
@@ -23,7 +23,7 @@ export function computeTargets(input: TargetInput): Map<string, Assignment> {
   const { topicsByName } = input.image
   const partitionCounts = new Map<string, number>()
   const members: AssignorMember[] = []
-  // Most members of a group subscribe alike: what one reads is looked up once for all who follow it.
+  // Most members have the same subscription, so reuse the topic lookup for consecutive members that do.
   let last: ConsumerMember | null = null
   let topicIds: readonly string[] = []
   for (const member of input.members.values()) {
@@ -43,12 +43,12 @@ export function computeTargets(input: TargetInput): Map<string, Assignment> {
   return assignors.get(input.assignorName)!({ members, partitionCounts })
 }
 
-/** Whether two members read the same topics, whatever the cluster has. */
+/** Whether two members subscribe to the same topic names and the same regular expression. */
 export function subscribesAlike(a: ConsumerMember, b: ConsumerMember): boolean {
   return a.pattern === b.pattern && hasSameNames(a.topicNames, b.topicNames)
 }
 
-/** Both in order. */
+/** Whether two sorted lists are equal. */
 export function hasSameNames(a: readonly string[], b: readonly string[]): boolean {
   return a.length === b.length && a.every((name, index) => name === b[index])
 }
@@ -74,8 +74,9 @@ export function chooseAssignor(members: Iterable<ConsumerMember>, onOffer: reado
 }
 
 /**
- * A number that differs, but for one chance in some 10^15, when a topic of these names was created, deleted,
- * recreated or got more partitions (KIP-1101). Order does not matter; 0 when none exists. A safe integer.
+ * Hashes the IDs and partition counts of the named topics (KIP-1101). The hash changes when a topic is created, deleted,
+ * recreated or given more partitions, with a collision chance of about 1 in 10^15. It is a safe integer, does not depend on the
+ * order of names, and is 0 if none of the topics exists.
  */
 export function hashTopics(names: Iterable<string>, image: ClusterImage): number {
   let high = 0
@@ -90,13 +91,13 @@ export function hashTopics(names: Iterable<string>, image: ClusterImage): number
   return (high >>> (2 * 32 - SAFE_BITS)) * 2 ** 32 + low
 }
 
-/** An integer of that many bits is exact in a number. */
+/** The number of bits up to which a JavaScript number holds integers exactly. */
 const SAFE_BITS = 53
-/** Two unlike starts, so that the halves are as good as independent. */
+/** Two different seeds, so that the two halves of the hash are practically independent. */
 const HASH_SEED_HIGH = 0x9e3779b9
 const HASH_SEED_LOW = 0x85ebca6b
 
-/** FNV-1a over code units, then murmur3's finish. */
+/** FNV-1a over UTF-16 code units, followed by the MurmurHash3 finalizer. */
 function hash(text: string, seed: number): number {
   let value = seed
   for (let index = 0; index < text.length; index++) {
@@ -107,7 +108,7 @@ function hash(text: string, seed: number): number {
   return (value ^ (value >>> 16)) >>> 0
 }
 
-/** Names of topics that came, went or have more partitions: what groups may have to be rebalanced for. */
+/** The topics that were created, deleted or given more partitions. These changes may require a rebalance. */
 export function findTopicChanges(delta: ImageDelta): Set<string> {
   const names = new Set<string>()
   for (const { name } of delta.createdTopics) names.add(name)

@@ -20,7 +20,7 @@ export interface Acknowledgement extends OffsetSpan {
   readonly type: number
   readonly reason: string
   readonly isUnstarted: boolean
-  /** Negative for the queue's backoff. */
+  /** The delay before the record is retried, in ms. Negative means the queue's backoff. */
   readonly retryAfterMs: number
 }
 
@@ -33,7 +33,7 @@ export function cannotAcknowledge(error: ErrorName, cause: string): ShareFailure
   return { error, message: `Cannot acknowledge the records: ${cause}` }
 }
 
-/** Checks what does not depend on the state of the records. */
+/** Validates acknowledgement batches, without regard to the state of their records. */
 export function findBatchFailure(
   batches: readonly AcknowledgementBatch[],
   isRenewAck: boolean,
@@ -43,7 +43,7 @@ export function findBatchFailure(
   for (const { firstOffset, lastOffset, acknowledgeTypes: types } of batches) {
     if (firstOffset > lastOffset)
       return invalid(`first offset ${firstOffset} is after last offset ${lastOffset}`)
-    // Batches that share just one offset pass, as in Kafka; the delivery window rejects them.
+    // Batches that overlap by exactly one offset pass this check, as in Kafka. The delivery window rejects them later.
     if (firstOffset < previousLastOffset) return invalid('the batches overlap or are not in ascending order')
     if (types.length !== 1 && types.length !== lastOffset - firstOffset + 1)
       return invalid('a batch needs one acknowledge type, or one for each offset')

@@ -1,8 +1,9 @@
 /**
- * The delayed records of a share partition that are too many to track one by one. A span is a range of offsets with a cut: its
- * waiting records are those whose not-before time, then offset, is at or after the cut. The log holds the times, so a stored span has
- * the same size for any number of records. The leader caches the times within a budget, and reads a span whose times it lacks. A due
- * record enters the delivery window, and the cut moves past it.
+ * Tracks a share partition's delayed records when there are too many to track individually. A span is a range of offsets with a
+ * cursor called the cut, which is a (not-before time, offset) pair. The span's records that sort at or after the cut are still
+ * waiting. The log holds the times, so a stored span has the same size for any number of records. The leader caches the times
+ * within a budget, and reads a span from the log if its times are not cached. A due record enters the delivery window, and the
+ * cut moves past it.
  *
  * Invariants:
  * - Spans are ascending and disjoint. Only the last one can reach beyond the admitted offsets.
@@ -14,41 +15,47 @@ import type { DelayedRecord } from './due-times.ts'
 import { findSpan, sizeOf } from './record-ranges.ts'
 import type { OffsetSpan } from './record-ranges.ts'
 
-/** As it is stored. */
+/** A delay span, in its stored form. */
 export interface DelaySpan {
   readonly startOffset: number
   endOffset: number
-  /** Its waiting records, without cancelled ones; 0 removes a stored span. It counts deleted records until the span is read again. */
+  /**
+   * The number of waiting records, excluding cancelled ones. Storing 0 removes the span. Records deleted from the log are counted
+   * until the span is read again.
+   */
   recordCount: number
-  /** Wall clock; no waiting record is due earlier. */
+  /** A lower bound on the due times of the waiting records, in wall-clock ms. */
   dueMs: number
   cutMs: number
   cutOffset: number
 }
 
-/** Offsets in each of the first spans. Short spans are cheap to read again. */
+/** The number of offsets in each of the first spans. Short spans are cheap to read again. */
 const FIRST_SPAN_LENGTH = 256
 /** The length doubles after this many spans: a million records need 630 spans, a billion 1,900. */
 const SPANS_PER_DOUBLING = 128
-/** Reached only if spans are ended early again and again. */
+/** The most spans in a partition. It is reached only if spans are repeatedly ended early. */
 const SPANS_MAX = 4096
-/** No span is split from this many on, which leaves room for new ones. */
+/** With this many spans, none is split any more, which leaves capacity for new spans. */
 const SPLIT_SPANS_MAX = 3500
-/** Two spans are joined only across a short gap, and only into one that is cheap to read again. In offsets. */
+/** The limits on merging two spans, in offsets: the gap between them, and the merged length, which must stay cheap to read again. */
 const JOIN_MAX = { gap: 256, length: 16_384 }
-/** The times that one reading of a span yields: even without a budget, and at most. */
+/** How many due times one read of a span may cache: `min` even if the budget is exhausted, and never more than `max`. */
 const READ_TIMES = { min: 256, max: 65_536 }
 /** A span is read this long before it is due, in ms. */
 const READ_AHEAD_MS = 10_000
 
 export interface SpanPorts {
-  /** For the cached times, shared with other partitions. */
+  /** The memory budget for cached due times, shared with other partitions. */
   readonly budget: { freeBytes: number }
   readonly isCancelled: (offset: number) => boolean
   readonly onRemoved: (span: DelaySpan) => void
 }
 
-/** Every waiting record of a span that precedes `rest`; never none. It may include cancelled ones. */
+/**
+ * The cached due times of a span: all waiting records that are due before `rest`, the first uncached one. Never empty, and may
+ * include cancelled records.
+ */
 interface Cached {
   readonly times: DueTimes
   readonly rest: DelayedRecord | null
@@ -58,11 +65,11 @@ export class DelaySpans {
   readonly #ports: SpanPorts
   readonly #cached = new Map<DelaySpan, Cached>()
   #logStartOffset = 0
-  /** The log has deleted a part of it, so it must be counted again. */
+  /** The span that is partly deleted from the log, and whose records must therefore be counted again. */
   #shortened: DelaySpan | null = null
   #spans: DelaySpan[]
   readonly #changed = new Set<DelaySpan>()
-  /** Null if it must be computed again. */
+  /** The cached value of `dueMs`; null if it must be recomputed. */
   #dueMs: number | null = null
 
   constructor(stored: readonly DelaySpan[], ports: SpanPorts) {
@@ -86,13 +93,13 @@ export class DelaySpans {
     return this.#changed.size > 0
   }
 
-  /** Wall clock; Infinity without spans. */
+  /** The earliest due time of all spans, in wall-clock ms; Infinity without spans. */
   get dueMs(): number {
     return (this.#dueMs ??= this.#spans.reduce((earliest, { dueMs }) => Math.min(earliest, dueMs), Infinity))
   }
 
   /**
-   * Must see each new record that has a not-before time, in offset order.
+   * Adds a record to a span if it must wait. Call it for each new record that has a not-before time, in offset order.
    *
    * @param mayStart - Whether a record outside all spans starts one.
    * @returns Whether the record now waits in a span.
@@ -108,10 +115,10 @@ export class DelaySpans {
       return !isReady
     }
     if (dueMs <= nowMs) return false
-    // A future time before the cut means that the wall clock has gone back.
+    // A future due time that is before the span's cut means that the wall clock has gone back, so end the span here.
     if (isCovered) this.endAt(offset)
     if (!mayStart) return false
-    // Splits add spans but no offsets, and must not make the next spans huge.
+    // Also bound the length by the offsets covered so far. Splits add spans but no offsets, and must not make the next spans huge.
     const coveredCount = this.#spans.reduce((sum, each) => sum + sizeOf(each), 0)
     const length = Math.min(
       FIRST_SPAN_LENGTH * 2 ** Math.floor(this.#spans.length / SPANS_PER_DOUBLING),
@@ -125,13 +132,13 @@ export class DelaySpans {
     return true
   }
 
-  /** How many times the next `load` may get. */
+  /** The most due times that may be passed to the next `load`. */
   get loadCountMax(): number {
     const freeCount = Math.floor(this.#ports.budget.freeBytes / DUE_TIME_BYTES)
     return Math.min(READ_TIMES.max, Math.max(READ_TIMES.min, freeCount))
   }
 
-  /** The next span after `startOffset`, in a circle, that must be read from the log. */
+  /** Finds the next span after `startOffset` that must be read from the log, wrapping around at the end. */
   findUnread(startOffset: number, nowMs: number): DelaySpan | null {
     if (this.#cached.size === this.#spans.length) return null
     const unread = this.#spans.filter(
@@ -141,10 +148,10 @@ export class DelaySpans {
   }
 
   /**
-   * Takes what reading a span found.
+   * Caches the result of reading a span from the log.
    *
-   * @param earliest - Its first waiting records, by `byDueTime`.
-   * @param rest - The one after those.
+   * @param earliest - The span's first waiting records, sorted by `byDueTime`.
+   * @param rest - The next waiting record after `earliest`, or null if there is none.
    */
   load(
     span: DelaySpan,
@@ -159,9 +166,9 @@ export class DelaySpans {
   }
 
   /**
-   * Moves the cuts past the earliest due records of all spans.
+   * Takes the earliest due records of all spans, and moves the spans' cuts past them.
    *
-   * @param isStrict - Whether a due span that has not been read holds back the later records of the others.
+   * @param isStrict - Whether a due span that has not been read holds back the later records of other spans.
    */
   takeDue(nowMs: number, countMax: number, isStrict: boolean): [offset: number, isCancelled: boolean][] {
     const keyOf = ({ startOffset, dueMs }: DelaySpan): DelayedRecord => ({ offset: startOffset, dueMs })
@@ -181,15 +188,16 @@ export class DelaySpans {
     return taken
   }
 
-  /** For a record that waited in the span and is now marked as cancelled. */
+  /** Updates a span's record count after one of its waiting records was cancelled. */
   noteCancelled(span: DelaySpan): void {
     this.#recount(span, span.recordCount - 1)
   }
 
   /**
-   * Takes a waiting record out of its span, so that the time in the log no longer counts for it. The parts are read again when due.
+   * Removes a waiting record from its span by splitting the span, so that the record's not-before time in the log no longer
+   * applies. Both parts are read again when they are due.
    *
-   * @param countBefore - The waiting records of the span below the offset.
+   * @param countBefore - The number of waiting records in the span below `offset`.
    */
   splitAt(offset: number, countBefore: number, nextOffset: number): void {
     const span = findSpan(this.#spans, offset)!
@@ -210,7 +218,7 @@ export class DelaySpans {
   }
 
   /**
-   * Joins neighbours again, to make room for splits.
+   * Merges neighbouring spans, so that further splits stay within the span limit.
    *
    * @param cover - Marks every offset of a gap as finished. It returns false if it cannot.
    */
@@ -234,12 +242,12 @@ export class DelaySpans {
     this.#spans = joined
   }
 
-  /** Returns the cached times to the budget. */
+  /** Drops the cached due times, and returns their memory to the budget. */
   close(): void {
     for (const span of this.#spans) this.#cache(span, null)
   }
 
-  /** Excludes the offsets from `endOffset` on. */
+  /** Truncates the spans so that they end at or before `endOffset`. */
   endAt(endOffset: number): void {
     if ((this.#spans.at(-1)?.endOffset ?? 0) <= endOffset) return
     this.#remove(({ startOffset }) => startOffset >= endOffset)
@@ -247,7 +255,11 @@ export class DelaySpans {
     if (last !== undefined && last.endOffset > endOffset) this.#update(last, { endOffset })
   }
 
-  /** Forgets the spans whose records the log has deleted. @returns How many waited in them. */
+  /**
+   * Drops the spans whose records have been deleted from the log.
+   *
+   * @returns The number of records that were waiting in them.
+   */
   dropBelow(logStartOffset: number, nextOffset: number): number {
     if (logStartOffset <= this.#logStartOffset) return 0
     this.#logStartOffset = logStartOffset
@@ -317,7 +329,7 @@ export class DelaySpans {
   }
 }
 
-/** The later of their cuts must precede every waiting record of both. */
+/** Whether two spans may be merged. They must be within `JOIN_MAX`, and the later of their cuts must precede every waiting record of both. */
 function canJoin(first: DelaySpan, second: DelaySpan): boolean {
   const gap = second.startOffset - first.endOffset
   return (
@@ -328,7 +340,7 @@ function canJoin(first: DelaySpan, second: DelaySpan): boolean {
   )
 }
 
-/** For a record that lies in the span. */
+/** Whether a record within the span's offsets is still waiting, that is, at or after the span's cut. */
 export function isWaitingIn(
   { cutMs, cutOffset }: Readonly<DelaySpan>,
   { dueMs, offset }: DelayedRecord,

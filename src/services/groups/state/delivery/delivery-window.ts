@@ -11,7 +11,8 @@
  * - Every offset below `nextOffset` is in one range, waits in a delay span or is finished, and a finished offset never returns.
  * - Only an available record is acquired, and only the holder of an unexpired lock acknowledges it.
  * - With a dead-letter topic, a failed record is finished only by `deadLettered`.
- * - A record whose delivery is lost, by lock expiry or the end of a session, is a suspect before its last delivery.
+ * - A record whose delivery is lost, by lock expiry or the end of a session, is marked as a suspect (a possible cause of crashes)
+ *   before its last delivery.
  * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
  */
 import type { OffsetRuns } from '../../../../bytes/offset-runs.ts'
@@ -45,34 +46,52 @@ import { KeyOrder } from './key-order.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState
 
-/** Acquisitions that are remembered before the ended ones are dropped. */
+/** The minimum size that the list of acquisitions reaches before ended ones are dropped. */
 const ACQUISITIONS_MIN = 16
 
 /**
  * No new record is admitted while this many are delayed outside spans or await dead-lettering; a range in backoff counts as one.
- * It bounds a snapshot.
+ * This bounds the size of a snapshot.
  */
 export const WAITING_RECORDS_MAX = 10_000
-/** Cancelled records split the available ones into ranges. With this many, none is admitted that would add more. */
+/** The number of available ranges at which admission stops splitting more ranges around cancelled records. */
 const SPLIT_RANGES_MAX = 5000
-/** With this many ranges, a backoff ends at a multiple of one of its `BACKOFF_STEPS`, so that neighbours merge. */
+/**
+ * From this many ranges on, a backoff's end is rounded to a multiple of 1/`BACKOFF_STEPS` of its duration, so that neighbouring
+ * ranges merge.
+ */
 const EXACT_BACKOFFS_MAX = 1000
 const BACKOFF_STEPS = 16
-/** With this many delayed records in ranges, further ones wait in delay spans. */
+/** The most delayed records tracked individually in ranges. Further delayed records wait in delay spans. */
 const TRACKED_DELAYS_MAX = 2000
-/** Due records leave the spans in rounds of one fetch, within these bounds. A round is delivered before the next, so the earliest go first. */
+/**
+ * The bounds on how many due records leave the delay spans in one round, which is otherwise the size of one fetch. Each round is
+ * delivered before the next begins, so the earliest records go first.
+ */
 const ROUND_RECORDS = { min: 256, max: 4096 }
-/** While there are spans, not-before times end at multiples of this, in ms, so that records share fetches and writes. It bounds their lateness. */
+/**
+ * While there are delay spans, not-before times are rounded up to multiples of this, in ms, so that records share fetches and
+ * writes. Rounding delays a record by at most this much.
+ */
 const SPAN_STEP_MS = 125
-/** No record is moved to a later time while this many wait outside spans, which leaves room for new records and retries. */
+/**
+ * The number of records waiting outside delay spans at which no more may be rescheduled to a later time. This leaves capacity for
+ * new records and retries.
+ */
 const MOVED_RECORDS_MAX = 7000
-/** The pause of a record that a worker returned unstarted, in ms. Without it, the same request would take it again. */
+/**
+ * The delay before redelivering a record that a worker returned without starting it, in ms. Without it, the same request would
+ * acquire the record again.
+ */
 const UNSTARTED_BACKOFF_MS = 1000
 /** Failure reasons are kept for this many records that await dead-lettering. */
 const REASONS_MAX = 2048
-/** The characters of its last error that a record keeps until its retry. It keeps none from `EXACT_BACKOFFS_MAX` ranges on. */
+/**
+ * The most characters of the last error that are kept for a record until its retry. No error is kept once there are
+ * `EXACT_BACKOFFS_MAX` ranges.
+ */
 const LAST_ERROR_LENGTH_MAX = 256
-/** How soon a step of the wall clock is noticed while records wait for it, in ms. */
+/** The longest interval between checks of the wall clock while records are delayed, in ms, so that a clock jump is noticed. */
 const WALL_CHECK_MS = 1000
 
 const LOCK_EXPIRED = 'The lock expired before the worker acknowledged the record.'
@@ -86,11 +105,11 @@ export interface WindowPorts {
   readonly config: () => ShareConfig
   /** Whether delay spans may be stored. Default false. */
   readonly allowsSpans?: () => boolean
-  /** Whether marks may be stored packed, and a retry with a time of its own. Default false. */
+  /** Whether the stored format may contain packed cancellation marks and retries with their own due time. Default false. */
   readonly allowsPacking?: () => boolean
-  /** For the jitter of backoffs. Without it, they have none. */
+  /** The random source for backoff jitter. Without it, backoffs have no jitter. */
   readonly random?: Pick<Random, 'below'>
-  /** Default: no limit. */
+  /** The memory budget for the cached due times of delay spans. Default: no limit. */
   readonly timesBudget?: SpanPorts['budget']
 }
 
@@ -101,25 +120,28 @@ export class DeliveryWindow {
   #nextOffset: number
   /** Offsets that changed since the last `takeChanges`. */
   #changed: OffsetSpan[] = []
-  /** Monotonic; no lock or backoff ends earlier. */
+  /** A lower bound on when the next lock or backoff ends, on the monotonic clock. */
   #lockDueMs = Infinity
-  /** Wall clock; no not-before time is earlier. */
+  /** A lower bound on the next not-before time, on the wall clock. */
   #delayDueMs = Infinity
   readonly #counts: JobCounts
   #order: KeyOrder | null = null
-  /** The offsets that last left the spans and may not have been delivered. */
+  /** The offsets of the last round of due records taken from the delay spans. Some may not have been delivered yet. */
   #round: number[] = []
   /** Whether `expire` left due records in the spans. */
   #hasOverdue = false
   /** When the locks of disconnected members end, on the monotonic clock. */
   readonly #disconnected = new Map<string, number>()
-  /** When locks were taken, by the wall clock. It is not stored. Ended ones are dropped whenever the list has doubled. */
+  /** The wall-clock time at which each lock was taken; not stored. Entries for ended locks are dropped whenever the list has doubled. */
   #acquisitions: { readonly lock: RecordRange; readonly timeMs: number }[] = []
   #acquisitionsMax = ACQUISITIONS_MIN
   /** How many records the last fetch asked for. */
   fetchRecordsMax = 0
 
-  /** Stored locks get a whole lock duration from now, so they outlast what the previous leader promised on its own clock. */
+  /**
+   * Restores the window from stored state. Stored locks restart with the full lock duration, so they outlast the expiry that the
+   * previous leader promised on its own clock.
+   */
   constructor(
     ports: WindowPorts,
     nextOffset: number,
@@ -143,7 +165,7 @@ export class DeliveryWindow {
       this.#place(range.state === ACQUIRED ? { ...range, dueMs } : this.#loaded(range))
   }
 
-  /** The first offset that has not been admitted. */
+  /** The first offset that has not been admitted to the window, that is, read from the log and tracked. */
   get nextOffset(): number {
     return this.#nextOffset
   }
@@ -165,13 +187,16 @@ export class DeliveryWindow {
     return { ...this.#counts }
   }
 
-  /** Null unless the group orders by key. Reading it applies a change of that setting. */
+  /** The per-key delivery order, or null unless the group orders by key. The getter creates or drops it when that setting has changed. */
   get order(): KeyOrder | null {
     this.#order = this.#ports.config().ordersByKey ? (this.#order ?? new KeyOrder(this.#ranges.all)) : null
     return this.#order
   }
 
-  /** Holds the available records that their keys allow to be delivered; null until the missing keys are read. */
+  /**
+   * The ranges from which available records may be delivered. With key ordering, they hold only each key's first record, and the
+   * value is null until all missing keys have been read.
+   */
   get deliverable(): Omit<RecordRanges, 'set'> | null {
     const { order } = this
     if (order === null) return this.#ranges
@@ -187,18 +212,18 @@ export class DeliveryWindow {
     return Math.max(0, this.#ports.config().recordLocksMax - this.#ranges.count(ACQUIRED))
   }
 
-  /** With order, a new record must not overtake those that are already due. */
+  /** Whether admission must wait for due records that are still in delay spans. With key ordering, a new record must not overtake them. */
   get awaitsOverdue(): boolean {
     return this.#order !== null && this.#hasOverdue
   }
 
-  /** How many more records may wait. */
+  /** How many more delayed or failed records the window can hold. */
   get freeWaitingCount(): number {
     if (this.spans.isFull || this.awaitsOverdue) return 0
     return this.#freeSplitCount() === 0 ? 0 : Math.max(0, this.#freeCount())
   }
 
-  /** How far records may be admitted towards `endOffset` in one step. */
+  /** The offset up to which records may be admitted in one step; at most `endOffset`. */
   admissionEnd(endOffset: number): number {
     const freeCount = this.#freeSplitCount()
     if (freeCount === Infinity) return endOffset
@@ -209,8 +234,9 @@ export class DeliveryWindow {
   }
 
   /**
-   * No record from this offset on may be delivered now. Verdicts can split a range into one per record, so with many ranges only
-   * the oldest records are delivered. Order has its own bound, and the oldest records may all be blocked.
+   * No record from this offset on may be delivered now. Acknowledgements can split a range into one per record, so with many
+   * ranges only the oldest records are delivered. This limit does not apply with key ordering, which has its own bound and may
+   * block all the oldest records.
    */
   get deliveryEndOffset(): number {
     if (this.#ranges.all.length < WAITING_RECORDS_MAX || this.#order !== null) return Infinity
@@ -252,7 +278,11 @@ export class DeliveryWindow {
     return this.#ranges.marks.has(offset)
   }
 
-  /** For a record of the log. @param dueMs - Its not-before time, or 0. */
+  /**
+   * Whether a record of the log is neither finished nor cancelled.
+   *
+   * @param dueMs - The record's not-before time, or 0.
+   */
   isUnfinished(offset: number, dueMs: number): boolean {
     if (this.isCancelled(offset)) return false
     if (findSpan(this.#ranges.all, offset) !== null) return true
@@ -260,7 +290,7 @@ export class DeliveryWindow {
     return offset >= this.#nextOffset || (span !== null && isWaitingIn(span, { offset, dueMs }))
   }
 
-  /** The state of such a record, with a delay on the wall clock; null if it is finished. */
+  /** The delivery state of a record of the log, with any delay expressed in wall-clock time; null if the record is finished. */
   findJob(offset: number, dueMs: number): RecordRange | null {
     if (!this.isUnfinished(offset, dueMs)) return null
     const range = findSpan(this.#ranges.all, offset)
@@ -272,19 +302,23 @@ export class DeliveryWindow {
       : plainRange(spanOf(offset), AVAILABLE)
   }
 
-  /** Finishes an unfinished record that is not locked. @returns False if it needs a mark, and there are too many. */
+  /**
+   * Cancels an unfinished record that is not locked. A record that is in no range needs a cancellation mark.
+   *
+   * @returns False if the record needs a mark and there are too many marks.
+   */
   cancelJob(offset: number): boolean {
     const needsMark = findSpan(this.#ranges.all, offset) === null
     if (needsMark && !this.#canMark()) return false
     this.#set(plainRange(spanOf(offset), needsMark ? CANCELLED : FINISHED))
     if (needsMark && offset < this.#nextOffset) this.spans.noteCancelled(findSpan(this.spans.all, offset)!)
     this.#counts.cancelledCount++
-    // Without a worker nothing is admitted, and a cancelled record would hold back the start offset.
+    // Admit past the cancelled record. Without a worker nothing else would, and the record would hold back the start offset.
     if (offset === this.#nextOffset) this.admit(this.#ranges.marks.skip(offset))
     return true
   }
 
-  /** Makes the delivery of a locked record its last: instead of a retry, it is cancelled. */
+  /** Makes a locked record's current delivery its last: if the delivery fails, the record is cancelled instead of retried. */
   replaceLocked(offset: number): void {
     this.#set({ ...this.#ranges.at(offset), ...spanOf(offset), isMoved: true })
   }
@@ -310,14 +344,21 @@ export class DeliveryWindow {
     return true
   }
 
-  /** As `moveJob` without its limits, for a record that is in no span. @param dueMs - Wall clock; 0 is now. */
+  /**
+   * Like `moveJob`, but without its limits, and only for a record that is in no delay span.
+   *
+   * @param dueMs - Wall-clock time; 0 means now.
+   */
   delayJob(offset: number, dueMs: number): void {
     const known = findSpan(this.#ranges.all, offset) ?? plainRange(spanOf(offset), AVAILABLE)
     const range = availableAgain({ ...known, ...spanOf(offset) })
     this.#set(dueMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: range.deliveryCount > 0 })
   }
 
-  /** Makes room for `moveJob` if that is needed: a moved record that is finished becomes a mark, and its span one again. */
+  /**
+   * Merges delay spans if there are too many for `moveJob` to split one. The finished records between two spans become
+   * cancellation marks.
+   */
   joinSpans(): void {
     if (this.spans.canSplit) return
     this.spans.join((gap) => {
@@ -334,7 +375,7 @@ export class DeliveryWindow {
     const marks = this.#ranges.marks.within(admitted)
     this.#nextOffset = endOffset
     if (marks.length > 0) {
-      // The marks in a span stay, or a later reading of it would take their records for waiting ones.
+      // Keep the cancellation marks inside a delay span, or a later read of the span would treat their records as waiting.
       const startOffset = findSpan(this.spans.all, admitted.startOffset)?.endOffset ?? admitted.startOffset
       this.#unmark({ startOffset, endOffset })
     }
@@ -344,7 +385,7 @@ export class DeliveryWindow {
     }
   }
 
-  /** Must see each new record that has a not-before time. It admits a delayed one, with those before it. */
+  /** Call it for each new record that has a not-before time. If the record is delayed, this admits it and all records before it. */
   offer(record: DelayedRecord, nowMs: number): void {
     const { offset, dueMs } = record
     if (offset < this.#nextOffset || this.isCancelled(offset)) return
@@ -371,7 +412,10 @@ export class DeliveryWindow {
     this.#counts.lastLossMs = Math.floor(this.#ports.clock.wallTimeMs())
   }
 
-  /** Finishes offsets that hold nothing to deliver: gaps, markers, aborted or deleted records. Locks and dead letters stay. */
+  /**
+   * Finishes offsets that hold nothing to deliver: gaps, markers, aborted or deleted records. Locked records and records that
+   * await dead-lettering are left unchanged.
+   */
   skip(span: OffsetSpan): void {
     for (const range of this.#ranges.within(span))
       if (range.state === AVAILABLE || range.state === DELAYED) this.#finish(range)
@@ -416,7 +460,7 @@ export class DeliveryWindow {
     return acquired
   }
 
-  /** When the present holder acquired the record, by the wall clock. Null unless it is locked, and if another leader locked it. */
+  /** When the current holder acquired the record, by the wall clock. Null if the record is not locked, or was locked by an earlier leader. */
   findAcquiredMs(offset: number): number | null {
     if (findSpan(this.#ranges.all, offset)?.state !== ACQUIRED) return null
     const found = this.#acquisitions.findLast(
@@ -425,7 +469,11 @@ export class DeliveryWindow {
     return found?.timeMs ?? null
   }
 
-  /** Restarts the locks of an acquisition as it is sent. @returns Its parts that are still locked. */
+  /**
+   * Restarts the locks of acquired records when their response is sent.
+   *
+   * @returns The parts of `acquired` that are still locked.
+   */
   confirm(acquired: readonly RecordRange[]): RecordRange[] {
     const dueMs = this.#lockExpiryMs()
     const held = this.#stillHeld(acquired)
@@ -440,7 +488,7 @@ export class DeliveryWindow {
       else this.#set({ ...availableAgain(range), deliveryCount: range.deliveryCount - 1 })
   }
 
-  /** Applies all of the batches, which `findBatchFailure` has passed, or none. Call `expire` first. */
+  /** Applies the acknowledgement batches atomically: all or none. They must have passed `findBatchFailure`. Call `expire` first. */
   acknowledge(memberId: string, batches: readonly AcknowledgementBatch[]): ShareFailure | null {
     const { startOffset } = this
     const runs: Acknowledgement[] = []
@@ -467,9 +515,12 @@ export class DeliveryWindow {
       this.#lose(range, 0, SESSION_ENDED)
   }
 
-  /** Ends the member's locks after `reconnectMs`, unless it renews them. It cannot renew those whose response it never got. */
+  /**
+   * Makes a disconnected member's locks expire after `reconnectMs`, unless it renews them. It cannot renew locks from a response
+   * that it never received.
+   */
   disconnect(memberId: string, reconnectMs: number): void {
-    // The handler may still run, and must not overlap with the next record of its key.
+    // With key ordering, keep the full lock: the handler may still be running, and must not overlap with the next record of its key.
     if (this.order !== null) return
     const dueMs = this.#ports.clock.monotonicMs() + reconnectMs
     for (const range of this.#ranges.all.filter((each) => each.memberId === memberId && each.dueMs > dueMs)) {
@@ -478,7 +529,7 @@ export class DeliveryWindow {
     }
   }
 
-  /** In a group without renewals, the new session itself keeps the locks. */
+  /** Restarts the locks of a member that has reconnected, if the group does not allow it to renew them itself. */
   reconnect(memberId: string): void {
     if (!this.#ports.config().allowsRenewal && this.#disconnected.delete(memberId))
       this.confirm(this.#ranges.all.filter((range) => range.memberId === memberId))
@@ -499,7 +550,7 @@ export class DeliveryWindow {
   #promote(wallMs: number): boolean {
     const countMax = Math.min(ROUND_RECORDS.max, Math.max(ROUND_RECORDS.min, this.fetchRecordsMax))
     const taken = this.spans.takeDue(wallMs, countMax, this.order !== null)
-    // Packed marks stay until their span ends. Removing them one by one would split their runs beyond the budget.
+    // Packed cancellation marks stay until their delay span ends. Removing them one by one would split their runs and exceed the budget.
     const keepsMarks = this.#ports.allowsPacking?.() === true
     for (const [offset, isCancelled] of taken)
       if (!isCancelled || !keepsMarks)
@@ -532,7 +583,7 @@ export class DeliveryWindow {
     this.#finish(span)
   }
 
-  /** Finishes failed records without a copy. */
+  /** Finishes failed records without copying them to a dead-letter topic, and counts them as dropped. */
   drop(span: OffsetSpan): void {
     for (const range of this.#ranges.within(span)) this.countLoss('droppedCount', sizeOf(range))
     this.#finish(span)
@@ -580,7 +631,8 @@ export class DeliveryWindow {
   }
 
   #apply(range: RecordRange, { type, reason, isUnstarted, retryAfterMs }: Acknowledgement): void {
-    // A reason blames the record. That may lead to a dead letter, but a record is never dropped for deliveries that did not start.
+    // An unstarted delivery counts only if the worker gave a reason, which blames the record, and there is a dead-letter topic. A
+    // record is thus never dropped for deliveries that did not start.
     const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
     if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
     else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
@@ -602,7 +654,10 @@ export class DeliveryWindow {
     this.#finish(span)
   }
 
-  /** The worker gave no verdict. Any of the records that it held may have crashed or blocked it. */
+  /**
+   * Releases records that the worker never acknowledged. Any of them may have crashed or blocked the worker, so they become
+   * suspects after enough deliveries.
+   */
   #lose(range: RecordRange, backoffMs: number, reason: string): void {
     const limit = this.#ports.config().deliveryCountLimit
     const isSuspect = range.deliveryCount >= Math.min(throttleThreshold(limit), limit - 1)
@@ -612,7 +667,7 @@ export class DeliveryWindow {
   /** @param retryAfterMs - Replaces the backoff, unless it is negative. */
   #release(range: RecordRange, backoffMs: number, reason: string, retryAfterMs = -1): void {
     const { config, allowsPacking } = this.#ports
-    // Different reasons would keep the backoffs of a large outage from merging.
+    // Drop the reason when there are many ranges. Ranges with different reasons cannot merge, which matters in a large outage.
     const lastError =
       this.#ranges.all.length < EXACT_BACKOFFS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
     const available = { ...availableAgain(range), reason: lastError }
@@ -623,13 +678,19 @@ export class DeliveryWindow {
     else this.#backOffWithJitter(available, backoffMs)
   }
 
-  /** The time is on the wall clock, because a new leader shortens any other delay to the queue's backoff. */
+  /**
+   * Delays a retry by a time that the worker chose. It uses the wall clock, because a new leader shortens any other delay to the
+   * queue's backoff.
+   */
   #retryAfter(range: RecordRange, delayMs: number): void {
     const dueMs = this.#endOfDelay(this.#ports.clock.wallTimeMs(), delayMs)
     this.#set(delayMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: true })
   }
 
-  /** Each record gets its own time while there are few ranges. Beyond that, the records of a range share one. */
+  /**
+   * Delays a retry by the backoff, minus random jitter. While there are few ranges, each record gets its own jitter; otherwise
+   * the whole range shares one value.
+   */
   #backOffWithJitter(range: RecordRange, backoffMs: number): void {
     const { config, random } = this.#ports
     const jitterMs = random === undefined ? 0 : Math.floor((backoffMs * config().retryJitterPercent) / 100)
@@ -652,14 +713,14 @@ export class DeliveryWindow {
   #backOff(range: RecordRange, backoffMs: number): void {
     const dueMs = this.#endOfDelay(this.#ports.clock.monotonicMs(), backoffMs)
     this.#place({ ...range, state: DELAYED, dueMs })
-    // All of the merged range: parts that are converted to the wall clock separately would not merge in the stored state.
+    // Mark the whole merged range as changed. Parts converted to wall-clock time separately would not merge in the stored state.
     this.#changed.push(this.#ranges.at(range.startOffset))
   }
 
   #fail(range: RecordRange, state: number, reason: string): void {
     const failed = plainRange(range, state, range.deliveryCount)
     const { deadLetterTopic, storesOutcomes } = this.#ports.config()
-    // With outcomes, the record is dropped only after its failure has been written.
+    // If the queue stores job outcomes, the record is dropped only after its failure has been written.
     if (deadLetterTopic === '' && !storesOutcomes) this.drop(range)
     else this.#set(this.#ranges.deadLetterCount < REASONS_MAX ? { ...failed, reason } : failed)
   }
@@ -676,7 +737,10 @@ export class DeliveryWindow {
     return Math.min(WAITING_RECORDS_MAX - this.#waitingCount(), this.#order?.freeCount ?? Infinity)
   }
 
-  /** Order has its own bound, and its available records may all be blocked. */
+  /**
+   * How many more available ranges may be created by splitting around cancelled records. Unlimited with key ordering, which has
+   * its own bound and may block all available records.
+   */
   #freeSplitCount(): number {
     if (this.#order !== null || this.#ranges.marks.endOffset <= this.#nextOffset) return Infinity
     return Math.max(0, SPLIT_RANGES_MAX - this.#ranges.availableRangeCount)
@@ -691,7 +755,7 @@ export class DeliveryWindow {
     return !this.#ranges.hasTooManyMarks
   }
 
-  /** Removes the marks of the span, in as few changes as its unfinished records allow. */
+  /** Removes the cancellation marks in the span, with as few changes as its unfinished records allow. */
   #unmark(span: OffsetSpan): void {
     const { marks } = this.#ranges
     if (marks.count === 0) return
@@ -699,7 +763,10 @@ export class DeliveryWindow {
       if (marks.countWithin(gap) > 0) this.#finish(gap)
   }
 
-  /** A leader of the previous release has no `deliveryEndOffset`, so every record counts until the upgrade is finished. */
+  /**
+   * The count that `WAITING_RECORDS_MAX` limits. A range in backoff counts as one only after the upgrade is finished, because a
+   * leader of the previous release has no `deliveryEndOffset`.
+   */
   #waitingCount(): number {
     const mergedCount = this.#ports.allowsSpans?.() === true ? this.#ranges.mergedBackoffCount : 0
     return this.#ranges.count(DELAYED) - mergedCount + this.#ranges.deadLetterCount
@@ -712,7 +779,10 @@ export class DeliveryWindow {
     return { ...range, dueMs: Math.ceil(range.dueMs - clock.monotonicMs() + clock.wallTimeMs()) }
   }
 
-  /** A backoff lasts at most its whole duration from now, whatever the clock that stored it showed. */
+  /**
+   * Converts a stored backoff to the monotonic clock. The remaining time is capped at the full backoff, in case the clock that
+   * stored it was ahead.
+   */
   #loaded(range: RecordRange): RecordRange {
     if (range.state !== DELAYED || isNotBefore(range)) return range
     const { clock } = this.#ports
@@ -755,7 +825,7 @@ export class DeliveryWindow {
     this.#changed.push(range)
   }
 
-  /** Without marking a change: the expiry of a lock is not stored. */
+  /** Sets a range's state without marking it as changed. Used for lock expiry times, which are not stored. */
   #place(range: RecordRange): void {
     this.#ranges.set(range)
     this.#order?.update(range)
@@ -769,12 +839,12 @@ export class DeliveryWindow {
   }
 }
 
-/** Deliveries after which a record that keeps failing is delivered in smaller sets; Kafka's threshold. */
+/** The delivery count from which a failing record is delivered in smaller batches. The threshold is Kafka's. */
 export function throttleThreshold(deliveryCountLimit: number): number {
   return Math.max(2, Math.ceil(deliveryCountLimit / 2))
 }
 
-/** Whether its delay is on the wall clock. Any other delay is a backoff on the monotonic clock. */
+/** Whether the range waits for a not-before time on the wall clock. Any other delay is a backoff on the monotonic clock. */
 function isNotBefore({ state, deliveryCount, isMoved }: RecordRange): boolean {
   return state === DELAYED && (deliveryCount === 0 || isMoved)
 }

@@ -2,11 +2,11 @@
 
 export interface DelayedRecord {
   readonly offset: number
-  /** Wall clock. */
+  /** The record's due time, in wall-clock ms. */
   readonly dueMs: number
 }
 
-/** For one broker: two million records. */
+/** One broker's memory budget for cached due times, enough for two million records. */
 export const DUE_TIMES_BYTES_MAX = 32 * 2 ** 20
 export const DUE_TIME_BYTES = 16
 

@@ -1,9 +1,12 @@
-/** The records of a share partition that ended neither accepted nor dead-lettered. They are stored with the change that they count. */
+/**
+ * Counts of a share partition's records that were neither accepted nor dead-lettered. The counts are stored together with the
+ * state change that raised them.
+ */
 
 export interface JobCounts {
-  /** Failed without a dead-letter topic. */
+  /** Records that failed when there was no dead-letter topic. */
   droppedCount: number
-  /** Deleted from the log while unfinished. */
+  /** Records that were deleted from the log while unfinished. */
   expiredCount: number
   cancelledCount: number
   /** Wall clock: when a record was last dropped or found expired; 0 if none was. */
@@ -17,7 +20,7 @@ export const NO_COUNTS: Readonly<JobCounts> = {
   lastLossMs: 0,
 }
 
-/** A leader of an earlier release sends zeros, which must not erase the counts. */
+/** Merges two sets of counts by taking the larger values. A leader of an earlier release sends zeros, which must not erase the counts. */
 export function largerCounts(a: JobCounts, b: JobCounts): JobCounts {
   return {
     droppedCount: Math.max(a.droppedCount, b.droppedCount),

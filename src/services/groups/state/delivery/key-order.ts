@@ -1,6 +1,6 @@
 /**
- * Order per key in one share partition. The available, locked and backed-off records of a key form a line, and only its head may be
- * delivered. Nothing is stored: a new leader reads the keys from the log. Data plane.
+ * Per-key delivery order in one share partition. The available, locked and backed-off records of a key form a queue, called a
+ * line, and only its head may be delivered. Nothing is stored: a new leader reads the keys from the log. Data plane.
  *
  * Invariants:
  * - A record that was delivered stays the head until it is finished or has failed, even if an older delayed record becomes due.
@@ -12,13 +12,16 @@ import type { OffsetSpan, RecordRange } from './record-ranges.ts'
 
 const { AVAILABLE, ACQUIRED, FINISHED } = RecordState
 
-/** No record is admitted while the lines hold this many. */
+/** No record is admitted while the per-key queues hold this many records in total. */
 const LINED_RECORDS_MAX = 10_000
-/** Reached only if order is turned on during a large backoff. The newer records then wait without a line. */
+/**
+ * The most records whose keys are tracked. It is reached only if key ordering is turned on during a large backoff; newer records
+ * then wait outside the per-key queues.
+ */
 const KEYS_MAX = 30_000
-/** With this many blocked records, the longest line is reported. */
+/** With this many blocked records, the key with the longest queue is reported as hot. */
 const HOT_BLOCKED_COUNT = 7500
-/** The memory of a record with a line of its own. */
+/** The estimated memory of a record that is alone in its key's queue. */
 const ENTRY_BYTES = 400
 
 export interface KeyOrderReport {
@@ -32,13 +35,13 @@ export const NOTHING_BLOCKED: KeyOrderReport = { blockedCount: 0, hotKeyOffset: 
 interface Entry {
   readonly offset: number
   readonly lineId: number
-  /** Its state; the bounds may be out of date. */
+  /** The record's state. The range's start and end offsets may be out of date. */
   range: RecordRange
 }
 
 export class KeyOrder {
   readonly #entries = new Map<number, Entry>()
-  /** Each is sorted by `precedes`, and not empty. */
+  /** The queue of each key, by key hash. Each is sorted by `precedes`, and is not empty. */
   readonly #lines = new Map<number, Entry[]>()
   readonly #heads = new RecordRanges()
   readonly #unkeyed = new RecordRanges()
@@ -72,13 +75,13 @@ export class KeyOrder {
     return { blockedCount, hotKeyOffset: longest[0]!.offset, hotKeyCount: longest.length }
   }
 
-  /** Whether another record waits for this one. */
+  /** Whether a later record with the same key is waiting for this record. */
   hasSuccessor(offset: number): boolean {
     const entry = this.#entries.get(offset)
     return entry !== undefined && this.#lines.get(entry.lineId)!.length > 1
   }
 
-  /** Puts a record whose key was unknown in its line. One without a key waits for no other. */
+  /** Adds a record to its key's queue, once the key has been read. A record without a key waits for no other record. */
   learn(offset: number, key: Uint8Array | null): void {
     const entry = {
       offset,
@@ -90,7 +93,7 @@ export class KeyOrder {
     this.#move(entry, false, true)
   }
 
-  /** Must see every change of the window. */
+  /** Applies a range's new state. Call it for every change of the delivery window. */
   update(range: RecordRange): void {
     const isInLine = range.state === AVAILABLE || range.state === ACQUIRED || isBackoff(range)
     const known = this.#entriesIn(range)
@@ -137,12 +140,15 @@ function precedes(a: Entry, b: Entry): boolean {
   return (rankOf(a.range) - rankOf(b.range) || a.offset - b.offset) < 0
 }
 
-/** A line has several locked or retried records only if order was turned on after their delivery. */
+/**
+ * Sort rank within a key's queue: locked, then retried, then undelivered records. A queue has several locked or retried records
+ * only if key ordering was turned on after their delivery.
+ */
 function rankOf({ state, deliveryCount }: RecordRange): number {
   return state === ACQUIRED ? 0 : deliveryCount > 0 ? 1 : 2
 }
 
-/** 53 bits, of CRC-32C and FNV-1a. Keys that collide share a line, which keeps their order. */
+/** A 53-bit hash of a key, built from CRC-32C and FNV-1a. Colliding keys share a queue, which still preserves their order. */
 function hashOf(key: Uint8Array): number {
   let hash = 0x811c9dc5
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193)

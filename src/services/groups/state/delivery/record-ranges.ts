@@ -12,7 +12,7 @@ import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
 import type { OffsetSpan } from '../../../../bytes/offset-runs.ts'
 import { CANCELLED_STATE, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
 
-/** The numbers are stored. */
+/** The delivery states of a record. The numbers are part of the stored format. */
 export const RecordState = {
   AVAILABLE: 0,
   ACQUIRED: 1,
@@ -24,19 +24,31 @@ export const RecordState = {
   EXHAUSTED: 4,
   /** Accepted or archived. */
   FINISHED: 5,
-  /** Finished too, but it lies in a delay span or beyond the admitted offsets, where it would otherwise count as waiting. */
+  /**
+   * Cancelled. Used instead of `FINISHED` for a record in a delay span or beyond the admitted offsets, which would otherwise
+   * count as waiting.
+   */
   CANCELLED: CANCELLED_STATE,
 } as const
 
-/** What `count` and `findFirst` call an available record that is a suspect. Their `AVAILABLE` excludes it. */
+/**
+ * A pseudo-state for `count` and `findFirst`: an available record that is suspected of crashing workers. For those methods,
+ * `AVAILABLE` excludes such records.
+ */
 export const SUSPECT = 6
 
-/** Characters of failure reasons in one stored record. It keeps the largest state far below the topic's limit. */
+/** The most characters of failure reasons in one stored record. This keeps the largest state far below the topic's size limit. */
 const STORED_REASONS_LENGTH_MAX = 65_536
 
-/** Marked records below `millrace.version` 6, where each run is stored as a range. With more, the marks are stored packed. */
+/**
+ * The most cancellation marks below `millrace.version` 6, where each run of marks is stored as a range. From that level on, more
+ * marks are allowed and are stored packed.
+ */
 export const CANCELLED_RECORDS_MAX = 5000
-/** The bounds of packed marks: for the size of a snapshot, and for the items of the request that writes a copy. */
+/**
+ * The limits on packed cancellation marks. `bytes` bounds a snapshot's size, and `runCount` the items in the request that writes
+ * a copy of the state.
+ */
 export const PACKED_MARKS_MAX = { bytes: 262_144, runCount: 200_000 }
 
 /** The memory of one range or delay span, in bytes. */
@@ -54,13 +66,13 @@ export interface RecordRange extends OffsetSpan {
    * but a stored backoff is on the wall clock.
    */
   readonly dueMs: number
-  /** It may have crashed its workers, so a member holds it alone. */
+  /** Whether the record may have crashed its workers. A member that holds such a record gets no other record. */
   readonly isSuspect: boolean
   /** Why the last delivery failed; empty if that is unknown. */
   readonly reason: string
   /**
-   * If it is delayed: an operator or the worker chose the time of this retry, so `dueMs` is on the wall clock and may exceed the backoff.
-   * If it is locked: see `isReplaced`.
+   * For a delayed range: whether an operator or the worker chose the retry time. `dueMs` is then on the wall clock, and may
+   * exceed the backoff. For a locked range, see `isReplaced`.
    */
   readonly isMoved: boolean
 }
@@ -81,7 +93,10 @@ export function plainRange(span: OffsetSpan, state: number, deliveryCount = 0): 
   }
 }
 
-/** The ranges, without the reasons that exceed the budget of a stored record. Those for dead letters come first. */
+/**
+ * Returns the ranges with any failure reasons removed that exceed the budget of a stored record. Reasons for dead letters get the
+ * budget first.
+ */
 export function withStorableReasons(ranges: readonly RecordRange[]): RecordRange[] {
   let failedLength = 0
   let retriedLength = ranges.reduce((sum, range) => sum + (hasFailed(range) ? range.reason.length : 0), 0)
@@ -94,12 +109,12 @@ export function withStorableReasons(ranges: readonly RecordRange[]): RecordRange
   })
 }
 
-/** Whether it waits to be dead-lettered. */
+/** Whether the range's records wait to be dead-lettered. */
 export function hasFailed({ state }: RecordRange): boolean {
   return state === RecordState.REJECTED || state === RecordState.EXHAUSTED
 }
 
-/** Whether it is locked, and gets no further delivery because a newer job has taken its name. */
+/** Whether a locked record will not be delivered again, because a newer job has taken its name. */
 export function isReplaced({ state, isMoved }: Pick<RecordRange, 'state' | 'isMoved'>): boolean {
   return state === RecordState.ACQUIRED && isMoved
 }
@@ -127,14 +142,14 @@ export function sizeOf({ startOffset, endOffset }: OffsetSpan): number {
 export class RecordRanges {
   #ranges: RecordRange[] = []
   #marks: OffsetRuns
-  /** Records by `kindOf`. */
+  /** The number of records of each kind, indexed by `kindOf`. */
   #counts = [0, 0, 0, 0, 0, 0, 0]
   #suspectCount = 0
   #mergedBackoffCount = 0
   #reasonsLength = 0
   #availableRangeCount = 0
 
-  /** @param marks - Handed over. */
+  /** @param marks - The cancellation marks. This object takes ownership of them. */
   constructor(marks = new OffsetRuns()) {
     this.#marks = marks
   }
@@ -151,13 +166,13 @@ export class RecordRanges {
     )
   }
 
-  /** Whether they have nearly reached it. The rest is for the jobs whose replacements are being committed. */
+  /** Whether the marks use over 90 % of their budget. The remainder is reserved for jobs whose replacements are being committed. */
   get hasManyMarks(): boolean {
     const { packedBytes, runCount } = this.#marks
     return Math.max(packedBytes / PACKED_MARKS_MAX.bytes, runCount / PACKED_MARKS_MAX.runCount) > 0.9
   }
 
-  /** A live view: copy it before changing ranges in a loop. */
+  /** All ranges. This is a live view, so copy it before changing ranges in a loop. */
   get all(): readonly RecordRange[] {
     return this.#ranges
   }
@@ -170,12 +185,12 @@ export class RecordRanges {
     return this.count(RecordState.REJECTED) + this.count(RecordState.EXHAUSTED)
   }
 
-  /** An estimate. */
+  /** The estimated memory of the ranges and marks. */
   get memoryBytes(): number {
     return this.#ranges.length * RANGE_BYTES + 2 * this.#reasonsLength + this.#marks.memoryBytes
   }
 
-  /** In any state. */
+  /** The number of suspect records, in any state. */
   get suspectCount(): number {
     return this.#suspectCount
   }
@@ -220,14 +235,17 @@ export class RecordRanges {
     return found
   }
 
-  /** The same with the marks as ranges, ascending. */
+  /** Like `within`, but also returns the cancellation marks as ranges, in ascending order. */
   withMarks(span: OffsetSpan = { startOffset: 0, endOffset: Infinity }): RecordRange[] {
     const marks = this.#marks.within(span).map((run) => plainRange(run, RecordState.CANCELLED))
     const ranges = this.within(span)
     return marks.length === 0 ? ranges : ranges.concat(marks).sort((a, b) => a.startOffset - b.startOffset)
   }
 
-  /** The form for a snapshot or a new leader. @param mayPack - Whether `millrace.version` 6 is finalized. */
+  /**
+   * Returns the ranges and marks in their stored form, for a snapshot or a new leader. @param mayPack - Whether
+   * `millrace.version` 6 is finalized.
+   */
   toStored(mayPack: boolean): { ranges: RecordRange[]; marks: Uint8Array } {
     return mayPack && this.#marks.count > CANCELLED_RECORDS_MAX
       ? { ranges: [...this.#ranges], marks: this.#marks.pack() }
@@ -238,7 +256,10 @@ export class RecordRanges {
     return this.within(span).reduce((sum, range) => sum + (range.state === state ? sizeOf(range) : 0), 0)
   }
 
-  /** The waiting records below the start of the log, and the offsets there that were never admitted. */
+  /**
+   * Counts the unfinished records that retention has deleted: waiting records below the log start offset, and offsets there that
+   * were never admitted.
+   */
   countExpired(logStartOffset: number, nextOffset: number): number {
     const deleted = { startOffset: 0, endOffset: logStartOffset }
     const unread = { startOffset: nextOffset, endOffset: Math.max(nextOffset, logStartOffset) }
@@ -263,7 +284,7 @@ export class RecordRanges {
     return null
   }
 
-  /** Replaces whatever the offsets of `range` had. */
+  /** Sets the state of the offsets in `range`, replacing their previous state. */
   set(range: RecordRange): void {
     const ranges = this.#ranges
     const isMark = range.state === RecordState.CANCELLED
@@ -313,7 +334,7 @@ export function kindOf({ state, isSuspect }: RecordRange): number {
   return isSuspect && state === RecordState.AVAILABLE ? SUSPECT : state
 }
 
-/** Any other delay is a not-before time. */
+/** Whether the range is delayed for a retry. A delay before the first delivery is a not-before time instead. */
 export function isBackoff({ state, deliveryCount }: RecordRange): boolean {
   return state === RecordState.DELAYED && deliveryCount > 0
 }

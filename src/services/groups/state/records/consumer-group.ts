@@ -15,9 +15,9 @@ import {
   uuid,
 } from '../../../../protocol/schema/fields.ts'
 
-/** The key of what there is once in a group. */
+/** The key of the records that exist once per group. */
 const groupKey = { groupId: string() }
-/** The key of what each member has. */
+/** The key of the records that exist once per member. */
 const memberKey = { groupId: string(), memberId: string() }
 
 /** 3: the group's epoch, which rises when members, subscriptions or subscribed topics change. */
@@ -31,11 +31,11 @@ export const ConsumerGroupMetadataValue = message(
   { versions: '0', flexible: '0+' },
   {
     epoch: int32(),
-    metadataHash: int64({ tag: 0, fallback: 0 }), // of the subscribed topics (KIP-1101); a safe integer; 0 unknown
+    metadataHash: int64({ tag: 0, fallback: 0 }), // hash of the subscribed topics (KIP-1101); a safe integer; 0 if unknown
   },
 )
 
-/** 4: the subscribed topics. Kafka 4.1 and later, and we, only ever remove it: the hash above took its place. */
+/** 4: the subscribed topics. The metadata hash has replaced this record, so Millrace and Kafka 4.1 or later only ever delete it. */
 export const ConsumerGroupPartitionMetadataKey = message(
   'ConsumerGroupPartitionMetadataKey',
   { versions: '0', flexible: 'none' },
@@ -74,7 +74,7 @@ export const ConsumerGroupMemberMetadataValue = message(
     subscribedTopicRegex: string({ nullable: '0+' }),
     rebalanceTimeoutMs: int32({ fallback: -1 }),
     serverAssignor: string({ nullable: '0+' }),
-    // Of a member that speaks the classic protocol in a group that was upgraded around it; else null.
+    // Set for a classic-protocol member of a consumer-protocol group; otherwise null.
     classicMemberMetadata: struct(
       {
         sessionTimeoutMs: int32(),
@@ -116,7 +116,7 @@ const ownedPartitions = array(
   struct({
     topicId: uuid(),
     partitions: array(int32()),
-    // The member epoch in which each partition was given to the member: as long as `partitions`, or null. Fences late commits.
+    // The member epoch in which each entry of `partitions` was assigned, or null. Used to fence late offset commits.
     assignmentEpochs: array(int32(), { nullable: '0+', tag: 0, fallback: null }),
   }),
 )
@@ -133,7 +133,7 @@ export const ConsumerGroupCurrentMemberAssignmentValue = message(
   {
     memberEpoch: int32(),
     previousMemberEpoch: int32(), // still accepted from a member that lost the response with the current epoch
-    state: int8(), // Kafka's: 0 stable, 1 unrevoked partitions, 2 unreleased partitions, 127 unknown
+    state: int8(), // Kafka's codes: 0 stable, 1 unrevoked partitions, 2 unreleased partitions, 127 unknown
     assignedPartitions: ownedPartitions,
     partitionsPendingRevocation: ownedPartitions,
   },
@@ -150,7 +150,7 @@ export const ConsumerGroupRegularExpressionValue = message(
   { versions: '0', flexible: '0+' },
   {
     topics: array(string()),
-    version: int64(), // end of the metadata log of the image that it was resolved in
+    version: int64(), // the metadata log's end offset when the expression was resolved
     timestamp: int64(), // wall clock, ms
   },
 )

@@ -1,6 +1,6 @@
 /**
  * The records of `__consumer_offsets`: every change of a group or of its offsets is one of these, and the state of a
- * partition's coordinator is nothing but their fold. Formats and numbers are Kafka's, so that its tools can read the topic;
+ * partition's coordinator is rebuilt solely by replaying them. Formats and numbers are Kafka's, so that its tools can read the topic;
  * only those of share groups are not.
  *
  *   key   := kind: int16 | body in version 0                     big-endian
@@ -95,7 +95,7 @@ export type CoordinatorRecord = {
 }[CoordinatorRecordKind]
 
 export type CoordinatorRecordOf<K extends CoordinatorRecordKind> = Extract<CoordinatorRecord, { kind: K }>
-/** The value of a kind of record that does not remove. */
+/** The value of a record of this kind that is not a tombstone. */
 export type CoordinatorValueOf<K extends CoordinatorRecordKind> = NonNullable<CoordinatorRecordOf<K>['value']>
 
 const kindByNumber: ReadonlyMap<number, CoordinatorRecordKind> = new Map(
@@ -125,10 +125,10 @@ export function encodeCoordinatorRecord(record: CoordinatorRecord): {
 }
 
 /**
- * Reads a record back. What it holds of bytes are views of `value`.
+ * Decodes a record. Its byte fields are views of `value`, not copies.
  *
  * @returns Null for a kind or version that is not known here.
- * @throws {DecodeError} `DECODE_FAILED` when the bytes are not what their kind and version say.
+ * @throws {DecodeError} `DECODE_FAILED` when the bytes do not match their kind and version.
  */
 export function decodeCoordinatorRecord(key: Uint8Array, value: Uint8Array | null): CoordinatorRecord | null {
   const keyReader = new ByteReader(key)
@@ -144,6 +144,6 @@ export function decodeCoordinatorRecord(key: Uint8Array, value: Uint8Array | nul
     if (!hasVersion(row.value.versions, version)) return null
     decodedValue = decodeWhole(row.value, version, valueReader)
   }
-  // The table pairs each kind with its key and value, which is more than the compiler can follow.
+  // The cast is needed because the compiler cannot tell that the table pairs each kind with its key and value.
   return { kind, key: decodedKey, value: decodedValue } as CoordinatorRecord
 }

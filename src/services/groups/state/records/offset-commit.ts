@@ -1,6 +1,6 @@
 /**
  * OffsetCommit records (Kafka's coordinator record 1): the offset that a group committed for one partition. A record without
- * a value takes the offset back.
+ * a value deletes the offset.
  *
  * v1 carries an expiry of its own (OffsetCommit requests before v5) · v3 leader epoch (KIP-320) · v4 flexible, topic id
  *
@@ -20,11 +20,11 @@ export const OffsetCommitValue = message(
   'OffsetCommitValue',
   { versions: '0-4', flexible: '4+' },
   {
-    offset: int64(), // of the next record to be read
-    leaderEpoch: int32({ versions: '3+', ignorable: true, fallback: -1 }), // of the last record that was read; -1 unknown
+    offset: int64(), // the offset of the next record to read
+    leaderEpoch: int32({ versions: '3+', ignorable: true, fallback: -1 }), // the leader epoch of the last record read; -1 if unknown
     metadata: string(),
     commitTimestamp: int64(), // wall clock, ms
-    expireTimestamp: int64({ versions: '1', ignorable: true, fallback: -1 }), // wall clock, ms; -1 by retention
+    expireTimestamp: int64({ versions: '1', ignorable: true, fallback: -1 }), // wall clock, ms; -1 if the configured retention applies
     topicId: uuid({ versions: '4+', tag: 0, ignorable: true, fallback: ZERO_UUID }),
   },
 )

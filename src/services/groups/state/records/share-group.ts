@@ -1,7 +1,7 @@
 /**
  * The records of share groups in `__consumer_offsets`. They are Millrace's own, with numbers that Kafka does not use, so its
- * tools skip them. They need `millrace.version` 2. A broker of that level skips the tagged fields, which loses nothing
- * but delay spans; those need level 3. Cancelled ranges need level 5, and older brokers skip the counts. Packed marks need level 6.
+ * tools skip them. They need `millrace.version` 2. A broker of that level skips the tagged fields, which loses only delay spans,
+ * so spans need level 3. Cancelled ranges need level 5, and older brokers skip the counts. Packed marks need level 6.
  *
  * @see docs/development/share-design.md
  */
@@ -35,7 +35,7 @@ export const ShareGroupValue = message('ShareGroupValue', VERSION_0, {
     struct({
       topicId: uuid(),
       partitionCount: int32(),
-      initialCount: int32({ tag: 0, fallback: -1 }), // the partitions that it had when the group subscribed
+      initialCount: int32({ tag: 0, fallback: -1 }), // the topic's partition count when the group subscribed
     }),
   ),
   lastTopicNames: array(string(), { tag: 0 }), // the subscription of the last member that left
@@ -68,8 +68,8 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
   deadLetterError: string({ nullable: '0+' }),
   ranges: recordRanges,
   spans: delaySpans,
-  resetEpoch: int32({ tag: OWN_TAG_FIRST, fallback: -1 }), // of a state without an owner: the leader epoch in which it was set
+  resetEpoch: int32({ tag: OWN_TAG_FIRST, fallback: -1 }), // for a state without an owner: the leader epoch in which it was reset
   counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST + 1 }),
   keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 2 }),
-  marks: bytes({ tag: OWN_TAG_FIRST + 3 }), // in a snapshot, instead of cancelled ranges; see ../delivery/offset-runs.ts
+  marks: bytes({ tag: OWN_TAG_FIRST + 3 }), // packed cancellation marks, used in snapshots instead of cancelled ranges; see ../delivery/offset-runs.ts
 })

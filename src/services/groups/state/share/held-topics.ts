@@ -1,4 +1,7 @@
-/** The link from a topic to its queues that the metadata has. Only a queue's coordinator knows all of its topics. */
+/**
+ * Finds a topic's queues from the `retention.share.groups` config, the only such link in the cluster metadata. Only a queue's
+ * coordinator knows all of the queue's topics.
+ */
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import { resolveTopicConfig, topicEntries } from '../../../../metadata/config-resolution.ts'
 

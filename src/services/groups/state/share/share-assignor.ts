@@ -6,10 +6,10 @@
  * not stored.
  */
 
-/** Kafka's name for its assignor with the same balance. */
+/** The assignor name that is reported. Kafka's assignor of this name balances in the same way. */
 export const SHARE_ASSIGNOR_NAME = 'simple'
 
-/** Pairs of a member and a partition in one group; each costs the leader work in every fetch. It is also the size of a session. */
+/** The most member-partition pairs in one group, and the size limit of a share session. Each pair costs the leader work in every fetch. */
 const PAIRS_MAX = 20_000
 
 export interface AssignedTopic {
@@ -24,7 +24,10 @@ export interface AssignableTopic {
   readonly partitionCount: number
 }
 
-/** @param members - By member id. @returns The topics of each member. */
+/**
+ * @param members - The members by ID.
+ * @returns The assigned topics and partitions of each member.
+ */
 export function assignShares(
   members: ReadonlyMap<string, { readonly topicNames: readonly string[] }>,
   topics: readonly AssignableTopic[],
@@ -35,7 +38,7 @@ export function assignShares(
     assignment.set(memberId, [])
     for (const name of members.get(memberId)!.topicNames) subscribers.get(name)?.push(memberId)
   }
-  // It continues across topics, so that the remainders do not all go to the same members.
+  // The round-robin position carries over between topics, so that the leftover partitions do not all go to the same members.
   let turn = 0
   const affordedCount = Math.floor(
     PAIRS_MAX / topics.reduce((sum, { partitionCount }) => sum + partitionCount, 0),

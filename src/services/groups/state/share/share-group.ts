@@ -37,7 +37,7 @@ export class ShareGroup {
   #isStored = false
   /** By topic id. */
   #topics: ReadonlyMap<string, GroupTopic> = new Map()
-  /** The subscription of the last member, while the group has none. */
+  /** While the group is empty, the subscription of the last member that left. */
   #lastTopicNames: readonly string[] = []
   readonly #members = new Map<string, ShareMember>()
   /** By topic id and partition. */
@@ -64,7 +64,7 @@ export class ShareGroup {
     return this.#members.size === 0 ? 'Empty' : 'Stable'
   }
 
-  /** Whether the log has nothing of it. */
+  /** Whether the log has no record of the group. */
   get isBlank(): boolean {
     return !this.#isStored && this.#members.size === 0 && this.#states.size === 0
   }
@@ -132,7 +132,7 @@ export class ShareGroup {
     return this.#assignment.byMember.get(memberId) ?? []
   }
 
-  /** Adds or updates a member and moves it to the group's epoch. Empty if nothing changes. */
+  /** Returns the records that add or update a member and move it to the group epoch. Empty if nothing changes. */
   heartbeatRecords(memberId: string, profile: MemberProfile, image: ClusterImage): ShareRecord[] {
     const member = this.#members.get(memberId)
     const grown = profile.topicNames.flatMap((name): GroupTopic[] => {
@@ -162,14 +162,15 @@ export class ShareGroup {
     ]
   }
 
-  /** Lets the group have state for these topics. */
+  /** Returns the record that adds these topics to the group, so that it can store state for them. */
   addTopicsRecord(topics: readonly TopicImage[]): ShareRecord {
     const added = topics.map((topic) => this.#topics.get(topic.id) ?? this.#entryOf(topic, 0))
     return this.#groupRecord(this.#epoch, this.#topicsWith(added), this.#lastTopicNames)
   }
 
   /**
-   * Removes topics and their state. Each item is one write; the group's record is last, so that a removal can be repeated.
+   * Returns the writes that remove topics and their state. Each item is one atomic write; the group's record is last, so that a
+   * removal can be repeated.
    *
    * @param forgotten - Names that no longer count as subscribed.
    */
@@ -181,7 +182,7 @@ export class ShareGroup {
     return [...states.map((state) => state.tombstones()), [this.#groupRecord(epoch, topics, names)]]
   }
 
-  /** Removes the group, which has no members. */
+  /** Returns the writes that delete the group, which must be empty. */
   deleteWrites(): ShareRecord[][] {
     const tombstone: ShareRecord = { kind: 'ShareGroup', key: { groupId: this.groupId }, value: null }
     return [...Array.from(this.states(), (state) => state.tombstones()), [tombstone]]
@@ -223,7 +224,7 @@ export class ShareGroup {
         partitionCount,
         initialCount: Math.min(firstNewPartition(known), partitions.length),
       }
-    // A subscribed topic that the group does not know was created, or created again, after the subscription.
+    // If the group already subscribes to this name but does not know the topic, the topic was created after the subscription.
     const isAwaited =
       this.#lastTopicNames.includes(name) ||
       [...this.#members.values()].some(({ topicNames }) => topicNames.includes(name))
@@ -246,7 +247,10 @@ export class ShareGroup {
   }
 }
 
-/** A record of the previous release lacks the field. */
+/**
+ * The first partition that was added after the group subscribed. Records of the previous release lack `initialCount`, so
+ * `partitionCount` stands in for it.
+ */
 function firstNewPartition({ initialCount, partitionCount }: GroupTopic): number {
   if (initialCount >= 0) return initialCount
   return partitionCount > 0 ? partitionCount : Infinity

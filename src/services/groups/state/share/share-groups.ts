@@ -26,9 +26,9 @@ const JOIN_EPOCH = 0
 const LEAVE_EPOCH = -1
 /** Kafka's limit: the length of a UUID. */
 const MEMBER_ID_LENGTH_MAX = 36
-/** As for the other group types: clients that invent ids must not fill the memory. */
+/** The most share groups in one shard, so that clients that invent group IDs cannot exhaust memory. */
 const SHARE_GROUPS_MAX = 20_000
-/** Characters in all topic names of one subscription; a member's record is rewritten at each epoch. */
+/** The maximum total length of the topic names in one subscription. It is limited because a member's record is rewritten at each epoch. */
 const SUBSCRIPTION_LENGTH_MAX = 262_144
 /** The pause before another attempt to remove an expired member, in ms. */
 const REMOVAL_RETRY_MS = 1000
@@ -68,7 +68,11 @@ export class ShareGroups {
     throw new CoordinatorFailure('GROUP_ID_NOT_FOUND', `Cannot use the group: ${cause}`)
   }
 
-  /** The group, or a blank one that comes to exist when its records are written. @throws {CoordinatorFailure} */
+  /**
+   * Returns the group, or a new blank group that is registered once its records are written.
+   *
+   * @throws {CoordinatorFailure}
+   */
   getOrBlank(groupId: string): ShareGroup {
     if (this.#groups.has(groupId) || groupId === '' || this.#isOtherType(groupId)) return this.get(groupId)
     if (this.#groups.size < SHARE_GROUPS_MAX) return new ShareGroup(groupId)
@@ -95,7 +99,7 @@ export class ShareGroups {
     this.#sessions.clear()
   }
 
-  /** If a write fails, the next topic change or load repeats it. */
+  /** Removes deleted topics and their state from all share groups. If a write fails, the next topic change or load repeats it. */
   removeDeletedTopics(): void {
     const { topicsById } = this.#context.image()
     for (const group of [...this.all()]) {
@@ -138,7 +142,7 @@ export class ShareGroups {
     try {
       return this.#describe(groupId)
     } finally {
-      // That the group does not exist is a read, too.
+      // Pass the read barrier even on failure, because "group not found" also reveals state.
       await this.#context.read()
     }
   }
@@ -170,7 +174,7 @@ export class ShareGroups {
     return 'NONE'
   }
 
-  /** Makes one atomic write of each item, all in this turn. */
+  /** Writes each list of records as one atomic batch. All writes start in this turn. */
   async writeEach(writes: readonly (readonly ShareRecord[])[]): Promise<void> {
     await Promise.all(writes.map((records) => this.#context.write(records)))
   }

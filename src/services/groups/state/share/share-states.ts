@@ -52,7 +52,8 @@ export class ShareStates {
     const { groupId, topicId, partition, ownerId, leaderEpoch } = request
     const group = this.#groups.get(groupId)
     if (!group.topics.has(topicId)) throw stateFailure('GROUP_ID_NOT_FOUND')
-    // An admin request can reach an added partition before a heartbeat has, and must not make it start at its end.
+    // An admin request can open a newly added partition before any heartbeat has registered it. The partition must still start at
+    // offset 0, not at its end.
     const isAdded = partition >= group.topics.get(topicId)!.partitionCount
     const topic = isAdded ? this.#context.image().topicsById.get(topicId) : undefined
     const stored = (topic && group.statesIn(topic)[partition]) ?? group.stateOf(topicId, partition)
@@ -113,7 +114,7 @@ export class ShareStates {
     )
   }
 
-  /** As in Kafka, an unknown group, topic or partition has no start offset and is no error. */
+  /** Returns a group's stored states. As in Kafka, an unknown group, topic or partition has no start offset and is not an error. */
   async describe({ groupId, topics, includeDelivery }: OffsetsQuery): Promise<TopicStates[]> {
     await this.#context.read()
     const { topicsById, topicsByName } = this.#context.image()
@@ -126,7 +127,8 @@ export class ShareStates {
       return [...group.topics.keys()].flatMap((topicId) => {
         const topic = topicsById.get(topicId)
         if (topic === undefined) return []
-        // Kafka shows an added partition only after a heartbeat, which would hide jobs that the topic keeps for the queue.
+        // List all partitions of a topic that retains jobs for the queue. Kafka shows an added partition only after a heartbeat,
+        // which would hide those jobs.
         const states = isHeldBy(this.#context.image(), topic.name, groupId)
           ? group.statesIn(topic)
           : group.partitionsOf(topicId).map((partition) => group.stateOf(topicId, partition))
@@ -138,13 +140,14 @@ export class ShareStates {
     })
   }
 
-  /** Creates the group if it does not exist. */
+  /** Handles AlterShareGroupOffsets, and creates the group if it does not exist. */
   async alter(
     request: RequestOf<'AlterShareGroupOffsets'>,
   ): Promise<ResponseInputOf<'AlterShareGroupOffsets'>> {
     const group = this.#groups.getOrBlank(request.groupId)
     const { topicsByName } = this.#context.image()
-    // Workers may be waiting for a topic that is being restored.
+    // A partition's first delivery state may be set while the group has members, because workers may be waiting for a topic that
+    // is being restored.
     const usedIds = new Set(Array.from(group.states(), ({ key }) => `${key.topicId} ${key.partition}`))
     const isFirstState = request.topics.flatMap(({ topicName, partitions }) =>
       partitions.map(
@@ -224,9 +227,13 @@ export class ShareStates {
   }
 }
 
-/** The records from the start of the next leader epoch on were written after the state, even if it covers their offsets. */
+/**
+ * The offset up to which a stored state is valid: the start of the next leader epoch. Later records were written after the state,
+ * even if the state covers their offsets.
+ */
 function validEndOf(state: StoredState, { epochs, lossEpoch }: RequestOf<'OpenShareState'>): number {
-  // A reset may name records of a later epoch: the coordinator's metadata can lag, and an operator can seek beyond the end.
+  // Do not truncate a state set by a reset. It may refer to a later epoch, because the coordinator's metadata can lag and an
+  // operator can seek beyond the end.
   if (state.head.ownerId === ZERO_UUID && !state.predatesLoss(lossEpoch)) return Infinity
   return epochs.find(({ epoch }) => epoch > state.logEpoch)?.startOffset ?? Infinity
 }

@@ -25,11 +25,11 @@ export type SharePartitionKey = Omit<StateRecord['key'], 'slot'>
 export const NO_OFFSET = -1
 export const NO_EPOCH = -1
 const SNAPSHOT_SLOT = 0
-/** Spreads the cost of the largest snapshot to a few KiB per write. */
+/** The most updates between two snapshots. This amortizes the largest snapshot to a few KiB per write. */
 const UPDATES_MAX = 127
 /** A state with this few ranges is no larger than an update, so it is always written whole. */
 const SMALL_RANGE_COUNT = 4
-/** A larger update might not fit in a batch, whereas a snapshot packs its marks. */
+/** The most ranges in an update. A larger change is written as a snapshot, which packs its marks and so fits in a batch. */
 const UPDATE_RANGES_MAX = 10_000
 
 export class StoredState {
@@ -45,7 +45,10 @@ export class StoredState {
     counts: NO_COUNTS,
     keyOrder: NOTHING_BLOCKED,
   }
-  /** What the leader last reported, and since when on the wall clock. It is not stored, and only affects the counts. */
+  /**
+   * The log start offset that the leader last reported, and the wall-clock time when it was first seen. It is not stored, and
+   * affects only the counts.
+   */
   #logStart: { readonly offset: number; readonly sinceMs: number } | null = null
   #ranges = new RecordRanges()
   /** By start offset. */
@@ -54,7 +57,7 @@ export class StoredState {
   /** The highest slot that may have a record in the log. */
   #highestSlot = SNAPSHOT_SLOT
 
-  /** @param nextOffset - The position until a record is replayed. */
+  /** @param nextOffset - The position to use until a record is replayed. */
   constructor({ groupId, topicId, partition }: SharePartitionKey, nextOffset = NO_OFFSET) {
     this.#head = { ...this.#head, nextOffset }
     this.key = { groupId, topicId, partition }
@@ -86,14 +89,14 @@ export class StoredState {
     return this.#ranges.count(RecordState.DELAYED) + this.#countInSpans() - deletedCount
   }
 
-  /** Unfinished records below the next offset, minus the cancelled and deleted ones from there on. */
+  /** The number of unfinished records below the next offset, minus the cancelled and deleted records at or above it. */
   get unfinishedCount(): number {
     const unread = { startOffset: this.#head.nextOffset, endOffset: Infinity }
     const goneCount = this.#ranges.marks.countWithin(unread) + this.#countDeleted()
     return this.#ranges.recordCount + this.#countInSpans() - goneCount
   }
 
-  /** With the expired records that no leader has counted yet. */
+  /** The job counts, including expired records that no leader has counted yet. */
   get counts(): JobCounts {
     const [{ counts }, count] = [this.#head, this.#countDeleted()]
     if (count === 0) return counts
@@ -138,8 +141,8 @@ export class StoredState {
   }
 
   /**
-   * For another cluster. A locked record is available there, and its interrupted delivery does not count. A replaced one is
-   * finished.
+   * Exports the state for another cluster. A locked record becomes available, and its interrupted delivery does not count. A
+   * replaced job becomes finished.
    *
    * @param mayPack - Whether the receiver reads packed marks.
    */
@@ -161,12 +164,17 @@ export class StoredState {
     return { nextOffset, deadLetteredCount, ranges, spans, marks }
   }
 
-  /** The record that takes the state of another cluster and fences the owner. @param mayPack - As for `update`. */
+  /**
+   * Returns the record that replaces this state with one from another cluster, and fences the owner.
+   *
+   * @param mayPack - As for `update`.
+   */
   replace(delivery: QueueDelivery, resetEpoch: number, mayPack = false): StateRecord {
     return this.#record(SNAPSHOT_SLOT, {
       ...this.reset(delivery.nextOffset, resetEpoch).value!,
       ...delivery,
-      // A mirror replaces the state again and again, and its source has finished the records that are gone.
+      // Keep the counts as they are. A mirror replaces the state repeatedly, and records missing from the new state were finished
+      // at the source.
       counts: this.#head.counts,
       ...rangesOf(delivery).toStored(mayPack),
     })
@@ -207,7 +215,7 @@ export class StoredState {
     })
   }
 
-  /** Must be written in one batch: a snapshot without its updates would bring finished records back. */
+  /** The tombstones of all slots. Write them in one batch: a snapshot without its updates would bring finished records back. */
   tombstones(): StateRecord[] {
     return Array.from({ length: this.#highestSlot + 1 }, (_, slot) => this.#record(slot, null))
   }
@@ -218,7 +226,7 @@ export class StoredState {
     return this.#ranges.countExpired(this.#logStart.offset, nextOffset) + this.#countDeletedInSpans()
   }
 
-  /** A lower bound for a span that is deleted in part. */
+  /** Counts the waiting records in delay spans that the log has deleted. For a partly deleted span, the count is a lower bound. */
   #countDeletedInSpans(): number {
     return this.spans.reduce((sum, { endOffset, recordCount }) => {
       const keptCount = Math.max(
