@@ -3,7 +3,7 @@
  * its deadlines, and sets the alarm for the next.
  */
 
-/** Of the clock port. */
+/** The part of the clock interface that an alarm needs. */
 interface AlarmClock {
   monotonicMs(): number
   after(delayMs: number, task: () => void): () => void
@@ -12,7 +12,7 @@ interface AlarmClock {
 export class Alarm {
   readonly #clock: AlarmClock
   readonly #ring: () => void
-  /** Infinity while there is no timer. */
+  /** When the timer fires, on the monotonic clock. Infinity while there is no timer. */
   #atMs = Infinity
   #cancel: () => void = () => undefined
 
@@ -21,7 +21,7 @@ export class Alarm {
     this.#ring = ring
   }
 
-  /** Has it ring at `atMs` on the monotonic clock, unless it does so before. Infinity: it need not. */
+  /** Sets the alarm for `atMs` on the monotonic clock, unless it is already set for an earlier time. Infinity has no effect. */
   set(atMs: number): void {
     if (atMs >= this.#atMs) return
     this.#cancel()
@@ -32,7 +32,7 @@ export class Alarm {
     })
   }
 
-  /** It does not ring any more until it is set again. */
+  /** Cancels the alarm until it is set again. */
   clear(): void {
     this.#cancel()
     this.#atMs = Infinity

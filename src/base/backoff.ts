@@ -1,11 +1,11 @@
 /**
- * The growing, jittered pause between attempts: it doubles per failure up to a bound and is drawn uniformly from its
- * upper half, so that those who wait for the same thing do not come in step (docs/development/faults.md, NW-5).
+ * Computes the backoff between attempts. It doubles with each failure up to a limit, and is then chosen at random from the upper
+ * half of that value, so that callers that wait for the same thing do not retry in step (docs/development/faults.md, NW-5).
  */
 
-/** Pauses double at most this often: past it the bound has been reached for any sensible pair of settings. */
+/** The most times that the backoff doubles. By then it has reached its limit for any sensible settings. */
 const DOUBLINGS_MAX = 20
-/** Steps in which jitter is drawn. */
+/** The number of distinct values from which the jitter is chosen. */
 const JITTER_STEPS = 1024
 
 export interface BackoffOptions {
@@ -15,9 +15,9 @@ export interface BackoffOptions {
 }
 
 /**
- * The pause after `failureCount` failures in a row, at least one, in ms.
+ * Returns the backoff in ms after `failureCount` consecutive failures, which must be at least 1.
  *
- * @param random - As the randomness port: a uniform integer in `[0, bound)`.
+ * @param random - Returns a uniform random integer in `[0, bound)`.
  */
 export function backoffMs(
   options: BackoffOptions,

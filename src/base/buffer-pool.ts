@@ -2,7 +2,7 @@
  * Reuses the buffers of a broker's data path: received messages, the tail cache and file reads. That saves an allocation, its page
  * faults and, because such buffers outlive the young generation, a full garbage collection for every 64 MB.
  *
- * The pool owns each buffer, and counts who holds it. A view of the buffer is enough to hold or release it, and both do nothing for
+ * The pool owns each buffer, and counts its holders. A view of the buffer is enough to hold or release it, and both do nothing for
  * bytes that are not from a pool.
  *
  *   take ─► held once ─► hold, release, … ─► the last release ─► free ─► take
@@ -18,20 +18,29 @@
  */
 import { broken } from './assert.ts'
 
-/** Free buffers beyond this are left to the garbage collector. It covers the requests and fetches in flight of a busy broker. */
+/**
+ * The most bytes of free buffers to keep; further ones are left to the garbage collector. It covers the requests and fetches in
+ * flight on a busy broker.
+ */
 const FREE_BYTES_MAX = 32 * 2 ** 20
-/** Lengths are 1, 2, 3, 4, 6, 8, 12, … times this. The 4 bytes above 256 leave room for a header beside a power of two. */
+/**
+ * The unit of buffer lengths, which are 1, 2, 3, 4, 6, 8, 12, … units. The 4 bytes above 256 leave space for a header next to a
+ * payload whose size is a power of two.
+ */
 const UNIT_BYTES = 260
-/** A larger buffer is rare, and is allocated with its exact length. */
+/** The largest pooled buffer. A larger one is rare, and is allocated with its exact length. */
 const POOLED_BYTES_MAX = 2 ** 15 * UNIT_BYTES
-/** For a smaller file read, an allocation is cheap. */
+/** The smallest file read that uses a pooled buffer. For a smaller one, an allocation is cheap. */
 const LEASED_BYTES_MIN = 2 ** 16
 const OVERWRITTEN_BYTE = 0xdb
 
-/** A property, because a `WeakMap` whose values refer to its keys would keep them until a full collection. */
+/**
+ * The key of the property that links a buffer to its `Holders`. A `WeakMap` is not used, because one whose values refer to its
+ * keys keeps them until a full garbage collection.
+ */
 const HOLDERS = Symbol('holders')
 
-/** The holders of one pooled buffer. @internal */
+/** The reference count of one pooled buffer. @internal */
 export class Holders {
   readonly #pool: BufferPool
   readonly bytes: Uint8Array
@@ -56,7 +65,7 @@ export class Holders {
   }
 }
 
-/** Undefined unless the bytes are in a pooled buffer. @internal */
+/** Returns the reference count of the view's buffer, or undefined if that is not from a pool. @internal */
 export function holdersOf(view: Uint8Array): Holders | undefined {
   return (view.buffer as { [HOLDERS]?: Holders })[HOLDERS]
 }
@@ -114,7 +123,7 @@ export class BufferLease {
 
 interface FreeList {
   readonly buffers: Uint8Array[]
-  /** The number of the last `take` of this length. */
+  /** The pool's `#takeCount` when a buffer of this length was last taken. */
   lastTake: number
 }
 
@@ -123,7 +132,7 @@ const byClock = new WeakMap<object, BufferPool>()
 export class BufferPool {
   /** Overwrites each buffer when it becomes free, so that a late use fails. Set in tests and simulations. @internal */
   overwrites = false
-  /** By the length of the buffers. */
+  /** The free lists, by buffer length. */
   readonly #free = new Map<number, FreeList>()
   readonly #freeBytesMax: number
   #freeBytes = 0
@@ -140,7 +149,7 @@ export class BufferPool {
     return pool
   }
 
-  /** A buffer of `bytes` or up to half as many more, with arbitrary content. The caller holds it. */
+  /** Returns a buffer of between `bytes` and 1.5 times `bytes`, with arbitrary content. The caller holds it, and should release it. */
   take(bytes: number): Uint8Array {
     if (bytes > POOLED_BYTES_MAX) return new Uint8Array(bytes)
     const length = lengthFor(bytes)

@@ -1,9 +1,12 @@
-/** Which build this is. A test keeps the version equal to that of package.json. */
+/** The version and commit of this build. A test keeps the version equal to that of package.json. */
 
 /** Defined by the bundler (scripts/vite.node.config.ts). */
 declare const BUILD_COMMIT: string | undefined
 
 export const PACKAGE_VERSION = '0.6.0'
 
-/** The abbreviated hash, with `+changes` if the checkout had any; `unknown` if it was not built from one. */
+/**
+ * The abbreviated commit hash, with `+changes` if the checkout had uncommitted changes. `unknown` if the build was not made from
+ * a checkout.
+ */
 export const COMMIT: string = typeof BUILD_COMMIT === 'string' ? BUILD_COMMIT : 'unknown'

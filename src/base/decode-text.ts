@@ -14,7 +14,7 @@ export function decodeText(content: Uint8Array): string {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(content)
   } catch {
-    // The label latin1 would decode windows-1252. Each byte of ISO 8859-1 is its code point.
+    // Decode ISO 8859-1 by hand, because TextDecoder's `latin1` is really windows-1252. Each byte is its own code point.
     const units = new Uint8Array(2 * content.length)
     for (let index = 0; index < content.length; index++) units[2 * index] = content[index]!
     return new TextDecoder('utf-16le').decode(units)

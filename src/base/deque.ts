@@ -1,7 +1,7 @@
 /**
  * A double-ended queue on a ring that doubles when full: O(1) at both ends, no allocation per element.
  *
- * Bounds are the caller's: a queue that wire input feeds is checked before it is pushed to.
+ * The queue is unbounded. A caller that fills it from network input must check its size before pushing.
  */
 
 const INITIAL_SLOTS = 16
@@ -36,14 +36,14 @@ export class Deque<T> {
     return value
   }
 
-  /** The youngest element, or undefined when empty. */
+  /** The newest element, or undefined when empty. */
   peekLast(): T | undefined {
     return this.#count === 0
       ? undefined
       : this.#slots[(this.#head + this.#count - 1) & (this.#slots.length - 1)]
   }
 
-  /** Removes and returns the youngest element, or undefined when empty. */
+  /** Removes and returns the newest element, or undefined when empty. */
   pop(): T | undefined {
     if (this.#count === 0) return undefined
     const index = (this.#head + this.#count - 1) & (this.#slots.length - 1)

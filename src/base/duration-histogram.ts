@@ -9,7 +9,7 @@ export const DURATION_BOUNDS_MS: readonly number[] = [
 ]
 
 export class DurationHistogram {
-  /** Per bucket, not cumulative. The last element counts durations above every bound. */
+  /** The count of each bucket, not cumulative. The last element counts the durations above every bound. */
   readonly counts = new Float64Array(DURATION_BOUNDS_MS.length + 1)
   sumMs = 0
 

@@ -1,9 +1,10 @@
 /** Lets `instanceof` recognize an error of another copy of the library: a program can load both `millrace` and `millrace-client`. */
 
 /**
- * Call it once for each exported error class. A subclass without a brand of its own keeps the usual meaning of `instanceof`.
+ * Marks an error class with a global symbol that `instanceof` checks. Call it once for each exported error class. An unmarked
+ * subclass keeps the usual meaning of `instanceof`.
  *
- * @param name - Never changes. The class's own name is not used, because minifiers rename it.
+ * @param name - The name of the symbol, which must never change. The class's own name is not used, because minifiers rename it.
  */
 export function brandErrorClass(errorClass: { readonly prototype: Error }, name: string): void {
   const brand = Symbol.for(`millrace.${name}`)

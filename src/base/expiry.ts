@@ -1,13 +1,13 @@
-/** State expires when it is `retentionMs` older than `nowMs`, a wall time. */
+/** An expiry rule: state expires when it is `retentionMs` older than the wall-clock time `nowMs`. */
 export interface Expiry {
   readonly nowMs: number
   readonly retentionMs: number
 }
 
-/** Restricts a node's own rule to what a second node agrees to. */
+/** Restricts a node's own expiry rule so that it expires only what a second node agrees to. */
 export type ConfirmExpiry = (own: Expiry) => Expiry
 
-/** The rule that expires the most among those that both `own` and one of `others` allow. Without others, nothing expires. */
+/** Returns the rule that expires the most while both `own` and at least one of `others` allow it. If `others` is empty, nothing expires. */
 export function agreedExpiry(own: Expiry, others: readonly Expiry[]): Expiry {
   let best: Expiry = { nowMs: -Infinity, retentionMs: Infinity }
   for (const other of others) {

@@ -3,8 +3,8 @@
 const NAMES: ReadonlySet<string> = new Set(['.DS_Store', 'Thumbs.db', 'desktop.ini'])
 
 /**
- * macOS keeps the attributes of `NAME` in `._NAME` in archives and on foreign disks. A topic's name may also start with `._`, so
- * this must not be applied to the directories of partitions.
+ * Whether a file name belongs to a file manager. That includes `._NAME`, in which macOS keeps the attributes of `NAME` in
+ * archives and on foreign disks. Do not apply this to partition directories, because a topic's name may also start with `._`.
  */
 export function isFileManagerFile(name: string): boolean {
   return NAMES.has(name) || name.startsWith('._')

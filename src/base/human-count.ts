@@ -1,6 +1,6 @@
 /** Formats counts for messages, independently of the locale. */
 
-/** `1234567` as `1,234,567`. */
+/** Formats a number with thousands separators, such as `1,234,567`. */
 export function humanCount(count: number): string {
   const [whole, fraction] = String(count).split('.') as [string, string?]
   const grouped = whole.replace(/\B(?=(\d{3})+$)/g, ',')

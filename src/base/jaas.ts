@@ -19,7 +19,7 @@ interface Syntax {
   readonly unescape: (text: string) => string
 }
 
-/** As Java's StreamTokenizer, for which even a single slash starts a line comment. */
+/** The syntax of JAAS files. It follows Java's StreamTokenizer, for which even a single slash starts a line comment. */
 const JAAS: Syntax = {
   token: String.raw`\s+|/\*[^]*?\*/|/(?!\*)[^\r\n]*|(${QUOTED}|[=;]|(?:[^\s"'=;,/]|/(?![/*]))+)`,
   unescape: (text) =>
@@ -28,7 +28,7 @@ const JAAS: Syntax = {
     ),
 }
 
-/** A password without quotes may contain slashes, and a backslash only protects the next character. */
+/** The syntax of a user list. A password without quotes may contain slashes, and a backslash only makes the next character literal. */
 const USER_LIST: Syntax = {
   token: String.raw`\s+|(?<!=\s{0,16})(?:/\*[^]*?\*/|//[^\r\n]*)|(${QUOTED}|=|[^\s"'=;,]+)`,
   unescape: (text) => text.replace(/\\(.)/g, '$1'),

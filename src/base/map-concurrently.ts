@@ -1,7 +1,10 @@
-/** The one way to run a bounded number of calls at a time over a list. */
+/** The project's standard helper for calling a function on each item of a list with limited concurrency. */
 import fastq from 'fastq'
 
-/** Results in the order of `items`. After a failure no call starts, and the failure is thrown when the running calls have ended. */
+/**
+ * Returns the results in the order of `items`. After a failure, no further call starts, and the failure is thrown once the
+ * running calls have ended.
+ */
 export async function mapConcurrently<Item, Result>(
   items: readonly Item[],
   countMax: number,

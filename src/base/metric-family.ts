@@ -1,4 +1,4 @@
-/** A family of metrics in Prometheus' text format 0.0.4: what it is, and its samples. */
+/** A metric family in Prometheus' text format 0.0.4: its name, type, help text and samples. */
 import { DURATION_BOUNDS_MS } from './duration-histogram.ts'
 import type { DurationHistogram } from './duration-histogram.ts'
 
@@ -10,7 +10,10 @@ export interface MetricFamily {
 }
 
 export interface MetricSample {
-  /** By `labelsOf`: made once for the samples of a thing, of which there may be ten thousand with seven each. */
+  /**
+   * The labels as formatted by `labelsOf`. They are formatted once and shared, because there may be ten thousand label sets with
+   * seven samples each.
+   */
   readonly labels: string
   readonly value: number
   /** Appended to the family's name in a histogram. */
@@ -19,12 +22,13 @@ export interface MetricSample {
 
 export type Labels = Readonly<Record<string, string | number>>
 
-/** For a family of one sample. */
+/** The labels of a sample that has none. */
 export const NO_LABELS = ''
 
 /**
- * Controls other than the line feed, line separators, and marks that reorder text. Also a backslash that looks like the
- * start of an escape: otherwise two different names could become the same series.
+ * Matches the characters to escape in a label: control characters other than the line feed, line separators, and marks that
+ * reorder text. It also matches a backslash that looks like the start of such an escape, or two different names could become the
+ * same series.
  */
 const UNPRINTABLE =
   /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]|\\(?=u[\da-f]{4})/g
@@ -66,8 +70,9 @@ export function renderFamily({ name, type, help, samples }: MetricFamily): strin
 }
 
 /**
- * A group id can hold any character, and none may end a label or a line, or act on a terminal. The format has escapes
- * only for the backslash, the quote and the line feed, so the others become the visible text `\uXXXX`.
+ * Escapes a label value. A group ID can hold any character, and none may end the label or the line, or control a terminal. The
+ * format has escapes only for the backslash, the quote and the line feed, so other unprintable characters become the visible text
+ * `\uXXXX`.
  */
 function escapeLabel(value: string | number): string {
   if (typeof value === 'number') return String(value)

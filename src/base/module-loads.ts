@@ -1,4 +1,7 @@
-/** Tracks dynamic imports, which take real time. A simulation holds virtual time while one is pending, so that its runs repeat. */
+/**
+ * Tracks dynamic imports, which take real time. A simulation pauses virtual time while an import is pending, so that its runs are
+ * reproducible.
+ */
 
 let pendingCount = 0
 

@@ -1,8 +1,8 @@
-/** Finds what an object holds beyond its own enumerable properties, so that no serde stores it as an empty one. Data plane. */
+/** Finds the contents of an object beyond its own enumerable properties, so that no serializer stores it as an empty object. Data plane. */
 
 type Properties = Readonly<Record<string, unknown>>
 
-/** Such as `Promise`, `Map` or `Object`. Unlike `instanceof`, it also works for the objects of another realm. */
+/** Returns a value's type tag, such as `Promise`, `Map` or `Object`. Unlike `instanceof`, it also works for objects of another realm. */
 export function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1)
 }
@@ -15,7 +15,10 @@ export function isThenable(value: unknown): boolean {
   return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function'
 }
 
-/** Also that of a library, or an unawaited query, whose properties are its internal state. Data may have a method `then` alone. */
+/**
+ * Whether a value is a promise, including a library's own promise or an unawaited query, whose properties are only internal
+ * state. It requires `catch` too, because plain data may have a `then` method.
+ */
 export function isPromise(value: unknown): boolean {
   return isThenable(value) && typeof (value as Properties)['catch'] === 'function'
 }
@@ -25,24 +28,24 @@ export function isPlain(value: object): boolean {
   return (prototype === Object.prototype || prototype === null) && !isThenable(value)
 }
 
-/** Whether it holds something, although its own enumerable properties do not show it. Private fields alone cannot be seen. */
+/** Whether an object has contents that its own enumerable properties do not show. An object with only private fields cannot be detected. */
 export function hidesContents(value: object): boolean {
   if (!showsNothing(value)) return false
   if (ArrayBuffer.isView(value)) return value.byteLength > 0
   return isOpaque(value) || inheritedNames(value).some((name) => readField(value, name) !== undefined)
 }
 
-/** Whether it is not a plain object, and has no own enumerable property except methods. */
+/** Whether a value is not a plain object, and has no own enumerable properties except methods. */
 export function showsNothing(value: object): boolean {
   return !isPlain(value) && Object.values(value).every((item) => typeof item === 'function')
 }
 
-/** A promise, a collection or another built-in object, whose contents are not its properties. */
+/** Whether a value is a promise, a collection or another built-in object whose contents are not its properties. */
 export function isOpaque(value: object): boolean {
   return isThenable(value) || tagOf(value) !== 'Object' || Symbol.iterator in value
 }
 
-/** The names that it has from its classes or from `Object.create(base)`. */
+/** The property names that an object inherits from its classes or from `Object.create(base)`. */
 export function inheritedNames(value: object): string[] {
   return [...new Set(prototypesOf(value).flatMap((one) => Object.getOwnPropertyNames(one)))]
 }
@@ -52,7 +55,10 @@ export function isGetter(value: object, name: string): boolean {
   return holder !== undefined && 'get' in Object.getOwnPropertyDescriptor(holder, name)!
 }
 
-/** Methods do not count, nor does data on a class's prototype, where generated code keeps the defaults of unset fields. */
+/**
+ * Reads a data field of an object. Returns undefined for a method, and for data on a class's prototype, where generated code
+ * keeps the defaults of unset fields.
+ */
 export function readField(value: object, name: string): unknown {
   const item = (value as Properties)[name]
   if (item === undefined || typeof item === 'function' || name === '__proto__') return undefined

@@ -6,11 +6,12 @@
 const tasksOf = new WeakMap<AbortSignal, Set<() => void>>()
 
 /**
- * Runs `task` once when a signal fires, after those that came before. One that has fired already does not fire again.
+ * Runs `task` once when the signal fires, after the tasks that were registered before it. If the signal has already fired, the
+ * task never runs.
  *
- * @param signal - Undefined: it never fires.
+ * @param signal - If undefined, the task never runs.
  * @param task - Must not throw.
- * @returns Forgets the task.
+ * @returns A function that unregisters the task.
  */
 export function onAbort(signal: AbortSignal | undefined, task: () => void): () => void {
   if (signal === undefined) return () => undefined

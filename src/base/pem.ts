@@ -1,4 +1,7 @@
-/** Restores PEM that was pasted from YAML, a web page, a properties file or a variable. OpenSSL silently skips such blocks. */
+/**
+ * Repairs PEM text that was pasted from YAML, a web page, a properties file or a variable. OpenSSL silently skips blocks that
+ * such pasting has reformatted.
+ */
 
 const PEM_BLOCK = /-----BEGIN ([A-Z\d ]+)-----(.*?)-----END \1-----/gs
 
@@ -6,9 +9,9 @@ const PEM_BLOCK = /-----BEGIN ([A-Z\d ]+)-----(.*?)-----END \1-----/gs
 export function findPemBlocks(text: string): string[] {
   const plain = text.replace(/[\u200b-\u200d\u2060\ufeff]/g, '').replace(/[^\S\r\n]/g, ' ')
   return Array.from(plain.matchAll(PEM_BLOCK), ([block, label = '', body = '']) => {
-    // The headers of a traditional encrypted key need their own lines.
+    // Keep the line breaks of a traditional encrypted key, whose headers must be on their own lines.
     if (body.includes('Proc-Type:')) return `${block.replace(/^ +/gm, '')}\n`
-    // A backslash escapes a line break, or continues a line of a properties file.
+    // Remove backslashes too: they escape a line break, or continue a line of a properties file.
     const lines = body.replace(/\s|\\+[rn]?/g, '').replace(/.{1,64}/g, '$&\n')
     return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`
   })

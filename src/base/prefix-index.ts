@@ -1,6 +1,6 @@
 /** Finds the values whose prefix matches a key, with one lookup for each prefix length in use. */
 export class PrefixIndex<T> {
-  /** By the length of the prefix. No map or set is empty. */
+  /** The values by prefix length, and then by prefix. No map or set is empty. */
   readonly #byLength = new Map<number, Map<string, Set<T>>>()
 
   add(prefix: string, value: T): void {

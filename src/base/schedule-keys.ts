@@ -12,7 +12,7 @@ const START_PREFIX = 'since '
 
 export interface ScheduleTime {
   readonly timeMs: number
-  /** It is the time of creation, and not of a tick. */
+  /** True if `timeMs` is the schedule's creation time, and not the time of a tick. */
   readonly isStart: boolean
 }
 
@@ -20,7 +20,7 @@ export function scheduleKey(topic: string, name: string): string {
   return `${SCHEDULE_KEY_PREFIX}${topic}/${name}`
 }
 
-/** Null for any other key. The name of a topic has no slash. */
+/** Splits a schedule's key into its topic and name, at the first slash, which a topic name cannot contain. Null for any other key. */
 export function parseScheduleKey(key: string): { readonly topic: string; readonly name: string } | null {
   const slash = key.indexOf('/', SCHEDULE_KEY_PREFIX.length)
   if (!key.startsWith(SCHEDULE_KEY_PREFIX) || slash < 0) return null

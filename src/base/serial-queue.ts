@@ -1,5 +1,5 @@
 /**
- * The one way to run asynchronous work in order: a queue with concurrency 1 and a bound.
+ * The project's standard way to run asynchronous work in order: a bounded queue with concurrency 1.
  *
  * Invariants: tasks run one at a time, in the order they were pushed; a rejected task rejects its own promise and
  * the next one still runs.
@@ -7,13 +7,13 @@
 import fastq from 'fastq'
 
 export class SerialQueue {
-  /** Created on demand: it takes several KiB. */
+  /** The underlying queue. It is created on demand, because it takes several KiB. */
   #queue: fastq.queueAsPromised<() => Promise<unknown>> | null = null
   readonly #waitingMax: number
   readonly #isRarelyUsed: boolean
 
   /**
-   * @param waitingMax - Tasks that may wait; one more is rejected with a `RangeError`, so the caller must apply backpressure.
+   * @param waitingMax - The most tasks that may wait. One more is rejected with a `RangeError`, so the caller must apply backpressure.
    * @param isRarelyUsed - Frees its memory whenever it is idle.
    */
   constructor(waitingMax: number, isRarelyUsed = false) {
@@ -21,7 +21,7 @@ export class SerialQueue {
     this.#waitingMax = waitingMax
   }
 
-  /** Tasks that wait or run. */
+  /** The number of tasks that are waiting or running. */
   get depth(): number {
     return this.#queue === null ? 0 : this.#queue.length() + this.#queue.running()
   }
@@ -44,7 +44,10 @@ export class SerialQueue {
   }
 }
 
-/** fastq would leave a synchronous exception uncaught, and the queue stuck. An async function would delay every task by two microtasks. */
+/**
+ * Starts a task, and turns a synchronous exception into a rejection. fastq would leave the exception uncaught and the queue
+ * stuck, and an async wrapper would delay every task by two microtasks.
+ */
 function start(task: () => Promise<unknown>): Promise<unknown> {
   try {
     return task()

@@ -1,12 +1,12 @@
 /** Builds the commands that messages advise, so that they can be pasted into a POSIX shell or zsh. */
 
-/** Quotes text, if it needs that. */
+/** Quotes text for a shell if it has special characters. */
 export function shellWord(text: string): string {
   return /^[\w./:,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
 
 /**
- * A name that starts with `-` would be read as a flag, so the names then come last, after `--`.
+ * Builds a `millrace` command line. If a name starts with `-`, which would be read as a flag, the names come last, after `--`.
  *
  * @param command - Such as `topic alter`.
  * @param flags - Already quoted.
@@ -19,8 +19,9 @@ export function millraceCommand(command: string, names: string | readonly string
 }
 
 /**
- * For a name that any client can choose. It is replaced with `NAME` if a terminal would not show it, if it would end the backticks
- * around the command, or if it could start another command in a shell with other quoting rules, such as PowerShell.
+ * Makes a name that any client can choose safe to show in a command. The name is replaced with `NAME` if a terminal would not
+ * show it, if it would end the backticks around the command, or if it could start another command in a shell with other quoting
+ * rules, such as PowerShell.
  */
 export function nameOrPlaceholder(name: string): string {
   return /^[^\p{C}\p{Zl}\p{Zp}`;&|<>()]+$/u.test(name) ? name : 'NAME'

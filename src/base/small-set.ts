@@ -6,10 +6,10 @@
  * the chain keeps every later element, and the request that it refers to, until a full collection. Replacing the `Set` ends the chain.
  */
 export class SmallSet<T extends object> {
-  /** Older than all of `#rest`, and not among them. */
+  /** The oldest element, or null if it has been deleted. It is never also in `#rest`. */
   #first: T | null = null
   #rest: Set<T> | null = null
-  /** Since `#rest` was created. */
+  /** The number of deletions since `#rest` was created. */
   #deletions = 0
 
   get size(): number {

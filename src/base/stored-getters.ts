@@ -8,7 +8,7 @@
  */
 import { inheritedNames, isGetter, readField } from './object-contents.ts'
 
-/** Warnings that wait for a logger, in a program that calls serdes without a client. */
+/** The most warnings that may wait for a logger, for a program that calls serdes without a client. */
 const PENDING_MAX = 100
 
 type Fields = Readonly<Record<string, string>> & { readonly event: string }
@@ -19,13 +19,14 @@ interface Warning {
 }
 
 const pending = new Set<Warning>()
-/** By prototype, and then by the getter that has thrown. Null stands for the warning about the class. */
+/** The warnings by prototype, and then by the getter that threw. The key null stands for the warning about the class. */
 const warnings = new WeakMap<object, Map<string | null, Warning>>()
-/** By logger. */
+/** The warnings that each logger has already logged. */
 const logged = new WeakMap<object, WeakSet<Warning>>()
 
 /**
- * The values of the object's getters, and those that it has from `Object.create(base)`. A getter that throws is left out.
+ * Returns the values of the object's getters, and the values that it inherits from `Object.create(base)`. A getter that throws is
+ * left out.
  *
  * @param advice - How the user can keep the getters from being stored.
  */

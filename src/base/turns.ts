@@ -24,13 +24,19 @@ interface Clock {
 
 export type WorkKind = string | number
 
-/** The usual slice. A write passes several turns on its way, so this is a fraction of its latency. */
+/**
+ * The default time slice of one kind of work in each turn, in ms. A write takes several turns to complete, so this is a small
+ * fraction of its latency.
+ */
 export const SLICE_MS = 0.25
 const TURN_MS = 20
 const WAITING_MS_MAX = 5
-/** How long after a small write bulk work is done in small pieces. */
+/** How long after a small write the thread counts as contended, so that bulk work is done in small pieces. */
 const CONTENDED_MS = 250
-/** Each resumption costs a callback, whether or not the slice has time left for it. */
+/**
+ * The minimum number of waiting tasks of each kind for which a resumption is scheduled in one turn. It is low because each costs
+ * a callback, even if the slice has no time left.
+ */
 const RESUMPTIONS_MIN = 4
 
 interface Waiting {
@@ -45,13 +51,16 @@ export class Turns {
   /** The kinds that have run in this turn, and when their slices end. */
   readonly #sliceEndMs = new Map<WorkKind, number>()
   #turnEndMs = Infinity
-  /** The next to resume comes first. */
+  /** The waiting work by kind, with the kind to resume next first. */
   readonly #waiting = new Map<WorkKind, Waiting>()
   #isTurnEndScheduled = false
-  /** The kind whose task is being resumed. It does not queue behind the others of its kind. */
+  /** The kind whose task is being resumed. That task does not queue behind the other tasks of its kind. */
   #resumedKind: WorkKind | null = null
   #resumedCount = 0
-  /** When the last turn ended, and how long the rest of the loop has taken since then; null until a task is resumed. */
+  /**
+   * When the last turn ended. `#othersMs` is how long the rest of the event loop has taken since then, and is null until a task
+   * is resumed.
+   */
   #endedMs = 0
   #othersMs: number | null = null
 
@@ -61,7 +70,7 @@ export class Turns {
     this.#clock = clock
   }
 
-  /** The one for the clock's thread. */
+  /** Returns the instance for the thread that this clock belongs to. */
   static of(clock: Clock): Turns {
     let turns = byClock.get(clock)
     if (turns === undefined) byClock.set(clock, (turns = new Turns(clock)))
@@ -73,8 +82,8 @@ export class Turns {
   }
 
   /**
-   * Whether a small write has passed lately. It needs several turns on each broker, so bulk work should then keep them short.
-   * Otherwise bulk work takes large pieces, which cost less.
+   * Whether there was a small write recently. Such a write needs several turns on each broker, so bulk work should then keep
+   * turns short. Otherwise bulk work runs in large pieces, which cost less.
    */
   get isContended(): boolean {
     return this.#clock.monotonicMs() < this.#contendedUntilMs
@@ -102,7 +111,7 @@ export class Turns {
     this.#scheduleTurnEnd()
   }
 
-  /** For asynchronous work. @returns Undefined if it may continue now. */
+  /** Waits for a turn, for asynchronous work. @returns Undefined if the work may continue now. */
   next(kind: WorkKind, sliceMs = SLICE_MS): Promise<void> | undefined {
     return this.mayStart(kind, sliceMs)
       ? undefined
@@ -141,7 +150,7 @@ export class Turns {
     if (this.#waiting.size === 0) return
     this.#endedMs = this.#clock.monotonicMs()
     this.#othersMs = null
-    // One callback for each task, so that its promise callbacks have run when the next one looks at the time.
+    // Schedule a separate callback for each task, so that a task's promise callbacks have run before the next task checks the time.
     for (const [kind, { tasks }] of this.#waiting)
       for (let left = Math.min(count, tasks.count); left > 0; left--)
         this.#inNextTurn(() => this.#resume(kind))
@@ -153,7 +162,7 @@ export class Turns {
     if (waiting === undefined) return
     if (this.#othersMs === null) {
       this.#othersMs = this.#clock.monotonicMs() - this.#endedMs
-      // What has started since the turn ended must not use up the time of what waits.
+      // Reset the slices, so that work that has started since the turn ended does not use up the time of the waiting work.
       this.#sliceEndMs.clear()
       this.#turnEndMs = Infinity
     }

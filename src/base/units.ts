@@ -22,7 +22,7 @@ const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
 const DURATION_FORM = /^(?:\d+(?:\.\d+)?(?:ms|s|min|m|h|d|w))+$/
 const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|min|m|h|d|w)/g
 
-/** `500ms`, `1h30m` or `7d` in ms; null for anything else. */
+/** Parses a duration such as `500ms`, `1h30m` or `7d` into ms. Returns null for anything else. */
 export function findDuration(text: string): number | null {
   if (!DURATION_FORM.test(text)) return null
   const parts = [...text.matchAll(DURATION_PART)]
@@ -30,7 +30,7 @@ export function findDuration(text: string): number | null {
   return Number.isSafeInteger(Math.round(ms)) ? Math.round(ms) : null
 }
 
-/** `512`, `64k`, `10MiB` (powers of 1024) or `10MB` (powers of 1000) in bytes; null for anything else. */
+/** Parses a size such as `512`, `64k`, `10MiB` (powers of 1024) or `10MB` (powers of 1000) into bytes. Returns null for anything else. */
 export function findSize(text: string): number | null {
   const [, count, unit] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text) ?? []
   const factor = SIZE_UNITS.get(unit === '' ? 'b' : (unit ?? '').toLowerCase())

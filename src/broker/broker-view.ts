@@ -9,16 +9,16 @@ import type { Partition } from '../replication/partition.ts'
 import type { RaftQuorum } from '../raft/raft-quorum.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
 
-/** Called synchronously, also while the broker starts. It must only read. */
+/** Callbacks that the broker calls synchronously, also during its start. They must not change anything. */
 export interface BrokerObserver {
-  /** After each committed metadata batch, and after each snapshot. */
+  /** Called after each committed metadata batch, and after each snapshot. */
   readonly onImage: (image: ClusterImage) => void
   readonly onHighWatermark: (partition: Partition) => void
 }
 
 export interface BrokerView {
   readonly partitions: Pick<PartitionRegistry, 'partitions' | 'forEach' | 'lookupReplica'>
-  /** Its image is the newest committed one known here; `Broker.image` follows as soon as that is in effect. */
+  /** The node's controller. Its image is the newest committed one on this node; `Broker.image` catches up once the broker has applied it. */
   readonly controller: Pick<Controller, 'image' | 'isActive'>
   readonly quorum: Pick<RaftQuorum, 'role' | 'leaderEpoch' | 'highWatermark' | 'logEndOffset' | 'describe'>
   readonly logs: Pick<LogManager, 'logs' | 'quarantined' | 'failure'>

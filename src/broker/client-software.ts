@@ -25,7 +25,7 @@ export function findClientLibrary({
   return isForwarded ? null : (libraries.get(channel) ?? null)
 }
 
-/** Whether the client calls itself Millrace's. That is assumed for a forwarded request. */
+/** Whether the client identifies itself as the Millrace client. Always true for a forwarded request. */
 export function isOwnClient(context: Pick<RequestContext, 'channel' | 'isForwarded'>): boolean {
   return context.isForwarded || findClientLibrary(context) === 'millrace'
 }

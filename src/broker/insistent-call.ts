@@ -1,20 +1,19 @@
 /**
- * A call that is made when something is the matter, one at a time, and again after a pause that grows for as long as it is refused.
- * Control plane.
+ * Runs a call on demand, one at a time, and retries it with a growing backoff for as long as it returns an error. Control plane.
  *
- * Invariant: whatever was the matter at the last `now` is seen by a call that begins after it, unless it was stopped.
+ * Invariant: after each `now()`, a new call starts unless `stop()` was called. That call sees the state that led to the `now()`.
  */
 import type { BackoffOptions } from '../base/backoff.ts'
 import { backoffMs } from '../base/backoff.ts'
 import type { Cancel, Env } from '../env/index.ts'
 
 export interface InsistentCallOptions {
-  /** Between two calls that are refused, in ms. */
+  /** The backoff between failed calls, in ms. */
   readonly pause: BackoffOptions
-  /** Does what is to be done, if anything is. @returns The name of the error it was refused with, or null. */
+  /** Performs the pending work, if there is any. @returns The name of the error that it failed with, or null on success. */
   readonly call: () => Promise<string | null>
   readonly onRefused: (error: string, againInMs: number) => void
-  /** It rejected, which only a defect makes it do. */
+  /** Called if `call` rejects, which only a bug can cause. */
   readonly onDefect: (error: Error) => void
 }
 

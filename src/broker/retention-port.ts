@@ -13,7 +13,7 @@ export interface TopicOpinion {
   /** -Infinity if no node confirms a time. */
   readonly nowMs: number
   readonly config: TopicConfig
-  /** Absent if `config` has only the committed configs, and no broker's defaults. */
+  /** Set if `config` includes another broker's defaults. Absent if it has only the committed configs. */
   readonly isOfBroker?: true
 }
 
@@ -21,17 +21,20 @@ export type ExpiringState = 'committed offsets' | 'transactional IDs' | 'restore
 
 export type RetentionNote = ResponseOf<'DescribeLogDirs'>['retentionNotes'][number]
 
-/** Retention by time spares the records from `offset` on. */
+/** A hold that keeps time-based retention from deleting the records from `offset` on. */
 export interface Hold {
   readonly offset: number
-  /** For health, if the hold keeps expired records. The message continues with the partitions. */
+  /** The health note to show if the hold keeps expired records. The affected partitions are appended to its message. */
   readonly note: Pick<RetentionNote, 'message' | 'advice'> | null
 }
 
 /** A service that needs some records for longer than `retention.ms`. */
 export interface HoldSource {
   readonly appliesTo: (config: TopicConfig) => boolean
-  /** Called on the leader when records have expired. If it cannot tell what it needs, it holds offset 0. */
+  /**
+   * Returns the service's holds on a partition. Called on the leader when records have expired. A service that cannot tell which
+   * records it needs holds offset 0.
+   */
   readonly find: (partition: Partition) => Promise<readonly Hold[]>
 }
 
@@ -41,17 +44,23 @@ export interface HoldsPort {
   restrict(partition: Partition, expiredEndOffset: number): Promise<number>
 }
 
-/** No method rejects, or waits for more than a few seconds. */
+/** The node's interface to the retention checks. No method rejects, or waits for more than a few seconds. */
 export interface RetentionPort {
-  /** For the timestamps from which state expires. If this node's clock is behind all the others, it shows their time. */
+  /**
+   * The clock for the timestamps from which expiry is calculated. If this node's clock is behind those of all other nodes, it
+   * shows their time.
+   */
   readonly clock: Clock
   readonly holds: HoldsPort
-  /** Records may be deleted as far as one of the opinions allows. @returns Null if this node decides alone. */
+  /**
+   * Gets other nodes' views of the topic's settings and the time. Records may be deleted only as far as at least one view allows.
+   * @returns Null if this node decides alone.
+   */
   opinionsOn(topic: string): Promise<readonly TopicOpinion[] | null>
   /** Whether the topic's `cleanup.policy` is only this node's default, which another broker must confirm. */
   isPolicyLocal(topic: string): boolean
   confirmExpiry(state: ExpiringState): Promise<ConfirmExpiry>
-  /** Records for health whether the last check kept expired records of a partition in the bucket. */
+  /** Records, for the health report, whether the last retention check kept a partition's expired records in the bucket. */
   noteBucketCheck(log: object, isHeldBack: boolean): void
   describe(): Promise<readonly RetentionNote[]>
 }

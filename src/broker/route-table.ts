@@ -1,4 +1,4 @@
-/** Finds the route of an HTTP request. A route cannot be declared without saying who may use it. */
+/** Finds the route of an HTTP request. Every route must declare its authorization. */
 
 export interface Route<Authorize, Handle> {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'

@@ -1,4 +1,4 @@
-/** What the node itself calls in its services. The data plane reaches them through these and nothing else. */
+/** The interfaces through which the node calls its services. The data plane reaches services only through these. */
 import type { TopicConfig } from '../metadata/topic-config.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -34,7 +34,7 @@ export interface ServicePorts extends RetentionParts {
     statusOf(partition: Partition): object | null
     describeBucket(): ResponseOf<'DescribeLogDirs'>['bucket']
   }
-  /** Those of the topics that must not get more partitions, each with the cause. */
+  /** Finds the topics among `names` that must not get more partitions, each with the reason. */
   readonly findFixedTopics: (names: readonly string[]) => Promise<ReadonlyMap<string, string>>
   /** The partitions whose high watermarks a scrape needs for the lag of groups. */
   readonly laggedPartitions: () => Iterable<{ readonly topic: string; readonly partition: number }>

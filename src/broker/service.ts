@@ -1,5 +1,5 @@
 /**
- * What a node needs to know of a service, such as groups or the key store. All fields are required, so an omission does not compile.
+ * The declaration of a node's service, such as groups or the key store. All fields are required, so an omission does not compile.
  *
  * @see docs/development/adding-an-api.md
  */
@@ -22,7 +22,7 @@ import type { StateKind } from './limits/ledger.ts'
 import type { MetricFamily } from '../base/metric-family.ts'
 import type { BrokerServices } from './services.ts'
 
-/** What a service is built from. */
+/** The node's components, from which a service is built. */
 export interface NodeParts extends Pick<
   BrokerServices,
   | 'config'
@@ -42,24 +42,32 @@ export interface NodeParts extends Pick<
   readonly calls: Calls
   /** The settings that can change at run time, as of the last applied metadata. */
   readonly runtime: () => RuntimeConfig
-  /** Stops the broker. */
+  /** Reports a bug, which stops the broker. */
   readonly onDefect: (error: Error) => void
 }
 
 /**
- * @typeParam Parts - What the service gives to its own handlers, to later services and to the node's ports.
+ * The definition of a service.
+ *
+ * @typeParam Parts - The components that the service provides to its own handlers, to later services and to the node's ports.
  * @typeParam Needs - The parts of earlier services that it uses.
  */
 export type ServiceDefinition<Parts, Needs, Apis extends ClientApiName> = Creation<Parts, Needs> & {
   readonly apis: ApiDeclarations<Apis, BrokerServices & Needs & Parts>
-  /** The requests that it sends to brokers, and handles. */
+  /** The calls between brokers that the service sends and handles. */
   readonly calls: readonly DeclaredCall<BrokerServices & Needs & Parts>[]
-  /** The topic that holds its state. A name compiles only once it says how backups save it (`InternalTopicName`). */
+  /**
+   * The internal topic that holds the service's state. Its name must be an `InternalTopicName`, which requires declaring how
+   * backups save the topic.
+   */
   readonly topic: ((config: BrokerConfig) => InternalTopicSpec) | null
   readonly http: HttpService<Parts> | GatedHttpService<Parts> | null
 }
 
-/** After a quorum recovery or a restore, the cluster may lack acknowledged writes. A number that was issued must not be issued again. */
+/**
+ * How a service is created, and how it avoids issuing the same number twice after a quorum recovery or a restore, when the
+ * cluster may have lost acknowledged writes.
+ */
 type Creation<Parts, Needs> =
   | {
       readonly recovery: 'issues no numbers' | 'issues producer IDs'
@@ -84,7 +92,7 @@ export interface HttpService<Parts> {
   ) => Promise<HttpResponse>
 }
 
-/** Serves web pages of other origins, so it checks the origin, the host name and the credentials itself. */
+/** An HTTP service that serves web pages of other origins, and so checks the origin, the host name and the credentials itself. */
 export interface GatedHttpService<Parts> {
   readonly hasPath: (path: string) => boolean
   /** @param parts - Null while the broker starts. */
@@ -101,7 +109,7 @@ export interface Service<Parts> extends Lifecycle {
   readonly parts: Parts
   /** How FindCoordinator and forwarding find the broker for a key. */
   readonly coordinator: CoordinatorKind | null
-  /** The memory that its requests leave behind, which counts towards `memory.state.max.bytes`. */
+  /** The kinds of state that the service keeps in memory after a request. They count towards `memory.state.max.bytes`. */
   readonly stateKinds: readonly StateKind<string>[]
   readonly metrics: (findEnd: FindEnd) => readonly MetricFamily[]
 }
@@ -111,12 +119,15 @@ interface Lifecycle {
   readonly connect?: (services: BrokerServices) => void
   /** Called when the node begins to serve. */
   readonly start?: () => void
-  /** Follows a change of metadata, in the turn in which the partitions have taken it. */
+  /** Applies a metadata change, in the same event-loop turn in which the partitions have applied it. */
   readonly apply?: (delta: ImageDelta) => void
   /** Called before the clients' connections are closed. */
   readonly drain?: () => void
-  /** After `drain` in a planned stop: resolves within seconds, once its HTTP requests have their responses. Null if it has none. */
+  /**
+   * Called after `drain` in a planned stop. Resolves within seconds, once the service's HTTP requests have their responses.
+   * Returns null if there are none.
+   */
   readonly whenDrained?: () => Promise<void> | null
-  /** Null if it has no timer and no waiting request. */
+  /** Stops the service's timers and waiting requests. Null for a service that has neither. */
   readonly close: (() => void) | null
 }

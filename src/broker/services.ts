@@ -1,6 +1,4 @@
-/**
- * What a request handler may use. Handlers are functions of (services, request, context); they hold no state.
- */
+/** The components that a request handler may use. Handlers are functions of (services, request, context); they hold no state. */
 import type { BufferPool } from '../base/buffer-pool.ts'
 import type { Clock, Logger, Subprotocol, Transport } from '../env/index.ts'
 import type { LogManager } from '../log/manager/log-manager.ts'
@@ -29,7 +27,7 @@ import type { Certificates } from './network/certificates.ts'
 
 export interface BrokerServices extends ServicePorts {
   readonly clusterId: string
-  /** Null until the quorum has committed it. */
+  /** The ID that the quorum got when it was bootstrapped. Null until the quorum has committed it. */
   readonly foundingId: () => string | null
   /** @internal */
   readonly controllerAddresses: (listenerName: string) => readonly QuorumVoter[]
@@ -41,24 +39,24 @@ export interface BrokerServices extends ServicePorts {
   readonly authorizer: Authorizer
   readonly quotas: ClientQuotas
   readonly limits: ClientLimits
-  /** The cluster as of the last metadata record this broker has put into effect. Read it once a request. */
+  /** The cluster metadata that this broker has applied. Read it only once in each request. */
   readonly image: () => ClusterImage
   readonly partitions: PartitionRegistry
   /** Whether the controller has confirmed this broker's session recently. If not, its partitions may have other leaders. */
   readonly isHeard: () => boolean
   /** Whether an operation on the data directory has exceeded its deadline. */
   readonly isDiskStalled: () => boolean
-  /** Undefined if it is unknown. */
+  /** The process's heap limit, or undefined if it is unknown. */
   readonly heapLimitBytes?: number | undefined
   /** The live brokers that this one cannot reach. */
   readonly unreachableIds: () => readonly number[]
-  /** The active controller, wherever it is. */
+  /** Sends requests to the active controller, on whichever node it runs. */
   readonly controller: ControllerGateway
   readonly producerIds: ProducerIdSource
   readonly validation: ValidationScheduler
   readonly appendOrder: AppendOrder
   readonly appendChecks: AppendChecks
-  /** By the key type of FindCoordinator. */
+  /** The kinds of coordinator, by the key type of FindCoordinator. */
   readonly coordinators: ReadonlyMap<number, CoordinatorKind>
   readonly logs: LogManager
   readonly counters: BrokerCounters
@@ -66,7 +64,7 @@ export interface BrokerServices extends ServicePorts {
   readonly fetchSessions: FetchSessions<FetchSession>
   /** The followers that fetch from this broker. */
   readonly replicaSessions: ReplicaSessions
-  /** Bytes of responses that their receivers have not read yet. A fetch waits while it is used up. */
+  /** The budget for responses that their receivers have not read yet. A fetch waits while it is exhausted. */
   readonly responseBudget: ByteBudget
   /** Memory for the records that fetches read from disk. */
   readonly readBuffers: BufferPool
@@ -83,15 +81,21 @@ export interface RequestContext {
   /** The listener that received the request. Metadata responses name its addresses. */
   readonly listenerName: string
   readonly transport: Transport
-  /** Tells whether the client can use one address for all brokers. */
+  /** The WebSocket subprotocol, which shows whether the client can use one address for all brokers. */
   readonly subprotocol: Subprotocol
   /** Another broker has forwarded the request, so it is not forwarded again. */
   readonly isForwarded: boolean
-  /** Set for a broker's own call (calls/peer-call.ts). The caller has checked the rights, and the size of any batch. */
+  /**
+   * Set for a call that a broker makes itself (calls/peer-call.ts). The caller has already checked authorization and the size of
+   * any batch.
+   */
   readonly isInternal?: boolean
-  /** Bytes of records that the response may hold; one batch always fits, unless this is negative. */
+  /** The most bytes of records that the response may hold. One batch is always allowed, unless this is negative. */
   readonly answerBytesMax: number
-  /** A handler stops waiting when it ends, and closes it to report the error of a request that has no response. */
+  /**
+   * The client's connection. A handler stops waiting when the connection ends, and closes it to report an error for a request
+   * that has no response.
+   */
   readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'mute' | 'watchEnd' | 'unwatchEnd'>
   /** Set if the connection can report when it is done with the response, so that the handler may reuse its memory. */
   readonly exchange?: Pick<Exchange, 'leaseFrom'> | undefined

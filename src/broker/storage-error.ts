@@ -12,7 +12,7 @@ export function storageErrorOf(
   logger: Logger,
   error: unknown,
 ): 'OFFSET_OUT_OF_RANGE' | 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' {
-  // Tiered storage reports its failures itself.
+  // Do not log this error: tiered storage reports its failures itself.
   if (error instanceof ObjectStoreError) return 'KAFKA_STORAGE_ERROR'
   if (error instanceof LogError) {
     if (error.code === 'LOG_OFFSET_OUT_OF_RANGE') return 'OFFSET_OUT_OF_RANGE'

@@ -9,7 +9,10 @@ import type { Acl, AclIndex } from '../security/acl.ts'
 import { outcomeOf, SUCCESS } from './operation.ts'
 import type { Operation, Decision } from './operation.ts'
 
-/** Filters times ACLs in one DeleteAcls request, which is decided in one turn of the event loop. */
+/**
+ * The limit on the number of filters times the number of ACLs in one DeleteAcls request, because the request is decided in one
+ * event-loop turn.
+ */
 const COMPARISONS_MAX = 20_000_000
 
 export const createAcls: Operation<RequestOf<'CreateAcls'>, ResponseOf<'CreateAcls'>> = {

@@ -72,9 +72,9 @@ function decideOne(
   if (error !== null) return failed(index, error)
   const isUnchanged = isr.length === partition.isr.length && isr.every((id) => partition.isr.includes(id))
   const hasRecovered = requested.leaderRecoveryState === RECOVERED
-  // With an unchanged ISR, the leader asks to commit without the last known ELR.
+  // A request with an unchanged ISR also clears the last known ELR, so that the leader may commit without those replicas.
   const clearsLastKnown = rules.comparison !== undefined && partition.lastKnownEligibleLeaders.length > 0
-  // It also asks to void the commit point, unless it retries a request from before that was recorded.
+  // Such a request also clears the commit point, unless it is a retry from before the commit point was recorded.
   const resumesCommits =
     isUnchanged &&
     !partition.isRecovering &&
@@ -109,7 +109,7 @@ function findProblem(
   if (isr.some((id) => !replicas.includes(id))) return 'INVALID_REQUEST'
   const state = requested.leaderRecoveryState
   if (state !== RECOVERED && state !== RECOVERING) return 'INVALID_REQUEST'
-  // A recovering leader has not settled its own log, so no other replica can be in sync with it.
+  // A recovering leader has not finished recovering its own log, so no other replica can be in sync with it.
   if (state === RECOVERING && (!isRecovering || isr.length > 1)) return 'INVALID_REQUEST'
   return null
 }

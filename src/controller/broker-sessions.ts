@@ -1,5 +1,5 @@
 /**
- * Each broker's last heartbeat and metadata progress. Sessions are not replicated: a new controller gives every broker
+ * Tracks each broker's last heartbeat and metadata progress. Sessions are not replicated: a new controller gives every broker
  * a full session timeout, so a controller outage fences no broker. The exception is the previous controller's broker,
  * whose last response the new controller has seen itself.
  *
@@ -7,8 +7,8 @@
  * - A pause of this process does not count toward any timeout, because heartbeats lie unread meanwhile
  *   (docs/development/faults.md ND-1). `PeriodicTasks` reports pauses through `recordPause`.
  * - The session of the broker in this process never expires once it has started.
- * - A broker is stalled on metadata if it sends heartbeats but applies none of the metadata that it lacks for a session
- *   timeout, for example because its disk is full (ST-8). It then misses leader changes, including its own. A slow
+ * - A broker is stalled on metadata if it sends heartbeats but, for a whole session timeout, applies none of the metadata that it
+ *   lacks, for example because its disk is full (ST-8). It then misses leader changes, including its own. A slow
  *   broker is not stalled.
  */
 import type { Clock } from '../env/index.ts'
@@ -18,17 +18,17 @@ import type { Reach } from './unreachable-leaders.ts'
 
 interface Session {
   lastContactMs: number
-  /** When it registered, if that was with this controller. */
+  /** When the broker registered. Absent if it registered with an earlier controller. */
   registeredMs?: number
   /** The offset after the last metadata record that the broker has applied. */
   appliedEndOffset: number
-  /** The offset below which it has also created and removed the logs that the metadata requires. */
+  /** The offset below which the broker has also created and removed the logs that the metadata requires. */
   openedEndOffset: number
   /** The last heartbeat that this controller received itself. */
   heartbeat: { readonly atMs: number; readonly disk: DiskCondition; readonly reach: Reach } | null
-  /** The committed metadata end offset at its last heartbeat. */
+  /** The committed metadata end offset at the time of the broker's last heartbeat. */
   committedEndOffset: number
-  /** When it counts as stalled unless it applies more metadata; null while it makes progress or lacks nothing. */
+  /** The time at which the broker counts as stalled unless it applies more metadata. Null while it makes progress or is caught up. */
   stallsAtMs: number | null
   /** During controlled shutdown, the offset after the records that moved its leaderships; otherwise null. */
   shutdownEndOffset: number | null
@@ -56,7 +56,7 @@ export class BrokerSessions {
     return this.#nowMs - this.#newSinceMs < this.#sessionMs
   }
 
-  /** A broker has registered while no other was running. */
+  /** Records that a broker has registered while no other was running, which restarts the period of `isNew`. */
   recordFirstBroker(): void {
     this.#newSinceMs = this.#nowMs
   }
@@ -66,7 +66,7 @@ export class BrokerSessions {
     this.#get(brokerId).lastContactMs = this.#nowMs
   }
 
-  /** Records what a heartbeat reports beside the applied metadata. */
+  /** Records the parts of a heartbeat other than the applied metadata offset. */
   recordHeartbeat(brokerId: number, openedEndOffset: number, disk: DiskCondition, reach = NOT_PROBED): void {
     const session = this.#get(brokerId)
     session.heartbeat = { atMs: this.#nowMs, disk, reach }
@@ -79,7 +79,7 @@ export class BrokerSessions {
     return this.#nowMs - atMs < this.#sessionMs / 2
   }
 
-  /** What the broker last reported of its probes, if that is recent. */
+  /** The reachability probe results in the broker's last heartbeat, if that heartbeat is recent. */
   reachOf(brokerId: number): Reach {
     return this.isResponsive(brokerId) ? this.#sessions.get(brokerId)!.heartbeat!.reach : NOT_PROBED
   }
@@ -110,7 +110,7 @@ export class BrokerSessions {
     this.#get(brokerId).registeredMs = this.#nowMs
   }
 
-  /** The time since the broker registered with this controller; infinite if it did so with an earlier one. */
+  /** The time since the broker registered with this controller. Infinity if it registered with an earlier controller. */
   registeredForMs(brokerId: number): number {
     return this.#nowMs - (this.#sessions.get(brokerId)?.registeredMs ?? -Infinity)
   }
@@ -128,7 +128,7 @@ export class BrokerSessions {
     session.appliedEndOffset = Math.max(session.appliedEndOffset, endOffset)
   }
 
-  /** Whether it has applied none of the metadata that it lacks for a session timeout. */
+  /** Whether the broker has been behind on metadata, without any progress, for a whole session timeout. */
   isMetadataStalled(brokerId: number): boolean {
     return this.#nowMs >= (this.#sessions.get(brokerId)?.stallsAtMs ?? Infinity)
   }

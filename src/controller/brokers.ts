@@ -11,7 +11,7 @@
  * it is eligible. No incarnation therefore continues another's leader epoch, whatever data was lost in between.
  *
  * A restarted broker may have lost data, so it is removed from the ELR too (KIP-966, docs/development/faults.md RP-11,
- * RP-12). A clean shutdown keeps it there only where no other log can be compared with its own.
+ * RP-12). After a clean shutdown, it stays in the ELR only where no other log can be compared with its own.
  */
 import { pushAll } from '../base/arrays.ts'
 import { ZERO_UUID, isUuidText } from '../bytes/uuid.ts'
@@ -52,11 +52,11 @@ export interface RegisterBroker {
    * incarnation's loss. Default: -1, for an unclean shutdown.
    */
   readonly previousBrokerEpoch?: number
-  /** Every log is as that shutdown left it. @internal */
+  /** True if startup has verified that every log is unchanged since that clean shutdown. @internal */
   readonly areLogsVerified?: boolean
-  /** `topic-partition` of the flushed logs whose directory is gone. @internal */
+  /** The logs that were flushed at shutdown but whose directory is now missing, as `topic-partition`. @internal */
   readonly missingLogs?: readonly string[]
-  /** The broker's explicit setting, or 0. @internal */
+  /** The `min.insync.replicas` that the broker's settings specify, or 0 if they do not. @internal */
   readonly minInsyncReplicas?: number
   /** The node has no broker role. It gets no broker epoch and sends no heartbeats. */
   readonly isDedicatedController?: boolean
@@ -74,7 +74,7 @@ export interface BrokerHeartbeat {
   readonly brokerEpoch: number
   /** The offset after the last metadata record that the broker has applied. */
   readonly metadataEndOffset: number
-  /** The offset below which it has also created and removed the required logs. Default: `metadataEndOffset`. */
+  /** The offset below which the broker has also created and removed the required logs. Default: `metadataEndOffset`. */
   readonly openedEndOffset?: number
   readonly disk?: DiskCondition
   readonly reach?: Reach
@@ -145,8 +145,8 @@ export interface FenceExitedBroker {
 }
 
 /**
- * Fences a broker that has evidently exited, before its session expires. The evidence can be wrong, so it never causes an
- * unclean election: if fencing would, the broker is left to the session timeout (faults.md R18).
+ * Fences a broker that appears to have exited, before its session expires. The evidence can be wrong, so if fencing would cause
+ * an unclean election, the broker is left to the session timeout (faults.md R18).
  *
  * The response is whether the broker was fenced.
  */
@@ -213,7 +213,10 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch } }
 }
 
-/** The first broker of a cluster supplies the default that its controller lacks. No client can have set one yet. */
+/**
+ * Takes the cluster's default `min.insync.replicas` from the first broker that registers, if the controller has no such setting.
+ * No client can have set a default by then.
+ */
 function initialMinIsr(
   { minInsyncReplicas = 0 }: RegisterBroker,
   { image, settings }: DecisionContext,
@@ -234,7 +237,7 @@ function initialMinIsr(
   ]
 }
 
-/** A node that was a broker before is unregistered, if it holds no replicas. */
+/** Registers a dedicated controller. If the node was a broker before, it must hold no replicas, and that broker is unregistered. */
 function registerController(request: RegisterBroker, context: DecisionContext): Decision<BrokerRegistered> {
   const { image } = context
   const { brokerId: nodeId } = request
@@ -249,7 +252,7 @@ function registerController(request: RegisterBroker, context: DecisionContext): 
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch: -1 } }
 }
 
-/** A later broker with the same ID must not inherit the exclusion. */
+/** The records that unregister a broker. They also clear its exclusion, which a later broker with the same ID must not inherit. */
 function removalOf(
   { id: brokerId, epoch: brokerEpoch }: BrokerImage,
   { image }: DecisionContext,
@@ -275,7 +278,10 @@ function featuresOf({ features }: RegisterBroker): NonNullable<RegisterBroker['f
   }))
 }
 
-/** A broker must not follow a metadata log that may contain records it does not understand. */
+/**
+ * Rejects a broker that does not support the finalized feature levels, because the metadata log may contain records that it
+ * cannot understand.
+ */
 function checkFeatures(request: RegisterBroker, { image }: DecisionContext): void {
   const features = featuresOf(request)
   for (const [name, level] of image.features) {
@@ -290,15 +296,18 @@ function checkFeatures(request: RegisterBroker, { image }: DecisionContext): voi
 }
 
 /**
- * Only one process can lock a data directory, so the registered process has exited, even if its session has
- * not expired. The request cannot come from the exited one: once a new incarnation has connected, nothing
- * more is delivered from the old one (rpc/peer-sessions.ts).
+ * Whether the request comes from the registered broker's data directory. Only one process can lock a directory, so the registered
+ * process has then exited, even if its session has not expired. The request cannot come from the exited process: once a new
+ * incarnation has connected, nothing more is delivered from the old one (rpc/peer-sessions.ts).
  */
 function isSameDisk(current: BrokerImage, { logDirs }: RegisterBroker): boolean {
   return logDirs.length > 0 && logDirs.every((id) => id !== ZERO_UUID && current.logDirs.includes(id))
 }
 
-/** The lock proves nothing about a directory on another host. A controller in that process has been elected by its peers. */
+/**
+ * Whether the request may come from a copy of the data directory on another host, where the directory lock proves nothing. The
+ * active controller's own broker is trusted, because its peers have elected it.
+ */
 function mayBeCopy(current: BrokerImage, request: RegisterBroker, { settings }: DecisionContext): boolean {
   if (request.brokerId === settings.nodeId || request.previousBrokerEpoch === current.epoch) return false
   return !request.listeners.some(({ host }) => current.listeners.some((listener) => listener.host === host))
@@ -330,7 +339,8 @@ function checkRegistration(request: RegisterBroker): void {
 }
 
 function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision<BrokerHeartbeatResult> {
-  // This controller has been replaced, or restored from an old copy. Any other error would make the broker exit.
+  // A broker epoch beyond this metadata means that this controller has been replaced, or restored from an old copy. Return
+  // NOT_CONTROLLER, because any other error would make the broker exit.
   if (request.brokerEpoch >= context.image.endOffset)
     throw new Rejection(
       'NOT_CONTROLLER',
@@ -343,7 +353,7 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
       `Broker ${broker.id} has epoch ${broker.epoch}, but the heartbeat has epoch ${request.brokerEpoch}`,
     )
   }
-  // Having applied its own registration, it has also applied every decision about its previous incarnation.
+  // A broker that has applied its own registration has also applied every decision about its previous incarnation.
   const isCaughtUp = request.metadataEndOffset > broker.epoch
   if (request.wantsShutdown) return shutDown(broker, isCaughtUp, context)
   const disks = context.diskConditions()
@@ -358,7 +368,7 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
       : shouldBeFenced
         ? fence(broker, context)
         : unfence(broker, context)
-  // A broker whose metadata has stalled cannot detect that itself; it reports this flag in /readyz.
+  // Report a broker whose metadata has stalled as not caught up. It cannot detect that itself, and shows this flag in /readyz.
   const isFollowing = isCaughtUp && !context.isMetadataStalled(broker.id)
   const isSlow = isVersionFinalized(context.image, VersionLevel.SLOW_DISKS) && isFarSlower(broker, disks)
   if (isSlow !== (broker.isDiskSlow === true)) {
@@ -372,8 +382,8 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
 }
 
 /**
- * Moves leaderships away. Once all live brokers know that, the broker is fenced, and the partitions that only it could
- * lead go offline.
+ * Handles a controlled shutdown by moving the broker's leaderships. Once all live brokers know the new leaders, the broker is
+ * fenced, and the partitions that only it could lead go offline.
  */
 function shutDown(
   broker: BrokerImage,

@@ -41,16 +41,19 @@ import { Eras } from './remote-logs.ts'
 import { TopicNames } from './topic-names.ts'
 import type { Configs } from '../metadata/copied-configs.ts'
 
-/** Upper bounds of what a batch adds to its records. */
+/** Upper bounds on the framing bytes of a batch and of each record in it. */
 const FRAMING_BYTES = { batch: 61, record: 16 }
 
 export interface RestoredTopic {
   readonly saved: TopicImage
   readonly name: string
-  /** Saved group positions refer to the ID. False if this cluster may have deleted a topic with it: IDs are never reused. */
+  /**
+   * Whether the topic keeps its saved ID, to which saved group positions refer. False if this cluster may have deleted a topic
+   * with that ID, because IDs are never reused.
+   */
   readonly keepsId: boolean
   readonly configs: Configs
-  /** By partition. Without a directory, the partition continues empty at `endOffset`. */
+  /** The saved log of each partition. A partition without a directory in the bucket starts empty at `endOffset`. */
   readonly logs: readonly RemoteLogImage[]
 }
 
@@ -59,11 +62,11 @@ export interface BucketRestore {
   readonly topics: readonly RestoredTopic[]
   readonly isWholeCluster: boolean
   readonly pointId: string
-  /** The groups whose configs come with single topics, unless this cluster has configured them. */
+  /** The groups whose configs are restored along with individual topics, unless this cluster has already configured them. */
   readonly groupIds: ReadonlySet<string>
   /** The users whose saved passwords are left out. */
   readonly withheldUsers: readonly string[]
-  /** -1: as saved. */
+  /** The replication factor of the restored topics, or -1 to keep the saved one. */
   readonly replicationFactor: number
   /** Whether existing internal topics are replaced. */
   readonly isForced: boolean
@@ -100,7 +103,10 @@ export function rejectRestore(error: ErrorName, message: string): ResponseOf<'Re
   return { ...outcomeOf(error, message), ...nothing }
 }
 
-/** The quorum would refuse the batch too, but not in a dry run, and only after the bucket was taken over. */
+/**
+ * Rejects a restore whose metadata batch is too large. The quorum would reject it too, but not in a dry run, and only after the
+ * bucket was taken over.
+ */
 function checkSize(records: readonly MetadataRecordInput[]): void {
   const bytes = records.reduce(
     (sum, record) => sum + encodeMetadataRecord(record).length + FRAMING_BYTES.record,
@@ -123,7 +129,7 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
       'POLICY_VIOLATION',
       `Cannot restore: the cluster would have ${total} partitions, at most ${PARTITIONS_TOTAL_MAX} are allowed`,
     )
-  // Only a dry run can lack a claim.
+  // Only a dry run can get here without having claimed the bucket, so use a placeholder claim.
   const claim = image.bucketClaim ?? newClaim(ZERO_UUID)
   const hasEras = isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
   const eras = hasEras ? new Eras(claim, request.saved.bucketClaim?.era ?? 0) : null
@@ -200,10 +206,14 @@ export function replicationFactorOf(
   return request.replicationFactor > 0 ? request.replicationFactor : saved
 }
 
-/** Users and quotas that the new cluster already has stay as they are, so that a restore does not lock out its own user. */
+/**
+ * Builds the restore's cluster-wide records. Existing users and quotas stay unchanged, so that a restore does not lock out the
+ * user who runs it.
+ */
 function* clusterRecords(request: BucketRestore, image: ClusterImage): Iterable<MetadataRecordInput> {
   const { saved, isWholeCluster, groupIds } = request
-  // This cluster issued the producer IDs of its own restore points. A step would count as a recovery, which ends all leases.
+  // Do not skip producer IDs for topics from this cluster's own restore point, whose IDs it issued itself. A skip would count as
+  // a recovery, which ends all leases.
   const isOwn =
     saved.bucketClaim?.ownerId === image.bucketClaim?.ownerId && saved.nextProducerId <= image.nextProducerId
   const passed = isWholeCluster ? Math.max(saved.nextProducerId, image.nextProducerId) : saved.nextProducerId
@@ -224,7 +234,7 @@ function* clusterRecords(request: BucketRestore, image: ClusterImage): Iterable<
   }
 }
 
-/** Whether a whole restore keeps a saved record. */
+/** Decides whether a whole-cluster restore keeps a saved record. A string gives the reason why that kind of record is not copied. */
 type RecordRule<Kind> =
   | ((record: Extract<MetadataRecordInput, { kind: Kind }>) => boolean)
   | 'rebuilt'

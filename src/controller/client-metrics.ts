@@ -6,7 +6,7 @@ import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/f
 import { Rejection } from './operation.ts'
 
 const NAME_LENGTH_MAX = 255
-/** Bounds the metadata. It is compared with the count before a request, so one request can exceed it. */
+/** The limit on subscriptions, which bounds the metadata. It is compared with the count before a request, so one request can exceed it. */
 const SUBSCRIPTIONS_MAX = 256
 
 const counts = new WeakMap<ClusterImage, number>()
@@ -32,7 +32,7 @@ export function checkSubscription(image: ClusterImage, resource: ConfigResource,
     )
 }
 
-/** Counted once per image, because one request can name thousands of resources. */
+/** Counts the subscriptions. The result is cached for each image, because one request can name thousands of resources. */
 function countSubscriptions(image: ClusterImage): number {
   const count =
     counts.get(image) ??

@@ -85,7 +85,7 @@ export class CommandProcessor {
   #failure: QuorumError | null = null
   #isStopped = false
   #activeEpoch: number | null = null
-  /** See `nextChange`. */
+  /** The resolvers of the promises that `nextChange` has returned. */
   #waiters: (() => void)[] = []
 
   constructor(
@@ -102,7 +102,8 @@ export class CommandProcessor {
     this.#host = host
     this.loader.onImage = ({ endOffset }) => {
       this.#pending = this.#pending.filter((change) => change.endOffset > endOffset)
-      // The quorum counts the batch as seen only after this call, and may make this node the leader by that.
+      // Check the role asynchronously: the quorum counts the batch as applied only after this callback returns, which may make
+      // this node the leader.
       void Promise.resolve().then(() => this.#changed())
     }
     this.loader.onRolledBack = (fromOffset) => {
@@ -289,7 +290,7 @@ function errorOf(error: unknown): { readonly name: ErrorName; readonly message: 
     case 'QUORUM_NOT_LEADER':
       return { name: 'NOT_CONTROLLER', message: NOT_ACTIVE }
     default:
-      // The outcome is unknown. NOT_CONTROLLER would make the client retry a change that may have been committed.
+      // The outcome is unknown, so report a timeout. NOT_CONTROLLER would make the client retry a change that may have been committed.
       return {
         name: 'REQUEST_TIMED_OUT',
         message: 'The controller stopped before the change was committed; it may still take effect',

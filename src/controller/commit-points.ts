@@ -1,9 +1,9 @@
 /**
- * Records the commit points that leaders report (docs/development/faults.md R25). partition-change.ts voids them, and
- * log-comparison.ts elects by them.
+ * Records the commit points that leaders report. A commit point is a log position that covers every committed record
+ * (docs/development/faults.md R25). partition-change.ts clears commit points, and log-comparison.ts uses them in elections.
  *
- * Invariant: a report is recorded in the partition epoch that it names, or never. Its sender commits nothing until it has applied a
- * later partition epoch, so a report in the current one is always recorded, even if the ISR suffices by now.
+ * Invariant: a report is recorded in the partition epoch that it names, or never. Its sender commits nothing until it has applied
+ * a later partition epoch, so a report for the current epoch is always recorded, even if the ISR is large enough again by now.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'

@@ -128,8 +128,9 @@ function decideAll<C extends { readonly name: string }>(
 }
 
 /**
- * A lower `min.insync.replicas` lets the high watermark advance past ELR members, so the same batch removes them from
- * the ELR (docs/development/faults.md R2). It may also complete a reassignment.
+ * Returns the partition changes that follow from a new `min.insync.replicas`. A lower value lets the high watermark advance past
+ * ELR members, so the same batch removes them from the ELR (docs/development/faults.md R2). A lower value may also complete a
+ * reassignment.
  */
 function partitionChangesBy(
   records: readonly MetadataRecordInput[],
@@ -228,7 +229,8 @@ function applyOperations(
 ): ConfigEntries {
   const after = new Map(before)
   const operations = withoutPresent(before, requested)
-  // The request of a restricted user names the new setter. An unrestricted user needs none.
+  // When the dead-letter topic changes, clear the entry for the user who set it. A restricted user's request sets that entry
+  // again, and an unrestricted user needs none.
   if (operations.some(({ name }) => name === shareConfigShape.deadLetterTopic.name))
     after.delete(shareConfigShape.deadLetterSetter.name)
   for (const { name, configOperation, value } of operations) {
@@ -255,7 +257,10 @@ function applyOperations(
   return after
 }
 
-/** Drops the conditional operations that do not apply. A user whose dead-letter topic is not used does not become its setter. */
+/**
+ * Drops each set-if-absent operation whose key is already set. If that drops the dead-letter change, the entry that records its
+ * user is dropped too.
+ */
 function withoutPresent(
   before: ConfigEntries,
   requested: readonly ConfigOperation[],
@@ -287,7 +292,7 @@ function replaceAll(
   return after
 }
 
-/** Validates only the entries that change, so that one that this version cannot read does not block the others. */
+/** Validates only the entries that change, so that a stored entry that this version cannot read does not block other changes. */
 function check(target: Target, before: ConfigEntries, after: ConfigEntries, context: DecisionContext): void {
   const { resource, table } = target
   const changed = changedEntries(before, after)
@@ -297,7 +302,7 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
       continue
     }
     if (resource.type === BROKER_RESOURCE && table.find(name) === undefined) {
-      // The controller's table lacks the static keys, so it cannot tell them from unknown ones.
+      // The controller's table lacks the static keys, so one message must cover both static and unknown keys.
       throw new Rejection(
         'INVALID_CONFIG',
         `Cannot change ${quote(name)} at run time: it is not a dynamic broker config. Check the key, or set it in the broker configuration and restart`,

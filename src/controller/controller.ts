@@ -1,5 +1,5 @@
 /**
- * One node's controller: its request API and its periodic work. Every node has one. That of the metadata quorum's
+ * One node's controller: its request API and its periodic work. Every node has one. Only the controller on the metadata quorum's
  * leader is active and decides commands (command-processor.ts); the others respond with NOT_CONTROLLER. Control plane.
  *
  *   command ──> decide(tip) ──> records ──> quorum.append ──> committed ──> response
@@ -62,9 +62,9 @@ import { replaceUnreachableLeaders } from './unreachable-leaders.ts'
 import type { Comparisons } from './unreachable-leaders.ts'
 
 interface Fenced {
-  /** Monotonic time. */
+  /** When this node saw the broker become fenced, on the monotonic clock. */
   readonly sinceMs: number
-  /** The last image in which no replica could be moved from it. There is no point in retrying before the next. */
+  /** The last image in which no replica could be moved off the broker. Moving is not retried until the image changes. */
   settledImage: ClusterImage | null
 }
 
@@ -80,7 +80,10 @@ export class Controller {
   #sessions: BrokerSessions
   #reports = new LogReports()
   #comparisons: Comparisons = new Map()
-  /** True from activation, or from the start of the first broker, until the first round after a session timeout. */
+  /**
+   * Whether the controller still counts as new: from its activation, or from the start of the first broker, until the first round
+   * after a session timeout.
+   */
   #isNew = true
   /**
    * When this node saw each broker become fenced. It is tracked on inactive controllers too, so that a failover does
@@ -93,7 +96,7 @@ export class Controller {
   /** Called with the quorum epoch when this controller becomes active. */
   onActive: (epoch: number) => void = () => undefined
   onInactive: () => void = () => undefined
-  /** Whether the process of a broker has evidently exited. Set by the owner. */
+  /** Whether a broker's process appears to have exited. Set by the node that owns this controller. */
   hasExited: (brokerId: number) => boolean = () => false
   /**
    * Called before a session expiry fences a broker. True if this controller resigns instead. Set by the
@@ -210,7 +213,7 @@ export class Controller {
     this.#processor.loader.follow(follower)
   }
 
-  /** See `MetadataLoader`. */
+  /** The IDs of deleted topics. See `MetadataLoader`. */
   get deletedTopicIds(): ReadonlySet<string> {
     return this.#processor.loader.deletedTopicIds
   }
@@ -242,7 +245,8 @@ export class Controller {
     // A retry after a lost response must not reset the session.
     if (result.error === 'NONE' && this.#sessions.appliedEndOffset(request.brokerId) <= result.brokerEpoch)
       this.#sessions.begin(request.brokerId)
-    // A dedicated controller can be active long before the brokers start.
+    // Restart the new controller's grace period when the first broker registers, because a dedicated controller can be active
+    // long before any broker starts.
     if (result.error === 'NONE' && [...this.image.brokers.values()].every(({ isFenced }) => isFenced)) {
       this.#sessions.recordFirstBroker()
       this.#isNew = true
@@ -378,11 +382,11 @@ export class Controller {
     this.#sessions = this.#newSessions()
     this.#isNew = true
     this.#balancer.reset()
-    // Whatever ended the previous controller has probably also ended the broker in its process.
+    // Shorten the session of the previous controller's broker, which has probably stopped together with that controller.
     const { lastLeader, nodeId } = this.#quorum
     if (lastLeader !== null && lastLeader.id !== nodeId)
       this.#sessions.recordEarlierContact(lastLeader.id, lastLeader.lastContactMs)
-    // Synchronously, so that it precedes any other command. If the disk is full, the next round retries.
+    // Start the bootstrap command synchronously, so that it precedes any other command. If the disk is full, the next round retries it.
     void this.#processor.run(formatCluster, null)
     void this.fenceExitedBrokers()
     this.#periodicTasks.start()
@@ -497,7 +501,8 @@ export class Controller {
     const nowMs = this.#ports.clock.monotonicMs()
     for (const [id, lost] of [...this.#fenced]) {
       const { image } = this
-      // A new controller first waits one session timeout, because its predecessor may have been the partitioned node.
+      // Also require an expired session, so that a new controller waits one session timeout. Its predecessor may have been the
+      // node that was cut off from the network.
       const isGone = nowMs - lost.sinceMs >= delayMs && this.#sessions.isExpired(id)
       if (!isGone || lost.settledImage === image) continue
       const { error, startedCount } = await this.#processor.run(drainBroker, { brokerId: id })

@@ -1,21 +1,21 @@
 /**
- * Decides from the heartbeats of all brokers whether one broker's disk is the exception. Pure.
+ * Decides from the heartbeats of all brokers whether one broker's disk is much worse than the others'. Pure.
  *
- * Invariant (faults.md D12): a broker is set back only while most brokers are better off. When all disks are slow, moving
- * work would not help.
+ * Invariant (faults.md D12): a broker is fenced or loses leaderships because of its disk only while most brokers have better
+ * disks. When all disks are slow, moving work would not help.
  */
 import { liveBrokers } from '../metadata/cluster-image.ts'
 import type { BrokerImage, ClusterImage } from '../metadata/cluster-image.ts'
 
-/** What a broker reports of its disk. */
+/** The disk condition that a broker reports in its heartbeat. */
 export interface DiskCondition {
   /** An operation has exceeded `log.disk.timeout.ms`. */
   readonly isStalled: boolean
-  /** The typical duration of its slowest syncs over the last seconds. */
+  /** The typical duration of the disk's slowest syncs over the last few seconds. */
   readonly syncMs: number
 }
 
-/** A disk is slow when its syncs take this long, and this many times as long as on the other brokers. */
+/** A disk is slow when its syncs take at least `SLOW_SYNC_MS`, and `SLOW_FACTOR` times as long as on the other brokers. */
 export const SLOW_SYNC_MS = 250
 const SLOW_FACTOR = 10
 

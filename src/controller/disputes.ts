@@ -1,7 +1,7 @@
 /**
- * A follower reports that its leader lacks records which the follower knows to be committed, and that no accepted loss covers
- * (docs/development/faults.md R22). One of the two is damaged. The partition loses its leader, which stops commits, and the logs are
- * compared again (log-comparison.ts).
+ * Handles disputes. In a dispute, a follower reports that its leader lacks records that the follower knows to be committed, and
+ * whose loss no election has accepted (docs/development/faults.md R22). One of the two logs must be damaged. The partition loses
+ * its leader, which stops commits, and the logs are compared again (log-comparison.ts).
  *
  * Invariant: no candidate is added. A dispute therefore never lets a replica decide an election that it could not decide before.
  */
@@ -45,8 +45,9 @@ export const disputeLeaders: Operation<RequestOf<'ResignReplicas'>, ErrorName> =
 }
 
 /**
- * A replica that is no candidate must not keep interrupting the others. While a second candidate is available, that one either
- * disputes the leader itself or joins the ISR, which overrules the follower.
+ * Whether a dispute restarts the comparison of logs. A follower that is not a candidate must not keep interrupting the partition,
+ * so its dispute is ignored while a second candidate is available. That candidate either disputes the leader itself, or joins the
+ * ISR and so overrules the follower.
  */
 function reopensComparison(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
   const { leader, replicas } = partition

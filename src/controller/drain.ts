@@ -1,7 +1,8 @@
 /**
- * Moves all replicas off one broker, because it is being decommissioned or has been down for too long. Each goes to a
- * broker without a replica of the partition. A rack and a machine without one are preferred, and then the broker with
- * the fewest replicas. A replica waits for a machine that is down rather than join another on the same machine.
+ * Moves all replicas off one broker, because it is being decommissioned or has been down for too long. Each replica goes to a
+ * broker that has no replica of the partition. Racks and machines without such a replica are preferred, and then the broker with
+ * the fewest replicas. If the only separate machine is down, the replica waits for it instead of sharing a machine with another
+ * replica.
  */
 import type { BrokerImage, ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import { liveBrokers } from '../metadata/cluster-image.ts'
@@ -24,11 +25,14 @@ export interface DrainBroker {
 export interface BrokerDrained {
   readonly error: ErrorName
   readonly errorMessage: string | null
-  /** Partitions whose reassignment this decision starts. */
+  /** The number of reassignments that this decision starts. */
   readonly startedCount: number
-  /** Partitions that still have a replica there, including those being reassigned. At 0 it can be unregistered. */
+  /**
+   * The number of partitions that still have a replica on the broker, including those being reassigned. At 0, the broker can be
+   * unregistered.
+   */
   readonly leftCount: number
-  /** Those of `leftCount` for which no other broker is available. */
+  /** The number of partitions in `leftCount` for which no other broker is available. */
   readonly stuckCount: number
 }
 
@@ -82,7 +86,7 @@ export const drainBroker: Operation<DrainBroker, BrokerDrained> = {
   }),
 }
 
-/** Whether the broker is excluded, and every broker that stays has a replica already. */
+/** Whether the replica is dropped instead of moved: the broker is excluded, and every remaining broker already has a replica. */
 function shrinksWithCluster(replicas: readonly number[], brokerId: number, image: ClusterImage): boolean {
   const staying = [...image.brokers.keys()].filter((id) => !isExcluded(image, id))
   return isExcluded(image, brokerId) && staying.length > 0 && staying.every((id) => replicas.includes(id))

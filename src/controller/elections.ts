@@ -26,7 +26,7 @@ export function isAvailable(image: ClusterImage, brokerId: number): boolean {
   return broker !== undefined && !broker.isFenced && !broker.isInControlledShutdown
 }
 
-/** Whether it is available, applies metadata, and has a disk that keeps up with the others. */
+/** Whether the broker is available, applies metadata, and has a disk that is not marked slow. */
 export function isHealthy({ image, isMetadataStalled }: DecisionContext, brokerId: number): boolean {
   return (
     isAvailable(image, brokerId) &&
@@ -35,7 +35,10 @@ export function isHealthy({ image, isMetadataStalled }: DecisionContext, brokerI
   )
 }
 
-/** What elections read. Without heartbeats and reports, no broker is responsive and no logs are compared. */
+/**
+ * The inputs of an election. If the optional heartbeat and log report inputs are omitted, no broker counts as responsive and no
+ * logs are compared.
+ */
 export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
   Partial<
     Pick<
@@ -44,10 +47,13 @@ export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
     >
   >
 
-/** A value other than the default lets an election drop committed records. */
+/** The settings for which a non-default value lets an election drop committed records. */
 const LOSSY_SETTINGS = [topicConfigs.shape.uncleanLeaderElectionEnable, topicConfigs.shape.durability]
 
-/** One node's file or run-time config may make elections safer for the whole cluster, but not lossy. */
+/**
+ * Removes the lossy settings that only this node has. One node's file or dynamic config may make elections safer for the whole
+ * cluster, but must not make them lose records.
+ */
 function withoutOutvoted(
   layers: readonly ConfigLayer[],
   { image, isOutvoted }: ElectionContext,
@@ -106,15 +112,15 @@ export function electionRules(
 }
 
 /**
- * Which acknowledged data of a topic a broker may have lost: none, what was only in memory, or its whole log. `unverified`
- * follows a clean shutdown, which proves nothing about what happened to the files afterwards.
+ * Which acknowledged data of a topic a broker may have lost: none, the data that was only in memory, or its whole log.
+ * `unverified` means a clean shutdown, after which the files may still have been changed.
  */
 export type Loss = 'nothing' | 'unverified' | 'memory' | 'log'
 
 /**
  * Removes a fenced or newly registered broker from all leaderships and ISRs.
- * @param lossOf - Where the broker may have lost data, it is removed from the ELR too. An unverified log is, if another
- *   candidate's log can be compared with it.
+ * @param lossOf - Returns what the broker may have lost of a topic. After a possible loss, it is removed from the ELR too. For an
+ * unverified log, that happens only if another candidate's log can be compared with it.
  * @param found - What a restarted broker has found in its data directory.
  */
 export function removeFromPartitions(
@@ -136,7 +142,8 @@ export function removeFromPartitions(
     const { isr: before, eligibleLeaderReplicas: elr, lastKnownEligibleLeaders: lastKnown } = partition
     const isInSync = before.includes(brokerId)
     if (!isInSync && !elr.includes(brokerId) && !lastKnown.includes(brokerId)) return null
-    // A sole replica starts again with an empty log. Any other resigns.
+    // If the log of a sole replica is missing, it restarts with an empty log. If the partition has other replicas, the broker
+    // resigns its replica instead.
     const startsEmpty = partition.replicas.length === 1 && missing.has(`${topic.name}-${partitionId}`)
     const loss = startsEmpty ? 'log' : lossOf(topic)
     const isVerified = loss === 'unverified' && areLogsVerified
@@ -202,7 +209,7 @@ export const electByReports: Operation<RequestOf<'ResignReplicas'>, ErrorName> =
   reject: (_request, error) => error,
 }
 
-/** Holds the elections that a new controller has put off for candidates that might have been starting. */
+/** Runs the elections that a new controller has postponed while it waited for candidates that might still have been starting. */
 export const electWithoutLateCandidates: Operation<null, null> = {
   decide(_request, context) {
     const mayLead = (id: number): boolean => isAvailable(context.image, id)
@@ -215,8 +222,9 @@ export const electWithoutLateCandidates: Operation<null, null> = {
 }
 
 /**
- * A restarted broker may have a new IP address, which clients learn only when their DNS caches expire. It gets its leaderships back after
- * this share of the check interval at the earliest: one minute by default, and less where checks are meant to be prompt.
+ * How long a restarted broker waits before it gets its leaderships back, as a fraction of the leader imbalance check interval:
+ * one minute by default, and less with a shorter interval. The broker may have a new IP address, which clients learn only when
+ * their DNS caches expire.
  */
 const SETTLING_SHARE = 0.2
 const SETTLING_MS_MAX = 60_000
@@ -245,7 +253,7 @@ export const balanceLeaders: Operation<null, null> = {
   reject: () => null,
 }
 
-/** One record for each partition that has a target and changes as a result. */
+/** Returns one record for each partition that changes when the target from `targetOf` is applied to it. */
 export function changesIn(
   context: ElectionContext,
   mayLead: (brokerId: number) => boolean,

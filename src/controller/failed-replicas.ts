@@ -75,7 +75,7 @@ export const resignReplicas: Operation<ResignReplicas, ReplicasResigned> = {
       if (!replicas.includes(brokerId) || !(mayResign || hasSuccessor(partition, brokerId, rules))) continue
       const isr = partition.isr.filter((id) => id !== brokerId)
       const reports = context.reportsOf(image, topicId, partitionId)
-      // The last candidate stays one: its log may become readable again.
+      // Keep the last candidate as a candidate, because its log may become readable again.
       const hasLostLog = !isCandidate || (!hasLog && candidates.length > 1)
       const change = changeOf(partition, { isr, uncleanId: brokerId, hasLostLog, reports }, rules)
       if (change === null && leader === null) continue
@@ -94,8 +94,9 @@ function isInIsrOrElr({ isr, eligibleLeaderReplicas }: PartitionImage, brokerId:
 }
 
 /**
- * Whether another replica has every acknowledged record, or the topic allows unclean elections. A leader from an
- * unclean election that never used its log has no more than the last known ELR; replicas that left earlier have less.
+ * Whether another replica has every acknowledged record, or the topic allows unclean elections. If the leader came from an
+ * unclean election and has not used its log yet, the last known ELR counts too, because it has at least as much data. Replicas
+ * that left earlier have less.
  */
 function hasSuccessor(
   { isr, eligibleLeaderReplicas, lastKnownEligibleLeaders, replicas, isRecovering }: PartitionImage,

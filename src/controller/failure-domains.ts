@@ -1,5 +1,5 @@
 /**
- * The racks and machines that already hold a replica of a partition. Replicas that share one can fail together.
+ * The racks and machines that already hold a replica of a partition. Replicas in the same rack or machine can fail together.
  *
  * A machine is identified by the host of a broker's first listener. Brokers on one machine with different host names
  * count as separate machines. Brokers behind one host, such as a proxy, count as one machine, so that only racks
@@ -7,10 +7,10 @@
  */
 import type { BrokerImage } from '../metadata/cluster-image.ts'
 
-/** From the best location for another replica to the worst; see `FailureDomains.overlap`. */
+/** Ranks the locations for another replica from best (0) to worst (3). See `FailureDomains.overlap`. */
 export type Overlap = 0 | 1 | 2 | 3
 
-/** A replica there would add no protection against the loss of a machine. */
+/** The overlap of a broker that shares both rack and machine with a replica, and so adds no protection against the loss of a machine. */
 export const FULL_OVERLAP: Overlap = 3
 
 export class FailureDomains {
@@ -38,7 +38,7 @@ export class FailureDomains {
   }
 }
 
-/** A broker without a rack is treated as if its machine were one. */
+/** Returns a broker's rack. If it has none, its machine counts as its rack. */
 function rackOf(broker: BrokerImage): string {
   return broker.rack ?? machineOf(broker)
 }

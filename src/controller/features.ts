@@ -103,8 +103,8 @@ export const updateFeatures: Operation<RequestOf<'UpdateFeatures'>, ResponseOf<'
 }
 
 /**
- * Below level 3 the last known ELR can hold stale and empty replicas, which must not count when logs are compared. Only
- * the replica that the earlier rules would elect stays.
+ * Trims the last known ELR on the upgrade to feature level 3. Below that level it can hold stale and empty replicas, which must
+ * not count when logs are compared. Only the replica that the earlier rules would elect stays.
  */
 function* dropStaleCandidates(image: ClusterImage): IterableIterator<MetadataRecordInput> {
   if (isVersionFinalized(image, VersionLevel.LOG_COMPARISON)) return
@@ -118,7 +118,10 @@ function* dropStaleCandidates(image: ClusterImage): IterableIterator<MetadataRec
   }
 }
 
-/** Losses before level 4 have no record, and a replica outside the ISR, or one that was moved away, may predate them. */
+/**
+ * Sets `lossEpoch` on the upgrade to feature level 4. Earlier losses were not recorded, and a replica that is outside the ISR or
+ * was moved away may still hold the lost records.
+ */
 function* acceptEarlierLosses(image: ClusterImage): IterableIterator<MetadataRecordInput> {
   if (isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)) return
   for (const { id: topicId, partitions } of image.topicsById.values()) {
@@ -174,7 +177,7 @@ function findBlockers(name: string, level: number, { image, settings }: Decision
   return [...blockers].sort(([a], [b]) => a - b).map(([, text]) => text)
 }
 
-/** A node supports a feature that it does not know at level 0 only. */
+/** Returns a node's supported range for a feature. For a feature that the node does not know, that is level 0 only. */
 function rangeOf(features: readonly SupportedFeature[], name: string): FeatureRange {
   return features.find((feature) => feature.name === name) ?? { min: 0, max: 0 }
 }

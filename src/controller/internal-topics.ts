@@ -1,6 +1,6 @@
 /**
- * Internal topics are created with as many replicas as the cluster has brokers. This adds the rest as brokers join, and then
- * raises the `min.insync.replicas` that was capped with them.
+ * Grows internal topics. Their replication factor and `min.insync.replicas` are capped at the cluster's size when they are
+ * created. This adds the missing replicas as brokers join, and then raises `min.insync.replicas`.
  */
 import { configsOf, liveBrokers, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import type { BrokerImage, ClusterImage, PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
@@ -22,11 +22,11 @@ interface Growth {
   readonly brokers: readonly BrokerImage[]
   readonly replicationFactor: number
   readonly partitionIds: readonly number[]
-  /** Null if it stays. */
+  /** The new `min.insync.replicas`, or null to leave it unchanged. */
   readonly minInsyncReplicas: number | null
 }
 
-/** The response names the topics that gain replicas. */
+/** Adds replicas to internal topics. The response names the topics that gain replicas. */
 export const growInternalTopics: Operation<null, readonly string[]> = {
   decide(_request, context) {
     const growths = findGrowths(context.image, context.settings)
@@ -59,7 +59,7 @@ export function findGrowths(
       isSettled(partition) &&
       partition.replicas.every(isUsable)
     const partitionIds = [...topic.partitions.keys()].filter((index) => isShort(topic.partitions[index]!))
-    // With one replica to spare, so that the higher minimum does not make a single failure an outage.
+    // Raise the minimum only once every ISR is larger than it, so that a single failure does not cause an outage.
     const raisesMinIsr =
       Number(configsOf(image, { type: TOPIC_RESOURCE, name: topic.name }).get(MIN_INSYNC_REPLICAS)) <
         minIsr && topic.partitions.every((partition) => isSettled(partition) && partition.isr.length > minIsr)

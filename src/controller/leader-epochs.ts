@@ -15,7 +15,7 @@ import { withoutUnreachable } from './reachable-replicas.ts'
 export interface RenewLeaderEpochs {
   readonly brokerId: number
   readonly brokerEpoch: number
-  /** With their spent leader epochs. A partition whose leader or epoch has changed is skipped. */
+  /** The partitions, each with the leader epoch to replace. A partition whose leader or epoch has changed is skipped. */
   readonly partitions: readonly {
     readonly topicId: string
     readonly partitionId: number

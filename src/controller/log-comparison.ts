@@ -3,18 +3,18 @@
  * recovery). Pure. docs/development/replication.md has the safety argument.
  *
  * Invariants (faults.md R20):
- * - Every candidate has acknowledged every committed record. Only a fault of its own machine can have removed one.
+ * - Every candidate has acknowledged every committed record. Only a fault of its own machine can have removed such a record.
  * - With `durability=disk`, one of two candidates on different machines is therefore complete, and so is any log that
  *   ends later. With `os`, a power cut can shorten every log, so all candidates must report.
  * - No winner lacks a record that a candidate knows to be committed, unless two other candidates lack it (R22).
- * - A log that provably contains the partition's commit point is complete without a second one (R25). So is the log of a
- *   verified replica (R26).
- * - Time never replaces a report.
+ * - A log that provably contains the partition's commit point is complete without a second log to compare with (R25). So is the
+ *   log of a replica that was verified after a clean shutdown (R26).
+ * - An election never proceeds merely because a report is overdue.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import type { CommitPoint } from '../metadata/commit-point.ts'
 
-/** The leader epochs in one report. A log is presumed to match another before the oldest of them. */
+/** The most leader epochs in one report. Two logs are presumed to match before the oldest reported epoch. */
 export const REPORTED_EPOCHS_MAX = 16
 
 /** The end of one replica's log while the partition has no leader. */
@@ -29,7 +29,7 @@ export interface LogReport {
   readonly isSynced: boolean
   /** The replica claims that its records below this offset are committed; 0 or absent if it claims none. */
   readonly committedEndOffset?: number
-  /** Leader epoch of the last of those records. */
+  /** The leader epoch of the last record below `committedEndOffset`. */
   readonly committedEpoch?: number
   /** Where the newest leader epochs of the log start, in ascending order. */
   readonly epochs?: readonly { readonly epoch: number; readonly startOffset: number }[]
@@ -45,9 +45,9 @@ export interface LogReport {
 
 export interface Verdict {
   readonly leader: number
-  /** Candidates that two others contradict. They are no candidates any more. */
+  /** The candidates whose logs two others contradict. They stop being candidates. */
   readonly overruled: readonly number[]
-  /** Every log may have lost records that were not synced. */
+  /** True if every log may have lost records that were not synced. */
   readonly mayLoseRecords: boolean
 }
 
@@ -61,7 +61,8 @@ export interface Electorate {
 /** @returns A candidate that has every committed record, or null while the reports cannot show one. */
 export function findCompleteReplica(electorate: Electorate, reports: readonly LogReport[]): Verdict | null {
   const ofCandidates = inOrderOf(electorate.candidates, reports)
-  // The longest log may be on a fenced broker. The others can still suffice without it.
+  // Try all candidates' reports first, then only those of electable brokers: the longest log may be on a fenced broker, and the
+  // other reports can suffice without it.
   for (const evidence of [
     ofCandidates,
     ofCandidates.filter(({ brokerId }) => electorate.mayLead(brokerId)),
@@ -74,7 +75,8 @@ export function findCompleteReplica(electorate: Electorate, reports: readonly Lo
 }
 
 /**
- * @returns The longest available log that is verified or provably contains the commit point, and has every claim; else null.
+ * @returns The longest available log that is verified or provably contains the commit point, and that has every record which any
+ * replica reports as committed. Null if there is none.
  * @internal
  */
 export function findProvenReplica(
@@ -91,13 +93,14 @@ export function findProvenReplica(
     const { brokerId, startOffset = 0 } = report
     if (verifiedReplicas.includes(brokerId)) return true
     if (point === undefined || !holdsPoint(report, point)) return false
-    // Its tail was dropped on purpose, by an unclean election or a mirror's truncation.
+    // Skip a log whose tail the partition has dropped on purpose, in an unclean election or a mirror's truncation.
     if (report.endOffset > point.endOffset && report.lastEpoch < lossEpoch) return false
     if (candidates.includes(brokerId)) return true
-    // Any other replica may have missed a DeleteRecords, or been removed and added again with an empty log since its report.
+    // A replica that is not a candidate needs more checks: it may have missed a DeleteRecords, or been removed and added again
+    // with an empty log since its report.
     return startOffset >= point.startOffset && report.partitionEpoch === partitionEpoch
   })
-  // A candidate that extends such a log is complete too, and keeps more `acks=1` records.
+  // Prefer a candidate whose log extends the proven one. It is complete too, and keeps more `acks=1` records.
   const [proven] = longest(holders)
   if (proven === undefined) return null
   const extensions = inOrderOf(candidates, usable).filter((report) =>
@@ -108,8 +111,8 @@ export function findProvenReplica(
 }
 
 /**
- * Decides after a follower has contradicted the only candidate. Other replicas may lack any record, so all must report, and
- * none can overrule another.
+ * Chooses a leader after a follower has disputed the only candidate. The other replicas may lack any record, so all of them must
+ * report, and none can overrule another.
  *
  * @returns A replica that has the candidate's whole log and every record that is known to be committed; null if there is none.
  */
@@ -131,7 +134,7 @@ export function findSuccessorOfLoneCandidate(
 export function findBestReplica(electorate: Electorate, reports: readonly LogReport[]): number | null {
   const available = reports.filter(({ brokerId }) => electorate.mayLead(brokerId))
   const ofCandidates = inOrderOf(electorate.candidates, available)
-  // A replica that left the ISR earlier can have a later epoch and still lack committed records.
+  // Prefer an intact candidate, because a replica that left the ISR earlier can have a later epoch and still lack committed records.
   const hasIntactCandidate = ofCandidates.some(
     (candidate) => !candidate.isIncomplete && !reports.some((other) => lacksCommitted(candidate, other)),
   )
@@ -139,8 +142,8 @@ export function findBestReplica(electorate: Electorate, reports: readonly LogRep
 }
 
 /**
- * Chooses the longest log. If that lacks records which another claims to be committed, one of the two is damaged, and a third
- * shows which: it has acknowledged whatever is committed.
+ * Chooses the longest log. If it lacks records that another replica reports as committed, one of the two logs is damaged. A third
+ * candidate shows which, because it has acknowledged every committed record.
  */
 function judge(
   electorate: Electorate,
@@ -170,7 +173,7 @@ function lacksCommitted(report: LogReport, claimant: LogReport): boolean {
   return !contains(report, committedEpoch, committedEndOffset)
 }
 
-/** Whether the record before `endOffset` has this leader epoch in the log, which then has all earlier ones too (R4). */
+/** Whether the log's record before `endOffset` has this leader epoch. If so, the log also has all earlier records (R4). */
 function contains(report: LogReport, epoch: number, endOffset: number): boolean {
   if (report.endOffset < endOffset) return false
   const entry = report.epochs?.findLast(({ startOffset }) => startOffset < endOffset)
@@ -184,13 +187,19 @@ function provablyContains(report: LogReport, epoch: number, endOffset: number): 
   return report.endOffset >= endOffset && known?.epoch === epoch
 }
 
-/** A log that was fetched after the deletion of all records has no epoch, and needs none if the leader had deleted them too. */
+/**
+ * Whether a log contains the commit point. A log that was fetched after all records were deleted has no epoch, and counts if the
+ * leader had deleted those records too.
+ */
 function holdsPoint(report: LogReport, { startOffset, endOffset, epoch }: CommitPoint): boolean {
   if (Math.min(startOffset, report.startOffset ?? 0) >= endOffset) return true
   return provablyContains(report, epoch, endOffset)
 }
 
-/** For a log that is proven complete. That proof also covers a claim which precedes the log's start or all its reported epochs. */
+/**
+ * Whether a log that is proven complete has the records that another replica reports as committed. The proof also covers records
+ * before the log's start, or before all its reported epochs.
+ */
 function holdsClaim(report: LogReport, { committedEpoch = -1, committedEndOffset = 0 }: LogReport): boolean {
   if (committedEndOffset <= (report.startOffset ?? 0)) return true
   if (provablyContains(report, committedEpoch, committedEndOffset)) return true
@@ -204,14 +213,17 @@ function isSufficient(electorate: Electorate, reports: readonly LogReport[]): bo
   return reports.every(({ isSynced }) => isSynced) && areIndependent(electorate, reports)
 }
 
-/** Whether there are two that one damaged machine cannot both affect. If all candidates share a machine, any two count. */
+/**
+ * Whether the reports come from at least two machines, so that one damaged machine cannot affect them all. If all candidates
+ * share a machine, any two reports suffice.
+ */
 function areIndependent({ candidates, machineOf }: Electorate, reports: readonly LogReport[]): boolean {
   if (reports.length < 2) return false
   const reportingCount = new Set(reports.map(({ brokerId }) => machineOf(brokerId))).size
   return reportingCount >= Math.min(2, new Set(candidates.map(machineOf)).size)
 }
 
-/** The reports that no other exceeds, complete logs first. */
+/** The reports of the longest logs, with complete logs first. */
 function longest(reports: readonly LogReport[]): LogReport[] {
   if (reports.length === 0) return []
   const best = reports.reduce((a, b) => (endsAfter(b, a) ? b : a))
@@ -220,7 +232,10 @@ function longest(reports: readonly LogReport[]): LogReport[] {
     .sort((a, b) => Number(a.isIncomplete) - Number(b.isIncomplete))
 }
 
-/** A log that restarted at its leader's log start offset has no epoch, so only its end can be compared. */
+/**
+ * Whether log `a` ends after log `b`. A log that restarted at its leader's log start offset has no epoch, so only its end offset
+ * can be compared.
+ */
 function endsAfter(a: LogReport, b: LogReport): boolean {
   const haveEpochs = a.lastEpoch >= 0 && b.lastEpoch >= 0
   return haveEpochs && a.lastEpoch !== b.lastEpoch ? a.lastEpoch > b.lastEpoch : a.endOffset > b.endOffset

@@ -16,7 +16,7 @@ interface StoredReport extends LogReport {
 }
 
 export class LogReports {
-  /** By topic id, partition and broker id. At most one for each replica of a partition without a leader. */
+  /** The reports by topic ID, partition and broker ID. There is at most one for each replica of a leaderless partition. */
   readonly #topics = new Map<string, Map<number, Map<number, StoredReport>>>()
 
   add({ brokerId, brokerEpoch, logEnds }: RequestOf<'ResignReplicas'>, image: ClusterImage): void {

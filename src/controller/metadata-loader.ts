@@ -16,12 +16,15 @@ import type { MetadataRecord } from '../metadata/records.ts'
 import { decodeSnapshot, encodeSnapshot } from '../metadata/snapshot.ts'
 import type { CommittedBatch, QuorumError, QuorumListener, QuorumSnapshot } from '../raft/metadata-quorum.ts'
 
-/** Each takes about 60 bytes in a snapshot. The logs of a topic that was deleted earlier are only set aside. */
+/**
+ * The number of deleted topic IDs to remember. Each takes about 60 bytes in a snapshot. The logs of a forgotten topic are set
+ * aside instead of removed.
+ */
 const DELETED_TOPICS_MAX = 10_000
 
 export class MetadataLoader implements QuorumListener {
   #image: ClusterImage = EMPTY_IMAGE
-  /** Oldest first. */
+  /** The IDs of deleted topics, oldest first. */
   readonly #deletedTopicIds = new Set<string>()
   readonly #followers: ((delta: ImageDelta) => void)[] = []
   /** Called after the image has changed; set by the controller. */
@@ -34,10 +37,7 @@ export class MetadataLoader implements QuorumListener {
     return this.#image
   }
 
-  /**
-   * The latest topics that a committed record has deleted. They are no part of the image, because a snapshot of an earlier release
-   * lacks them.
-   */
+  /** The IDs of the most recently deleted topics. They are not part of the image, because a snapshot of an earlier release lacks them. */
   get deletedTopicIds(): ReadonlySet<string> {
     return this.#deletedTopicIds
   }

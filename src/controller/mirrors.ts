@@ -3,8 +3,8 @@
  *
  * Invariants (docs/development/faults.md MR1 to MR3):
  * - A change applies only to the version that its sender read, and the changes of one request apply together.
- * - Only a topic that nothing writes to is truncated, in a new leader epoch that is recorded as an accepted loss.
- * - The bucket keeps no truncated record as part of the log.
+ * - A topic is truncated only while nothing writes to it, in a new leader epoch that is recorded as an accepted loss.
+ * - No truncated record remains part of the log's copy in the bucket.
  */
 import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
@@ -22,7 +22,7 @@ import type { DecisionContext, Operation } from './operation.ts'
 const { NONE, FOLLOWING, SEALED, REWINDING, ABORTING, SWITCHED, READ_ONLY, RETURNING } = MirrorState
 
 const NEXT_STATES: ReadonlyMap<number, readonly number[]> = new Map([
-  // A restore stays in NONE, and only takes over the leader epochs.
+  // NONE to NONE is for a restore, which only takes over the source's leader epochs.
   [NONE, [NONE, FOLLOWING, READ_ONLY]],
   [FOLLOWING, [FOLLOWING, SEALED]],
   [SEALED, [FOLLOWING, SEALED, REWINDING, ABORTING, SWITCHED, RETURNING]],
@@ -33,12 +33,15 @@ const NEXT_STATES: ReadonlyMap<number, readonly number[]> = new Map([
   [RETURNING, [FOLLOWING]],
 ])
 
-/** More elections than a source holds unseen. Leader epochs have room for 20,000 such steps. */
+/**
+ * How far a copy's leader epochs jump above its source's. It exceeds the number of elections that a source can hold unseen.
+ * Leader epochs have room for 20,000 such steps.
+ */
 const EPOCH_STEP = 100_000
-/** No step leads beyond it, which leaves room for elections and recoveries. */
+/** The highest leader epoch that a jump may reach. The epochs above it are left for elections and recoveries. */
 const STEPPED_EPOCH_MAX = 2_000_000_000
 const TEXT_LENGTH_MAX = 128
-/** A chain of eight, and a successor. */
+/** The most cluster IDs in a topic's mirror state: a chain of eight clusters, plus a successor. */
 const CLUSTER_IDS_MAX = 9
 
 export const manageMirrors: Operation<RequestOf<'ManageMirrors'>, ResponseOf<'ManageMirrors'>> = {
@@ -70,7 +73,10 @@ export const manageMirrors: Operation<RequestOf<'ManageMirrors'>, ResponseOf<'Ma
   reject: (_request, error, message) => ({ ...outcomeOf(error, message), topics: [], revision: '' }),
 }
 
-/** The incarnation tells apart two clusters that appear at one address. */
+/**
+ * Returns an identifier for the current metadata state. It includes a broker's incarnation ID, which distinguishes two clusters
+ * that appear at the same address.
+ */
 function revisionOf({ image, nextOffset }: DecisionContext): string {
   const [broker] = image.brokers.values()
   return `${broker?.incarnationId ?? ''} ${nextOffset}`
@@ -100,7 +106,10 @@ function decideOne(
   return next
 }
 
-/** A copy continues above its source's leader epochs when it is linked, and again when it opens (MR9). */
+/**
+ * Returns the records that raise a copy's leader epochs above its source's. That happens when the copy is linked, and again when
+ * it opens for writes (MR9).
+ */
 function originRecords(
   change: MirroredTopic,
   current: MirroredTopic | undefined,
@@ -112,7 +121,7 @@ function originRecords(
       : change.state === SWITCHED && change.term > current.term
   if (!isDue) return []
   return partitions.map(({ leaderEpoch }, partitionId) => {
-    // The lost successor of a read-only topic was one step above it.
+    // For a read-only topic, assume that its lost successor was one epoch step above it.
     const sourceEpoch =
       current?.state === READ_ONLY
         ? leaderEpoch + EPOCH_STEP
@@ -147,7 +156,7 @@ function findProblem(
   return isValid ? null : 'cannot have a negative or excessive offset'
 }
 
-/** Each replica truncates when it takes its role in the new leader epoch. */
+/** Records the truncation of a partition by starting a new leader epoch. Each replica truncates when it takes its role in that epoch. */
 function truncate(
   { state, partitions }: MirroredTopic,
   topic: TopicImage,
@@ -165,7 +174,7 @@ function truncate(
   if (remote?.isTiered !== true || remote.endOffset <= requested.offset) return requested
   if (state !== RETURNING)
     throw new Rejection('INVALID_REQUEST', `the bucket has later records of ${topic.name}-${partitionId}`)
-  // A tiered copy cannot become shorter, so the partition is copied again.
+  // The copy in the bucket cannot be truncated, so drop it and copy the partition again from offset 0.
   records.push({ kind: 'remoteLog', topicId, partitionId, ...NO_REMOTE_LOG })
   return { ...requested, offset: 0 }
 }

@@ -45,15 +45,15 @@ export interface DecisionContext {
   readonly isMetadataStalled: (brokerId: number) => boolean
   /** Whether this controller has had a recent heartbeat from the registered process of the broker. */
   readonly isResponsive: (brokerId: number) => boolean
-  /** Whether this controller has been active, or has had a running broker, for less than a session timeout. */
+  /** Whether less than a session timeout has passed since this controller became active, or since the first broker started. */
   readonly isNewController?: () => boolean
   /** As `BrokerSessions.registeredForMs`. */
   readonly registeredForMs?: (brokerId: number) => number
-  /** Whether no other node agrees with a setting that only the controller's own node is given. */
+  /** Whether a setting of the controller's own node is shared by no other node. */
   readonly isOutvoted?: (setting: OwnSetting) => boolean
-  /** What the responsive brokers report of their disks, by broker id. */
+  /** The disk conditions that the responsive brokers report, by broker ID. */
   readonly diskConditions: () => ReadonlyMap<number, DiskCondition>
-  /** Which brokers this one reports that it can and cannot reach. */
+  /** The brokers that the given broker reports as reachable and as unreachable. */
   readonly reachOf: (brokerId: number) => Reach
   /** The log ends that replicas of a partition without a leader have reported. */
   readonly reportsOf: (image: ClusterImage, topicId: string, partitionId: number) => readonly LogReport[]
@@ -66,14 +66,14 @@ export interface ControllerSettings {
   readonly cluster: ClusterConfig
   /** This broker's static configuration. */
   readonly staticEntries: ConfigEntries
-  /** What an internal topic is to have once the cluster is large enough. Default: internal topics do not grow. */
+  /** The settings that an internal topic should have once the cluster is large enough. If omitted, internal topics do not grow. */
   readonly internalTopicGoal?: (name: string) => {
     readonly replicationFactor: number
     readonly minInsyncReplicas?: number
   }
-  /** What the voters and the connected nodes support. Default: there are no nodes but the registered brokers. */
+  /** The features that the voters and the connected nodes support. If omitted, only the registered brokers count. */
   readonly nodes?: () => readonly NodeFeatures[]
-  /** Default true. @internal */
+  /** Whether a new cluster's first producer ID block is chosen at random. Default true. @internal */
   readonly startsProducerIdsAtRandom?: boolean
 }
 
@@ -104,7 +104,7 @@ export const SUCCESS: Outcome = { errorCode: 0, errorMessage: null }
 export interface OwnSetting {
   readonly name: string
   readonly layer: ConfigLayer
-  /** Has the run-time configs of the other nodes. */
+  /** The metadata image, which holds the dynamic configs of the other nodes. */
   readonly image: ClusterImage
 }
 

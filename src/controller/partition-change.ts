@@ -10,12 +10,12 @@
  * - The high watermark advances only while the ISR has `min.insync.replicas` members. A replica whose removal leaves
  *   the ISR below that therefore has every committed record, and stays eligible until the ISR is large enough again.
  * - A replica that may have lost data in a restart is in neither the ISR nor the ELR.
- * - From feature level 4, an election that may lose committed records says so in its record (R22).
+ * - From feature level 4, an election that may lose committed records notes that in its record (R22).
  * - A leader from outside both sets is flagged as recovering. After an unclean election no other replica stays a
  *   candidate, because its log may have nothing in common with the leader's.
  * - Where logs are compared, the high watermark does not move while the last known ELR has members, so each of them has
  *   acknowledged every committed record (R20).
- * - A commit point outlasts elections, until a leader has recovered and has a sufficient ISR (R25).
+ * - A commit point is kept across elections until a leader has recovered and has a sufficient ISR (R25).
  * - Every leader change and every replica removal bumps the leader epoch. A replica that is added again must fetch in
  *   the new epoch before it counts (RP-10).
  */
@@ -52,7 +52,10 @@ export interface ElectionRules {
   readonly recordsLoss?: boolean
   /** Whether the feature level has `hasUnacceptedLoss`. */
   readonly flagsLoss?: boolean
-  /** Candidates may still be starting. A single log is not elected yet, because theirs may have more `acks=1` records. */
+  /**
+   * True while other candidates may still be starting. A single log is then not elected yet, because their logs may have more
+   * `acks=1` records.
+   */
   readonly awaitsCandidates?: boolean
   /** Absent where logs are not compared. */
   readonly comparison?: ComparisonRules | undefined
@@ -74,9 +77,9 @@ export interface PartitionTarget {
   readonly hasRecovered?: boolean
   /** A broker that may have lost data, and so is no longer eligible. */
   readonly uncleanId?: number
-  /** That broker also lost its log, so any replica with a log is preferred to it. */
+  /** True if the broker `uncleanId` also lost its log, so that any replica with a log is preferred to it. */
   readonly hasLostLog?: boolean
-  /** That broker's log is as its last incarnation left it at a clean shutdown. */
+  /** True if the log of the broker `uncleanId` is unchanged since that broker's clean shutdown. */
   readonly isVerified?: boolean
   /** `preferred`: elect the first replica if it is in sync. `unclean`: elect any live replica if necessary. */
   readonly election?: 'preferred' | 'unclean'
@@ -85,7 +88,7 @@ export interface PartitionTarget {
    * large enough.
    */
   readonly isFromLeader?: boolean
-  /** The leader asks to commit again. Its default `min.insync.replicas` may be lower than the controller's. */
+  /** True if the leader asks to resume committing. Its default `min.insync.replicas` may be lower than the controller's. */
   readonly resumesCommits?: boolean
   /** The log ends that replicas have reported while the partition has had no leader. */
   readonly reports?: readonly LogReport[]
@@ -119,7 +122,7 @@ export function changeOf(
   const isRecovering = isUnclean || (before.isRecovering && target.hasRecovered !== true)
   const hasLostReplica = before.replicas.some((id) => !replicas.includes(id))
   const raisesEpoch = leader !== before.leader || isUnclean || (hasLostReplica && leader !== null)
-  // A sole replica leads again with an empty disk, since there is no other to wait for.
+  // A sole replica that has lost its log leads again with an empty one, because there is no other replica to wait for.
   const startsEmpty = target.hasLostLog === true && replicas.length === 1
   const mayLoseRecords = startsEmpty || (isUnclean && (elected.verdict?.mayLoseRecords ?? true))
   const acceptsLoss = mayLoseRecords && rules.recordsLoss === true
@@ -147,7 +150,10 @@ export function changeOf(
   return Object.keys(change).length === 0 ? null : change
 }
 
-/** An unchanged log is complete only if it was before the restart (R26). */
+/**
+ * Marks a restarted replica as verified or unverified. An unchanged log counts as verified only if it was complete before the
+ * restart (R26).
+ */
 function verificationOf(
   before: PartitionImage,
   lastKnown: readonly number[],
@@ -192,7 +198,7 @@ interface Elected {
   readonly isr: readonly number[]
   /** The leader is from outside the ISR and the ELR. */
   readonly isUnclean: boolean
-  /** Set if a comparison of logs has chosen it. */
+  /** Set if the leader was chosen by comparing logs. */
   readonly verdict?: Verdict
 }
 
@@ -241,7 +247,7 @@ function elect(
   // Without a comparison, the last leader is the best guess once no replica is known to be complete.
   const electsLastKnown = comparison === undefined && isr.length === 0 && elr.length === 0
   const mayBeUnclean = rules.allowsUnclean || target.election === 'unclean'
-  // A replica that is being added may be empty, and all others would truncate to match it.
+  // Rank the replicas that are being added last: such a replica may be empty, and all others would truncate to match it.
   const candidates = mayBeUnclean
     ? [...known, ...oldReplicas(assignment), ...replicas]
     : known.slice(0, electsLastKnown ? 1 : 0)
@@ -261,7 +267,7 @@ export function candidatesOf(partition: PartitionImage): readonly number[] {
   return [...new Set([...last, ...lastKnownEligibleLeaders, ...isr, ...eligibleLeaderReplicas])]
 }
 
-/** A replica that has lost its log is no candidate, unless the partition has no other replica to wait for. */
+/** The candidates after the change. A replica that has lost its log is not one, unless it is the partition's only replica. */
 function candidatesAfter(
   before: PartitionImage,
   replicas: readonly number[],
@@ -285,8 +291,9 @@ function lastKnownOf(
     return leader === null ? known : known.filter((id) => !elr.includes(id))
   }
   if (isUnclean && verdict === undefined) return []
-  // After an outage, the ISR can look large enough while its members are dead. A replica that is removed then stays a
-  // candidate until the leader asks to commit without it. Dropping it is always safe, and saves a failover that request.
+  // After an outage, the ISR can look large enough although its members are dead. So unless all of them are responsive, a removed
+  // replica stays a candidate until the leader asks to commit without it. Dropping it earlier is always safe, and saves that
+  // request in a normal failover.
   const isLargeEnough = isr.length >= Math.min(minInsyncReplicas, replicas.length)
   if (isLargeEnough && (target.isFromLeader === true || isr.every(comparison.isResponsive))) return []
   return candidatesAfter(before, replicas, target)

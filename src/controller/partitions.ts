@@ -107,7 +107,10 @@ function grow(
   )
 }
 
-/** A mirror's copy must follow its source, and takes no IDs from clients. */
+/**
+ * Rejects adding partitions to a topic that deduplicates. A mirrored copy is exempt: it must follow its source, and receives no
+ * record IDs from clients.
+ */
 function checkDeduplication({ id, name }: TopicImage, { image }: DecisionContext): void {
   const config = resolveTopicConfig([{ source: 'dynamic topic', entries: topicEntries(image, name) }])
   if (config.deduplicationWindowMs === 0 || isCopy(image.mirrors.get(id))) return

@@ -1,9 +1,9 @@
 /**
  * Replica placement. Leaders are assigned round-robin over the live brokers, starting at one with the fewest preferred
  * leaderships, so that many small topics spread evenly. Followers come after the leader, shifted by one in each round,
- * so that a failed broker's load spreads over all others. Two replicas of a partition share a rack only if no rack is
- * without one, and likewise for machines. A rack or machine that is down counts: its replica starts out of sync and
- * catches up. The exception is a partition that would then have too few live replicas to take writes.
+ * so that a failed broker's load spreads over all others. Two replicas of a partition share a rack only if every rack already has
+ * a replica, and likewise for machines. A rack or machine that is down is used too: its replica starts out of sync and catches up
+ * later. The exception is a partition that would then have too few live replicas to accept writes.
  */
 import { minOf } from '../base/arrays.ts'
 import { assert } from '../base/assert.ts'
@@ -55,7 +55,7 @@ export class LoadTally {
     return indexes[random.below(indexes.length)]!
   }
 
-  /** Computed on first use, because it scans every partition. */
+  /** Returns the loads by broker ID. They are computed on first use, because that scans every partition. */
   #known(): Map<number, Load> {
     if (this.#loads !== null) return this.#loads
     const loads = new Map<number, Load>()
@@ -76,16 +76,16 @@ function addTo(loads: Map<number, Load>, replicas: readonly number[]): void {
 }
 
 export interface Candidates {
-  /** At least one. */
+  /** The live candidates. There is at least one. */
   readonly live: readonly BrokerImage[]
   readonly offline: readonly BrokerImage[]
 }
 
 /**
- * The brokers for new partitions: the registered ones that are not being removed. Only if those are too few, live excluded
- * brokers count too, as in earlier releases.
+ * The brokers for new partitions: the registered ones that are not being removed. If those are too few, live excluded brokers are
+ * used too, as in earlier releases.
  *
- * @throws {Rejection} `INVALID_REPLICATION_FACTOR`, with the message that `describe` makes of the cause.
+ * @throws {Rejection} `INVALID_REPLICATION_FACTOR`, with the message that `describe` builds from the cause.
  */
 export function getCandidates(
   image: ClusterImage,
@@ -124,7 +124,7 @@ export interface PlacementOptions {
   readonly firstIndex: number
   readonly partitionCount: number
   readonly replicationFactor: number
-  /** So many replicas of each partition are on live brokers, if that many are alive. Default: 1. */
+  /** The number of replicas of each partition that must be on live brokers, if that many are alive. Default: 1. */
   readonly minInsyncReplicas?: number
   /** The load of the other topics. Default: none. */
   readonly tally?: Pick<LoadTally, 'replicaCountOf'>
@@ -146,7 +146,8 @@ export function placeReplicas(
     'The replication factor must not exceed the number of brokers',
   )
   const neededCount = Math.min(minInsyncReplicas, replicationFactor)
-  // If no placement can take writes now, a worse spread would gain nothing.
+  // Limit the replicas on offline brokers so that the partition can accept writes. If too few brokers are live for that anyway,
+  // set no limit, because a worse spread would gain nothing.
   const offlineMax = neededCount > brokers.length ? replicationFactor : replicationFactor - neededCount
   const positions = Array.from({ length: partitionCount }, (_, index) => start + firstIndex + index)
   const loads = new Map<number, number>()
@@ -156,7 +157,8 @@ export function placeReplicas(
     (loads.get(a.id) ?? 0) - (loads.get(b.id) ?? 0)
   const byClusterLoad = (a: BrokerImage, b: BrokerImage): number =>
     tally === undefined ? 0 : tally.replicaCountOf(a.id) - tally.replicaCountOf(b.id)
-  // Other topics decide only about the last round. Their fixed order would give all of a broker's partitions the same followers.
+  // Consider the load of other topics only in the last round of partitions. That load does not change here, so using it
+  // throughout would give all of a broker's partitions the same followers.
   const lastRoundStart = partitionCount - brokers.length
   const hasChoice = replicationFactor > 1 && replicationFactor < brokers.length + offline.length
   return positions.map((position, index) => {
@@ -164,7 +166,7 @@ export function placeReplicas(
     const rotation = [...followersAt(brokers, position), ...rotated(offline, position)]
     let followers = rotation.slice(0, replicationFactor - 1)
     if (hasChoice) {
-      // Rotation alone is uneven: a broker would get the turns of all that are skipped before it.
+      // Sort by load, because rotation alone is uneven: a broker would also get the turns of all skipped brokers before it.
       const preferred = rotation.toSorted(
         (a, b) => byTopicLoad(a, b) || (index < lastRoundStart ? 0 : byClusterLoad(a, b)),
       )
@@ -192,7 +194,7 @@ function rotated<T>(items: readonly T[], shift: number): T[] {
   return items.slice(first).concat(items.slice(0, first))
 }
 
-/** Takes the broker that adds the most protection, `count` times. Among equals it takes the first of `candidates`. */
+/** Picks `count` followers, each time the broker that adds the most protection. Ties go to the first in `candidates`. */
 function pickFollowers(
   leader: BrokerImage,
   candidates: readonly BrokerImage[],
@@ -219,7 +221,10 @@ function pickFollowers(
   return picked
 }
 
-/** A new rack comes first, and a live broker there if possible. Then comes a new machine, in the least used rack. */
+/**
+ * Ranks a broker as a follower; lower is better. A rack without a replica ranks first, preferably with a live broker. Next comes
+ * a machine without a replica, in the least used rack.
+ */
 function rankOf(broker: BrokerImage, isOffline: boolean, domains: FailureDomains): readonly number[] {
   const inRackCount = domains.countInRackOf(broker)
   const overlap = domains.overlap(broker)
@@ -294,7 +299,8 @@ export function newPartitionRecord(
   const leaderEpoch = restoredEpoch ?? firstLeaderEpoch(image)
   const isr = replicas.filter((id) => isAvailable(image, id))
   assert(isr.length > 0, 'A new partition must have a live replica')
-  // A leader without an in-sync follower reports no commit point, and may be dead already (R25).
+  // If only the leader is in sync, record an initial commit point. A leader without an in-sync follower reports none itself, and
+  // may already be dead (R25).
   const needsPoint = restoredEpoch === undefined && isr.length === 1 && replicas.length > 1
   return {
     kind: 'partition',
@@ -304,7 +310,7 @@ export function newPartitionRecord(
     isr,
     removingReplicas: [],
     addingReplicas: [],
-    // A replica that holds an earlier log of this partition then sets its records aside.
+    // Record the first epoch as a recovery and a loss, so that a replica with an older log of this partition sets its records aside.
     ...(leaderEpoch > 0 && isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
       ? { recoveryEpoch: leaderEpoch }
       : {}),
@@ -321,7 +327,7 @@ export function newPartitionRecord(
   }
 }
 
-/** A broker with one directory must use it; one with several reports its choice later. */
+/** The directory to assign a replica to: the broker's only one, or ZERO_UUID if it has several and reports its choice later. */
 function directoryOf(broker: BrokerImage | undefined): string {
   return broker?.logDirs.length === 1 ? broker.logDirs[0]! : ZERO_UUID
 }

@@ -7,7 +7,10 @@ import { PRODUCER_ID_BLOCK_COUNT } from '../metadata/limits.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { Operation } from './operation.ts'
 
-/** The first block is one of these. They are a tenth of `PRODUCER_ID_STEP`, whose multiples count recoveries. */
+/**
+ * The number of blocks from which a new cluster's first block is chosen. They span a tenth of `PRODUCER_ID_STEP`, so the choice
+ * does not affect the recovery count, which is measured in such steps.
+ */
 const FIRST_BLOCK_CHOICES = 100_000
 
 export interface AllocateProducerIds {
@@ -53,9 +56,10 @@ export const allocateProducerIds: Operation<AllocateProducerIds, ProducerIdBlock
 }
 
 /**
- * A producer keeps its ID when its cluster is replaced: when a broker restarts with an empty disk, or voters that boot without their
- * volumes found a second cluster. If both clusters began at 0, one would acknowledge its batches as duplicates of another producer's,
- * without storing them. The cluster ID cannot select the block, because `cluster.id` may be the same for both.
+ * Chooses a new cluster's first producer ID at random. A producer keeps its ID when its cluster is replaced, as when a broker
+ * restarts with an empty disk, or voters that boot without their volumes form a second cluster. If both clusters began at 0, the
+ * new one would acknowledge that producer's batches as duplicates of another's, without storing them. The cluster ID cannot be
+ * the seed, because `cluster.id` may be the same for both.
  */
 function randomFirstId(incarnationId: string): number {
   const hash = crc32c(new TextEncoder().encode(incarnationId)) >>> 0

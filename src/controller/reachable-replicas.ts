@@ -1,4 +1,7 @@
-/** What the brokers' probes say about the replicas of one partition (docs/development/faults.md R23). Pure. */
+/**
+ * Uses the brokers' reachability probes to decide which replicas of a partition could commit as its leader
+ * (docs/development/faults.md R23). Pure.
+ */
 import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { findProvenReplica } from './log-comparison.ts'
@@ -28,7 +31,10 @@ export function findSuccessor(
   )
 }
 
-/** The rules for a leader that hands over by choice. An unreachable successor would be deposed at once, perhaps in favour of that leader. */
+/**
+ * Returns election rules that exclude unreachable replicas, for a voluntary change of leader. An unreachable successor would be
+ * replaced at once, perhaps by the previous leader.
+ */
 export function withoutUnreachable(
   partition: PartitionImage,
   rules: ElectionRules,
@@ -61,7 +67,10 @@ function countToCommit(partition: PartitionImage, rules: ElectionRules): number 
   return Math.min(minIsr, partition.replicas.length)
 }
 
-/** Whether a replica is too hard to reach to lead, while a restarted candidate could prove its log complete and commit (R25, R26). */
+/**
+ * Whether `leader` should give way to a comparison of logs: too few replicas can reach it, and a restarted candidate could prove
+ * its log complete and commit (R25, R26).
+ */
 export function yieldsToComparison(
   partition: PartitionImage,
   leader: number,
@@ -75,8 +84,9 @@ export function yieldsToComparison(
 }
 
 /**
- * The rules for a partition without a leader. A replica that yields has every committed record, so its successor needs proof. If the
- * candidates have reported without one, it leads again.
+ * Returns the election rules for a leaderless partition, where an unreachable ELR member may give way to a restarted candidate.
+ * That member has every committed record, so its successor must prove its own log complete. If the candidates report without such
+ * proof, the member leads again.
  */
 export function withoutYielding(
   partition: PartitionImage,

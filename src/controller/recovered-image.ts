@@ -1,8 +1,8 @@
 /**
- * The metadata with which one surviving node continues after the quorum has lost its majority. Pure.
+ * Builds the metadata with which one surviving node continues after the quorum has lost its majority. Pure.
  *
- * Invariant (docs/development/faults.md M13): the lost voters may have committed changes that the survivor lacks. Every counter is therefore
- * advanced far past any value that they can have issued, and no replica is assumed to be in sync.
+ * Invariant (docs/development/faults.md M13): the lost voters may have committed changes that the survivor lacks. Every counter
+ * is therefore advanced far past any value that they can have issued, and no replica is assumed to be in sync.
  */
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
@@ -11,16 +11,16 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
 import { candidatesOf } from './partition-change.ts'
 
-/** Broker epochs are metadata offsets, so this advances them too. */
+/** How far a recovery advances the metadata offset. Broker epochs are metadata offsets, so this advances them too. */
 export const RECOVERY_OFFSET_STEP = 1_000_000_000
 export const PRODUCER_ID_STEP = 1_000_000_000
 export const PARTITION_EPOCH_STEP = 1_000_000
-/** Leaves half of the 31 bits of a leader epoch to the partition. */
+/** The most epoch steps in a new partition's first leader epoch. It leaves half of the 31-bit range for the partition's own elections. */
 const FIRST_EPOCH_STEPS_MAX = 1000
 
 /**
- * How often the cluster has continued from a state that may lack acknowledged writes. Every service that issues numbers skips a
- * range when this grows.
+ * Counts how often the cluster has resumed from a state that may lack acknowledged writes. Every service that issues numbers
+ * skips a range when this count grows.
  *
  * A quorum recovery and a restore from a bucket each advance the producer IDs by whole steps, which works at every feature level and
  * whether or not the service's topic existed. The bucket's generation also covers a second restore of the same point.
@@ -31,19 +31,23 @@ export function countRecoveries({ nextProducerId, bucketClaim }: ClusterImage): 
 }
 
 /**
- * What a recovery or a restore adds to the producer IDs of `image`. With a bucket, the lost metadata may have begun one more
- * generation, which counts as a recovery. A restore skips as many, so that it passes a recovery which its point precedes.
+ * How far a recovery or a restore advances the producer IDs of `image`. With a bucket it is two steps, because the lost metadata
+ * may have begun one more generation, which counts as a recovery. A restore skips as far, so that it passes a recovery that
+ * happened after its restore point.
  */
 export function skippedProducerIds({ bucketClaim }: ClusterImage): number {
   return (bucketClaim === null ? 1 : 2) * PRODUCER_ID_STEP
 }
 
-/** The producer IDs below it were issued before the last recovery, so their later epochs may have been lost. */
+/** The first producer ID issued since the last recovery. For lower IDs, later producer epochs may have been lost. */
 export function firstRecoveredProducerId({ nextProducerId }: ClusterImage): number {
   return nextProducerId - (nextProducerId % PRODUCER_ID_STEP)
 }
 
-/** The lost metadata may have had the same partition, and a broker that returns late still has its log. */
+/**
+ * The leader epoch at which a new partition starts. It rises with each recovery, because the lost metadata may have had the same
+ * partition, and a broker that returns late may still have its log.
+ */
 export function firstLeaderEpoch(image: ClusterImage): number {
   return Math.min(countRecoveries(image), FIRST_EPOCH_STEPS_MAX) * PARTITION_EPOCH_STEP
 }
@@ -89,7 +93,10 @@ export function* recoveredRecords(
   }
 }
 
-/** The replicas from which the partition's next leader is elected. Where the survivor is one, it does not wait for lost voters. */
+/**
+ * The replicas from which the partition's next leader is elected. If the survivor is among them, the lost voters are left out, so
+ * that the election does not wait for them.
+ */
 export function recoveredCandidates(
   image: ClusterImage,
   partition: PartitionImage,

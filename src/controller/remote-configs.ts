@@ -6,7 +6,7 @@ import type { TopicConfig } from '../metadata/topic-config.ts'
 import type { DecisionContext } from './operation.ts'
 
 const SYSTEM_ENABLE = 'remote.log.storage.system.enable'
-/** As a local limit: the same as the limit of the whole log. */
+/** The value of a local retention limit that means "the same as the limit of the whole log". */
 const AS_TOTAL = -2
 
 /** @throws {ConfigError} `CONFIG_INVALID` */

@@ -27,9 +27,12 @@ import type { DecisionContext, Operation } from './operation.ts'
 
 type Request = RequestOf<'CommitRemoteLog'>
 
-/** Leaves room for three numbers in a file name of 255 bytes. */
+/** The most characters of a topic name in a bucket directory name. It leaves room for three numbers in a file name of 255 bytes. */
 const DIRECTORY_TOPIC_LENGTH_MAX = 200
-/** A cluster whose last heartbeat or restore point is from an earlier run than these takes itself to be behind the bucket. */
+/**
+ * The number of controller runs that the claim remembers. If the bucket's last heartbeat or restore point is from an older run,
+ * the cluster considers itself behind the bucket.
+ */
 const RUNS_MAX = 16
 
 export const commitRemoteLog: Operation<Request, ResponseOf<'CommitRemoteLog'>> = {
@@ -85,7 +88,7 @@ export function isTieredTopic(image: ClusterImage, name: string): boolean {
   return enablesTiering(configsOf(image, { type: TOPIC_RESOURCE, name }).get(REMOTE_STORAGE_ENABLE))
 }
 
-/** Whether some records exist only in the bucket, or may. */
+/** Whether any records may exist only in the bucket. */
 export function dependsOnBucket({ remoteLogs }: ClusterImage): boolean {
   for (const { isTiered, isLoading, startOffset, endOffset } of remoteLogs.values())
     if ((isTiered || isLoading) && startOffset < endOffset) return true
@@ -98,8 +101,8 @@ export interface ClaimChange {
 }
 
 /**
- * Changes the claim if it still is `from`. A claim on another bucket, which has a new owner ID, forgets the copies in the previous one.
- * The response is the offset of the record, or null if nothing changed.
+ * Replaces the cluster's claim on the bucket if the claim still equals `from`. A claim on another bucket has a new owner ID, and
+ * drops the records of the copies in the previous bucket. The response is the offset of the record, or null if nothing changed.
  */
 export const changeClaim: Operation<ClaimChange, number | null> = {
   decide({ from, to }, { image, nextOffset }) {
@@ -118,11 +121,14 @@ export const changeClaim: Operation<ClaimChange, number | null> = {
 
 export interface Tick {
   readonly claim: BucketClaim
-  /** Of the record. It orders the restore points. */
+  /** The metadata offset of the tick's record, which orders the restore points. */
   readonly offset: number
 }
 
-/** Commits the next tick of a run, which proves that its controller is still active. Below level 4 the claim is written unchanged. */
+/**
+ * Increments the claim's tick counter for a controller run. The commit proves that this controller is still active. Below feature
+ * level 4 the claim is written unchanged.
+ */
 export const advanceClaim: Operation<{ readonly runId: string; readonly generation: number }, Tick | null> = {
   decide({ runId, generation }, { image, nextOffset: offset }) {
     let claim = image.bucketClaim
@@ -139,7 +145,10 @@ export const advanceClaim: Operation<{ readonly runId: string; readonly generati
   reject: () => null,
 }
 
-/** Continues with the same copies in a later generation. Uploads in progress are refused, because every version changes. */
+/**
+ * Moves the claim on the bucket to a later generation, and keeps the existing copies of partitions. Every copy gets a new
+ * version, so uploads in progress are rejected.
+ */
 export const branchClaim: Operation<
   { readonly from: number; readonly generation: number; readonly isChosen: boolean },
   boolean
@@ -157,9 +166,9 @@ export const branchClaim: Operation<
   reject: () => false,
 }
 
-/** Gives each copy an era that no other writer of its directory has had. */
+/** Assigns each copy an era (a writer epoch) that no other writer of its bucket directory has had. */
 export class Eras {
-  /** Covers the eras that were given. */
+  /** The claim, updated to the highest era assigned so far. */
   claim: BucketClaim
   readonly #first: number
   readonly #lastByDirectory = new Map<string, number>()

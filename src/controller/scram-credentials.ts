@@ -25,9 +25,9 @@ const NAME_LENGTH_MAX = 255
 const SALT_BYTES_MAX = 128
 
 export interface CredentialChanges extends Request {
-  /** Has no entry for an upsertion whose mechanism or salted password is invalid. */
+  /** The derived keys of each upsertion. There is no entry if its mechanism or salted password is invalid. */
   readonly keys: ReadonlyMap<Change, StoredKeys>
-  /** On the wall clock. */
+  /** The time of the request, on the wall clock. */
   readonly nowMs: number
 }
 
@@ -44,7 +44,7 @@ export async function withDerivedKeys(
     const { saltedPassword, storedKey, serverKey } = upsertion
     const isImport =
       saltedPassword.length === 0 && [storedKey, serverKey].every(({ length }) => length === HASH_BYTES[hash])
-    // Copies, so that the image does not keep the whole request alive.
+    // Copy the keys, so that the image does not keep the whole request's buffer in memory.
     if (isImport)
       keys.set(upsertion, { storedKey: new Uint8Array(storedKey), serverKey: new Uint8Array(serverKey) })
     else if (saltedPassword.length > 0)

@@ -45,7 +45,8 @@ export class TopicNames {
       throw rejection(
         `it differs from topic ${quote(sameLetters)} only in case, and the file system of the data directory ignores case`,
       )
-    // Brokers create these topics through CreateTopics, and a colliding topic from an earlier release must not prevent that.
+    // Exempt the internal topics from the collision check. Brokers create them through CreateTopics, and a colliding topic from
+    // an earlier release must not prevent that.
     if (name === CONSUMER_OFFSETS_TOPIC) return
     if (name === TRANSACTION_STATE_TOPIC && isVersionFinalized(this.#image, VersionLevel.TRANSACTIONS)) return
     if (name === KEYS_TOPIC && isVersionFinalized(this.#image, VersionLevel.KEYS)) return
@@ -54,7 +55,7 @@ export class TopicNames {
     const key = topicCollisionKey(name)
     if (RESERVED_TOPIC_NAMES.includes(key))
       throw rejection(`the name is reserved for the internal topic ${quote(key)}`)
-    // As in Kafka, the names of one request may collide with each other.
+    // Check only against existing topics. As in Kafka, the names within one request may collide with each other.
     const other = this.#image.collisionKeys.get(key)
     if (other !== undefined)
       throw rejection(

@@ -87,7 +87,10 @@ export const createTopics: Operation<CreateTopicsRequest, CreateTopicsResponse> 
   },
 }
 
-/** The settings of the broker that received the request apply where the controller has none. */
+/**
+ * Applies the default partition count and replication factor of the broker that received the request, unless the controller has
+ * its own setting.
+ */
 function withBrokerDefaults(
   topic: CreatableTopic,
   request: CreateTopicsRequest,
@@ -155,7 +158,7 @@ function create(
   return { topicRecords, result }
 }
 
-/** Without compaction alone, retention would delete the coordinator's state. */
+/** Requires `cleanup.policy=compact` for an internal topic. With any other policy, retention would delete the coordinator's state. */
 function checkInternalTopic(name: string, config: ConfigEntries): void {
   if (config.get('cleanup.policy')?.trim() === 'compact') {
     checkInternalEntries(name, config)
@@ -169,7 +172,7 @@ function checkInternalTopic(name: string, config: ConfigEntries): void {
 
 function checkedConfigs(topic: CreatableTopic, context: DecisionContext): ConfigEntries {
   const entries = new Map<string, string>()
-  // Tools for Kafka create its internal topics without configs.
+  // Default to compaction, because Kafka's tools create these internal topics without configs.
   if (topic.name === CONSUMER_OFFSETS_TOPIC || topic.name === TRANSACTION_STATE_TOPIC)
     entries.set('cleanup.policy', 'compact')
   for (const { name, value } of topic.configs) {

@@ -4,7 +4,7 @@
  * Invariants:
  * - A leader stays while it and the live replicas that do not report it unreachable satisfy `min.insync.replicas`.
  * - Its successor is in the ISR or the ELR, or proves its log complete, so a false report loses no committed record.
- * - Enough replicas have reached the successor, so the same reports cannot depose it in turn.
+ * - Enough replicas have reached the successor, so the same reports cannot remove it as leader too.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
@@ -15,7 +15,7 @@ import { changeOf } from './partition-change.ts'
 import type { ElectionRules, PartitionChange } from './partition-change.ts'
 import { findSuccessor, reaches, yieldsToComparison } from './reachable-replicas.ts'
 
-/** What one broker's probes have found. Both lists are empty while it has no reason to probe. */
+/** The results of one broker's reachability probes. Both lists are empty while the broker has no reason to probe. */
 export interface Reach {
   readonly reachableIds: readonly number[]
   readonly unreachableIds: readonly number[]
@@ -23,13 +23,16 @@ export interface Reach {
 
 export const NOT_PROBED: Reach = { reachableIds: [], unreachableIds: [] }
 
-/** By partition, the leader and the broker epochs for which its logs were last compared. Each gets one attempt, so that leadership cannot flap. */
+/**
+ * For each partition, the leader and the broker epochs with which its logs were last compared. Each combination gets one attempt,
+ * so that leadership cannot flap.
+ */
 export type Comparisons = ReadonlyMap<string, string>
 
 interface Replaced {
   /** The brokers that lost a leadership. */
   readonly brokerIds: readonly number[]
-  /** The request for the next round. */
+  /** The comparisons made so far, to pass to the next round. */
   readonly comparisons: Comparisons
 }
 
@@ -72,17 +75,17 @@ function deposeLeader(
   const ids = [...partition.isr, ...eligibleLeaderReplicas]
   const successor = findSuccessor(partition, { leader, ids }, rules, context)
   if (successor === undefined) {
-    // Replicas report their logs only while there is no leader.
+    // Leave the partition without a leader to start a comparison of logs, because replicas report their logs only then.
     const yields = ids.every((id) => !rules.mayLead(id) || yieldsToComparison(partition, id, rules, context))
     return yields && rules.mayLead(leader)
       ? changeOf(partition, { isr: [] }, { ...rules, mayLead: () => false })
       : null
   }
-  // A member that cannot fetch from the successor would block commits for the lag time.
+  // Drop the ISR members that cannot reach the successor. They would block commits for `replica.lag.time.max.ms`.
   const isr = partition.isr.includes(successor)
     ? partition.isr.filter((id) => reaches(id, successor, context))
     : []
   const change = changeOf(partition, { isr }, { ...rules, mayLead: (id) => id === successor })
-  // The smaller ISR can complete a reassignment that removes the successor.
+  // Discard the change if the successor does not end up as leader: the smaller ISR can complete a reassignment that removes it.
   return change?.leader === successor ? change : null
 }

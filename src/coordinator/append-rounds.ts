@@ -1,28 +1,29 @@
 /**
- * When shards append what was written to them: all together, in rounds. Every append of a shard costs a write, a sync and a
- * message to each follower, and the same there; what several append in one turn shares the messages, and what one is given by
- * several groups between two rounds is one append.
+ * Schedules the appends of all coordinator shards on a broker in shared rounds. Each append costs a write, a sync and a message
+ * to each follower, which then writes and syncs too. Shards that append in the same round share the messages, and all writes to
+ * one shard between two rounds become one append.
  *
- *   a write ─► at the end of its turn, while rounds are rare   ─► as soon as one more is allowed, when they come often
+ * While rounds are rare, a write is appended at the end of its event-loop turn. When they are frequent, it waits until the rate
+ * limit allows the next round.
  *
- * Rounds are counted over all shards of a broker, so that the cost of commits is bounded however many groups make them. Kafka's
- * new coordinator has each partition wait for itself (`group.coordinator.append.linger.ms`), which gathers nothing while
- * thousands of groups are spread over them.
+ * The limit applies to all shards together, so the cost of commits is bounded however many groups commit. Kafka's new coordinator
+ * lingers for each partition separately (`group.coordinator.append.linger.ms`), which batches nothing when thousands of groups
+ * are spread over the partitions.
  *
- * Invariant: a write waits for at most `ROUND_MS`; it does not wait at all after `BURST * ROUND_MS` without one.
+ * Invariant: a write waits for at most `ROUND_MS`. It does not wait at all after `BURST * ROUND_MS` without a write.
  */
 import type { Clock } from '../env/index.ts'
 
-/** One round in so many ms, over time. What a commit under load waits longer at most. */
+/** The average interval between rounds under load, in ms. It is also the longest extra wait of a commit. */
 export const ROUND_MS = 10
-/** Rounds that may follow each other at once. */
+/** The number of rounds that may run back to back before the rate limit applies. */
 export const BURST = 10
 
 export class AppendRounds {
   readonly #clock: Pick<Clock, 'after' | 'endOfTurn' | 'monotonicMs'>
   readonly #roundMs: number
   #waiting: (() => void)[] = []
-  /** Monotonic: when all rounds so far are paid for, one for each `ROUND_MS`. */
+  /** The rate limiter's state: the monotonic time at which all rounds so far would have ended if each took `ROUND_MS`. */
   #paidMs = -Infinity
 
   constructor(clock: Pick<Clock, 'after' | 'endOfTurn' | 'monotonicMs'>, roundMs: number = ROUND_MS) {
@@ -48,7 +49,7 @@ export class AppendRounds {
     try {
       while (index < waiting.length) waiting[index++]!()
     } finally {
-      // One that throws must not take the others with it.
+      // If an append threw, move the remaining appends to the next round, so that they are not lost.
       for (const append of waiting.slice(index)) this.join(append)
     }
   }

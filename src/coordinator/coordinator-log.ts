@@ -1,14 +1,14 @@
 /**
- * The port to the log of one shard: a partition of an internal topic, as its leader has it in one leader epoch. The broker
- * implements it over its replicas; tests over an array.
+ * The interface to one shard's log: a partition of an internal topic, on its leader, in one leader epoch. The broker implements
+ * it with a replica, and tests with an array.
  *
- * The holder of this port is the only writer of the partition in that epoch, because clients may not append
+ * The user of this interface is the only writer of the partition in that epoch, because clients may not append
  * to it (docs/development/faults.md X4). So the log always ends where the last append left it, unless
  * appended records were lost.
  */
 import type { ErrorName } from '../protocol/errors.ts'
 
-/** What became of a batch: its offsets, or why it is not in the log. */
+/** The result of an append: the batch's offsets, or the reason why it was rejected. */
 export type CoordinatorAppend =
   | { readonly kind: 'appended'; readonly baseOffset: number; readonly endOffset: number }
   | { readonly kind: 'rejected'; readonly error: ErrorName; readonly message: string }
@@ -40,36 +40,45 @@ export interface CoordinatorLog {
   /** Index of the partition. */
   readonly index: number
   readonly leaderEpoch: number
-  /** Whether this broker leads the partition in that very epoch, as far as it knows. Once false it stays so. */
+  /** Whether this broker still leads the partition in `leaderEpoch`, as far as it knows. Once false, it stays false. */
   readonly isLed: boolean
   readonly logStartOffset: number
   readonly logEndOffset: number
-  /** Offset after the last committed record. Says nothing about this epoch once `isLed` is false. */
+  /** The offset after the last committed record. Once `isLed` is false, it no longer shows whether this epoch's appends were committed. */
   readonly highWatermark: number
   /** Largest batch that the topic takes, in bytes. */
   readonly batchBytesMax: number
 
-  /** The newest leadership check that is confirmed: no later leader had committed anything when it started. */
+  /**
+   * The number of the newest confirmed leadership check. Confirmed means that no later leader had committed anything when the
+   * check started.
+   */
   readonly confirmedCheck: number
   /** Whether a check can succeed although the log is below min.insync.replicas. Default: no. */
   readonly canConfirm?: boolean
-  /** Set while too few replicas are in sync to commit the last records: those below it are safe, and no later one was acknowledged. */
+  /**
+   * Set while too few replicas are in sync to commit the newest records. The records below this offset are safe, and no later
+   * record was acknowledged.
+   */
   readonly stalledEndOffset?: number | null
 
   /** Starts a leadership check, which appends nothing, and returns its number: above 0, and rising. */
   checkLeadership(): number
   /** Why an append would be refused now, or null. */
   findAppendFault(): ErrorName | null
-  /** Appends one batch in this turn; the bytes are handed over. */
+  /** Appends one batch synchronously. The log takes ownership of the bytes. */
   append(batch: Uint8Array): CoordinatorAppend
   appendMarker(marker: TransactionMarker): CoordinatorAppend
   /**
-   * Reads up to the end of the log, what is not committed included. At least one batch, however large, if there is one.
+   * Reads up to the end of the log, including uncommitted records. Returns at least one batch if there is one, however large.
    *
    * @throws {Error} when the log cannot be read, or no longer begins at or before `startOffset`.
    */
   read(startOffset: number, bytesMax: number): CoordinatorSlice | Promise<CoordinatorSlice>
-  /** Calls `watcher` when the high watermark or `confirmedCheck` moved, leadership changed, or something appended was lost. One at a time. */
+  /**
+   * Calls `watcher` when the high watermark or `confirmedCheck` moves, leadership changes, or appended records are lost. Only one
+   * watcher can be registered at a time.
+   */
   watch(watcher: () => void): void
   unwatch(): void
 }

@@ -1,12 +1,12 @@
 /**
- * Deadlines of many members on one timer. A heartbeat only writes a number down: the heap is put right when the old deadline
- * comes up, and the timer is moved only when the earliest deadline is one that came earlier than all others.
+ * Tracks the deadlines of many group members with one timer. A heartbeat only stores the new deadline. The heap is reordered when
+ * the old deadline expires, and the timer is reset only when a new deadline is earlier than all others.
  *
- * Costs: a later deadline O(1); a new, an earlier or a dropped one O(log n); one timer for all.
+ * Costs: O(1) to postpone a deadline; O(log n) to add, advance or drop one.
  *
  * Invariants:
- * - A key has one node at most, so the queue is as large as the set of keys, whatever clients do.
- * - `heapMs <= atMs` for every node, and the heap is ordered by `heapMs`: nothing comes up too late.
+ * - A key has at most one node, so the queue is never larger than the set of keys, whatever clients do.
+ * - `heapMs <= atMs` for every node, and the heap is ordered by `heapMs`, so no deadline fires late.
  * - A node is at `heap[node.index]`.
  */
 import type { Cancel, Clock } from '../env/index.ts'
@@ -15,7 +15,7 @@ interface Node {
   readonly key: string
   /** The deadline, monotonic ms. */
   atMs: number
-  /** What the heap knows of it. */
+  /** The deadline by which the heap is ordered. It is earlier than `atMs` after the deadline was postponed. */
   heapMs: number
   index: number
 }
@@ -27,7 +27,7 @@ export class DeadlineQueue {
   readonly #heap: Node[] = []
   #timer: { readonly atMs: number; readonly cancel: Cancel } | null = null
 
-  /** @param onDue - Gets each key whose deadline came, which is no longer in the queue then; may set and drop keys. */
+  /** @param onDue - Called with each key whose deadline has passed, after the key has left the queue. It may set and drop keys. */
   constructor(clock: Pick<Clock, 'monotonicMs' | 'after'>, onDue: (key: string) => void) {
     this.#clock = clock
     this.#onDue = onDue
@@ -74,7 +74,7 @@ export class DeadlineQueue {
     this.#timer = null
   }
 
-  /** Sees to it that the timer comes no later than the first deadline. It may come earlier, and be moved then. */
+  /** Ensures that the timer fires no later than the first deadline. If it fires earlier, it is simply set again. */
   #arm(): void {
     const first = this.#heap[0]
     if (first === undefined) return

@@ -1,46 +1,49 @@
 /**
- * What operators may set about groups. Each field names Kafka's setting and has its default, but for the sizes of groups,
- * which Kafka leaves unbounded.
+ * The group settings that operators can change. Each field names Kafka's setting and has Kafka's default, except for the group
+ * sizes, which Kafka leaves unlimited.
  */
 
 export interface GroupConfig {
-  /** `group.min.session.timeout.ms`: shortest session of a classic member. */
+  /** `group.min.session.timeout.ms`: the shortest session timeout of a classic member. */
   readonly sessionTimeoutMsMin: number
-  /** `group.max.session.timeout.ms`: longest session of a classic member. */
+  /** `group.max.session.timeout.ms`: the longest session timeout of a classic member. */
   readonly sessionTimeoutMsMax: number
   /** `group.initial.rebalance.delay.ms`: how long the first rebalance of an empty classic group waits for more members. */
   readonly initialRebalanceDelayMs: number
-  /** `group.max.size`: members of a classic group. */
+  /** `group.max.size`: the most members of a classic group. */
   readonly groupSizeMax: number
-  /** `group.consumer.session.timeout.ms`: session of a member of the consumer protocol. */
+  /** `group.consumer.session.timeout.ms`: the session timeout of a member that uses the consumer protocol. */
   readonly consumerSessionTimeoutMs: number
-  /** `group.consumer.heartbeat.interval.ms`: how often such a member is told to send heartbeats. */
+  /** `group.consumer.heartbeat.interval.ms`: the heartbeat interval of a member that uses the consumer protocol. */
   readonly consumerHeartbeatIntervalMs: number
-  /** `group.consumer.max.size`: members of a group of the consumer protocol. */
+  /** `group.consumer.max.size`: the most members of a group that uses the consumer protocol. */
   readonly consumerGroupSizeMax: number
   /** `group.consumer.assignors`: names of the assignors on offer; the first is the default. Never empty. */
   readonly consumerAssignors: readonly string[]
-  /** `group.consumer.migration.policy`: which way groups may go between the protocols while members are online. */
+  /**
+   * `group.consumer.migration.policy`: the directions in which a group with live members may switch between the classic and
+   * consumer protocols.
+   */
   readonly consumerMigrationPolicy: ConsumerMigrationPolicy
-  /** `group.consumer.regex.refresh.interval.ms`: how old the topics matched by a regular expression may get. */
+  /** `group.consumer.regex.refresh.interval.ms`: how often the topics that match a regular expression are looked up again. */
   readonly consumerRegexRefreshMs: number
-  /** `group.share.session.timeout.ms`: session of a share group member. */
+  /** `group.share.session.timeout.ms`: the session timeout of a share group member. */
   readonly shareSessionTimeoutMs: number
-  /** `group.share.heartbeat.interval.ms`: heartbeat interval of such a member. */
+  /** `group.share.heartbeat.interval.ms`: the heartbeat interval of a share group member. */
   readonly shareHeartbeatIntervalMs: number
-  /** `group.share.max.size`: members of a share group. */
+  /** `group.share.max.size`: the most members of a share group. */
   readonly shareGroupSizeMax: number
-  /** `offset.metadata.max.bytes`: what a client may attach to a committed offset. */
+  /** `offset.metadata.max.bytes`: the size limit for the metadata that a client attaches to a committed offset. */
   readonly offsetMetadataBytesMax: number
   /** `offsets.retention.minutes`, in ms: how long the offsets of a group without members are kept. */
   readonly offsetsRetentionMs: number
-  /** `offsets.retention.check.interval.ms`: how often that is looked at. */
+  /** `offsets.retention.check.interval.ms`: how often the coordinator checks for expired offsets. */
   readonly offsetsRetentionCheckMs: number
 }
 
 /**
- * `upgrade`: a classic group becomes one of the consumer protocol when a member of that joins. `downgrade`: the other way, when
- * the last such member is gone. `bidirectional`: both. `disabled`: a group has to be empty once to change its protocol.
+ * `upgrade`: a classic group switches to the consumer protocol when a member that uses it joins. `downgrade`: it switches back
+ * when the last such member leaves. `bidirectional`: both. `disabled`: a group must be empty to change its protocol.
  */
 export type ConsumerMigrationPolicy = (typeof MIGRATION_POLICIES)[number]
 

@@ -6,7 +6,7 @@ import { joinBytes } from '../bytes/join-bytes.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import type { Message } from '../protocol/schema/fields.ts'
 
-/** Encodes a key behind its record type, or a value behind its version. */
+/** Encodes a key prefixed with its record type, or a value prefixed with its version. */
 export function encodePrefixed(prefix: number, schema: Message, version: number, body: unknown): Uint8Array {
   const writer = new ByteWriter()
   // Clients may commit any int64 as an offset.

@@ -1,6 +1,6 @@
 /**
- * Makes the reads of one shard linearizable. A shard's state can be wrong in two ways: it runs ahead of the commit, and a
- * deposed leader that has not heard of its successor lacks the successor's writes. A read therefore waits until
+ * Makes the reads of one shard linearizable. A shard's state can be wrong in two ways: it can include uncommitted writes, and on
+ * a replaced leader that does not know of its successor, it lacks the successor's writes. A read therefore waits until
  *
  * 1. the high watermark has passed everything that the state held, and
  * 2. the followers have confirmed, after the read began, that this broker leads. A batch that is appended later proves that
@@ -15,13 +15,13 @@ import type { ErrorName } from '../protocol/errors.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
 import { CoordinatorFailure } from './shard-context.ts'
 
-/** The check of a read whose proof is the commit of a later batch. */
+/** The check number of a read that needs no leadership check, because the commit of a later batch proves the leadership. */
 const NO_CHECK = 0
 
 interface WaitingRead {
   readonly endOffset: number
   readonly check: number
-  /** Monotonic ms. Ascending along the queue. */
+  /** The read's deadline on the monotonic clock. Deadlines ascend along the queue. */
   readonly deadlineMs: number
   readonly resolve: () => void
   readonly reject: (failure: CoordinatorFailure) => void
@@ -49,7 +49,8 @@ export class ReadBarrier {
     const log = this.#log
     const check = endOffset > log.logEndOffset ? NO_CHECK : log.checkLeadership()
     if (log.highWatermark >= endOffset && log.confirmedCheck >= check) return undefined
-    // Below min.insync.replicas nothing commits, and a replica outside the ISR may lead already.
+    // Fail at once below min.insync.replicas unless a leadership check is enough: nothing commits then, and a replica outside the
+    // ISR may already lead.
     const needsOnlyCheck = log.highWatermark >= endOffset && log.canConfirm === true
     if (!needsOnlyCheck && log.findAppendFault() === 'NOT_ENOUGH_REPLICAS')
       throw this.#failure('COORDINATOR_NOT_AVAILABLE')
@@ -60,7 +61,7 @@ export class ReadBarrier {
     })
   }
 
-  /** Resolves the reads that are confirmed. Call it only while the log is led and holds all that was appended. */
+  /** Resolves the reads that are confirmed. Call it only while this broker leads the log and no appended record has been lost. */
   release(): void {
     if (this.#waiting.count === 0) return
     const { highWatermark, confirmedCheck } = this.#log

@@ -1,20 +1,21 @@
 /**
- * The time by which committed offsets and transactional ids expire. What a step of the wall clock has expired is lost permanently
- * (faults.md F-CLK, CG-5), so a step in either direction may only keep state longer.
+ * The clock by which committed offsets and transactional IDs expire. State that expires because the wall clock jumps is lost
+ * permanently (faults.md F-CLK, CG-5), so a jump in either direction may only keep state longer.
  *
- * While the shard is loaded there are two clocks: the wall clock, and its value at the load plus the monotonic time since. State
- * is stamped by the later of the two and judged by the earlier.
+ * A loaded shard has two clocks: the wall clock, and the wall time at the load plus the monotonic time since. New state is
+ * stamped with the later of the two, and expiry is checked against the earlier.
  *
- * At the load nothing shows whether this clock, or the one that stamped the state, is right: a restart ten days later and one
- * with the clock ten days ahead look the same. Loaded state is certainly old only after a whole retention period of monotonic
- * time. Until then, nothing expires on the first day. State that seemed expired at the load, although the previous leader had kept
- * it, stays for the whole period, unless it seems several periods old: a shard that moves often must still drop state.
+ * At the load, nothing shows whether this clock or the one that stamped the state is right: a restart ten days later looks the
+ * same as a restart with the clock ten days ahead. Loaded state is certainly old only after a whole retention period of monotonic
+ * time. Within that period, nothing expires on the first day. State that already seemed expired at the load, although the
+ * previous leader had kept it, stays for the whole period. The exception is state that seems several periods old, because a shard
+ * that moves often must still drop state.
  */
 import type { Clock } from '../env/index.ts'
 
-/** Time for an operator to correct a clock, in ms. */
+/** How long nothing expires after a load, in ms. It gives an operator time to correct a wrong clock. */
 const CORRECTION_MS = 86_400_000
-/** Retention periods that are added for state that seemed expired at the load. */
+/** The number of extra retention periods for state that already seemed expired at the load. */
 const MARGIN_PERIODS = 3
 
 export class RetentionClock {
@@ -28,12 +29,12 @@ export class RetentionClock {
     this.#startMonotonicMs = clock.monotonicMs()
   }
 
-  /** For what is written now: ms since the Unix epoch, a whole number. */
+  /** The timestamp for state that is written now, in whole ms since the Unix epoch. */
   stampMs(): number {
     return Math.max(this.#clock.wallTimeMs(), this.#steadyMs())
   }
 
-  /** For judging what was written: ms since the Unix epoch, a whole number. */
+  /** The current time for deciding whether state has expired, in whole ms since the Unix epoch. */
   judgeMs(): number {
     return Math.min(this.#clock.wallTimeMs(), this.#steadyMs())
   }

@@ -1,5 +1,6 @@
 /**
- * The shards that this broker leads. A shard is the state machine of one partition of an internal topic, in one leader epoch.
+ * Loads and runs the coordinator shards that this broker leads. A shard is the state machine of one partition of an internal
+ * topic, in one leader epoch.
  * A coordinator supplies its record type `R`, a codec for it and the state machine `S`; the runtime knows nothing of groups.
  *
  *   lead ─► waits for its turn ─► loading ──► ready ──► ended: resigned, a later epoch, something appended was lost
@@ -28,11 +29,11 @@ import { findReadOnlyEnd, ShardWriter } from './shard-writer.ts'
 
 /** The interface that the runtime requires of a state machine. */
 export interface Shard<R> {
-  /** The only way in which the state changes: by a record of the log, or one that is about to be in it. */
+  /** Applies a record that is in the log, or is about to be appended. This is the only way in which the state changes. */
   replay(record: R): void
-  /** Absent if the log takes no part in transactions. */
+  /** Replays transactional writes. Absent if the log never has any. */
   readonly transactions?: TransactionReplay<R>
-  /** The log was replayed to its end: what is not in it, such as timers, begins now. */
+  /** Called when the log has been replayed to its end. The shard then starts whatever is not in the log, such as timers. */
   loaded(): void
   /** Fails all waiting requests, and cancels all timers. Called once; nothing is called afterwards. */
   close(error: ErrorName): void
@@ -42,7 +43,7 @@ export interface RuntimeOptions<R, S extends Shard<R>> {
   /** Name of the internal topic, for log lines. */
   readonly topic: string
   readonly codec: RecordCodec<R>
-  /** Makes an empty state. `write` and `read` are refused until it is loaded. */
+  /** Creates a shard with an empty state. `write` and `read` fail until the shard is loaded. */
   readonly createShard: (index: number, write: ShardWrite<R>, leaderEpoch: number, read: ShardRead) => S
   /** The average pause between appends under load (append-rounds.ts). */
   readonly roundMs?: number
@@ -55,23 +56,26 @@ export interface RuntimeOptions<R, S extends Shard<R>> {
 /** Why no shard can serve a request. */
 export type NoShard = 'NOT_COORDINATOR' | 'COORDINATOR_LOAD_IN_PROGRESS'
 
-/** Pieces of that many loads are in memory at a time (shard-loader.ts), and the disk is left to others, too. */
+/**
+ * The most shards that load concurrently. It limits the memory for their reads (shard-loader.ts), and leaves disk bandwidth for
+ * other work.
+ */
 export const LOADS_MAX = 4
 
 /** Pauses between attempts to load, in ms. */
 const LOAD_BACKOFF: BackoffOptions = { initialMs: 100, maxMs: 5_000 }
 
-/** A shard that was ready for this long, in ms, has got over what it failed by before. */
+/** A shard that has been ready for this long, in ms, counts as recovered, and its failure count is reset. */
 const SOUND_AFTER_MS = 30_000
 
-/** A shard that is led here, as far as it has come. */
+/** A shard that this broker leads, with its loading state. */
 interface Led<R, S extends Shard<R>> {
   readonly log: CoordinatorLog
   state:
     | { readonly kind: 'waiting'; readonly cancel: Cancel }
     | { readonly kind: 'loading'; readonly giveUp: AbortController; readonly shard: S }
     | { readonly kind: 'ready'; readonly writer: ShardWriter<R>; readonly shard: S; readonly sinceMs: number }
-  /** Failures in a row, of loads and of shards that were ready for a moment. */
+  /** The number of consecutive failures, counting failed loads and shards that ended soon after loading. */
   failureCount: number
 }
 
@@ -96,14 +100,14 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     this.#options = options
   }
 
-  /** Shards led here that are not loaded yet. */
+  /** The number of shards that this broker leads and that are not loaded yet. */
   get loadingCount(): number {
     let count = 0
     for (const { log, state } of this.#led.values()) if (state.kind !== 'ready' && log.isLed) count++
     return count
   }
 
-  /** Takes over a shard in the epoch of `log`. One of an earlier epoch ends. */
+  /** Starts to lead a shard in the epoch of `log`. The partition's shard of an earlier epoch is unloaded. */
   lead(log: CoordinatorLog): void {
     this.resign(log.index)
     const led: Led<R, S> = { log, state: { kind: 'waiting', cancel: () => undefined }, failureCount: 0 }
@@ -136,12 +140,12 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     for (const index of [...this.#led.keys()]) this.resign(index)
   }
 
-  /** Every shard that is led here, loaded or not. */
+  /** Every shard that this broker leads, loaded or not. */
   led(): IterableIterator<{ readonly log: CoordinatorLog }> {
     return this.#led.values()
   }
 
-  /** The log in which a shard is led here, loaded or not. */
+  /** The log of a shard that this broker leads, loaded or not. */
   findLog(index: number): CoordinatorLog | undefined {
     return this.#led.get(index)?.log
   }
@@ -164,7 +168,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     else void this.#load(led)
   }
 
-  /** Never rejects. */
+  /** Loads a shard and makes it ready. Never rejects. */
   async #load(led: Led<R, S>): Promise<void> {
     const { clock, logger } = this.#ports
     const { log } = led
@@ -192,7 +196,8 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
         endOffset: readOnlyEnd ?? log.logEndOffset,
         signal: giveUp.signal,
       })
-      // A microtask has passed since; what the log has done in it, the writer finds out.
+      // Check again for an abort, because a microtask has passed since the load ended. The writer detects any change of the log
+      // in that time.
       giveUp.signal.throwIfAborted()
       const ms = Math.round(clock.monotonicMs() - startedMs)
       this.#ready(led, shard, endOffset, readOnlyEnd !== null)
@@ -234,7 +239,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
 
   #failed(led: Led<R, S>, error: Error): void {
     const { index: partition, leaderEpoch, isLed } = led.log
-    // The new leader loads the shard. A call of `lead` or `resign` will report the change here.
+    // Do not retry if leadership has moved. A call of `lead` or `resign` will follow, and the new leader loads the shard.
     if (!isLed) return
     led.failureCount++
     this.#ports.logger.error('Cannot load a coordinator shard; retrying', {
@@ -248,7 +253,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     this.#pause(led)
   }
 
-  /** The writer of a shard has ended: its state is not that of the log any more. */
+  /** Handles the end of a shard's writer, after which the shard's state no longer matches the log. */
   #ended(led: Led<R, S>, shard: S, reason: string): void {
     const { index: partition, leaderEpoch, isLed } = led.log
     this.#ports.logger.warn('Coordinator shard stopped', {

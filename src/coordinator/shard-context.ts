@@ -1,7 +1,6 @@
 /**
- * What the state machine of one shard may use: one partition of an internal topic, in one leader epoch. The
- * runtime of the partition's leader provides it (runtime.ts); a new leader epoch has a new shard with a new
- * context.
+ * The context that the state machine of one shard may use. A shard is one partition of an internal topic, in one leader epoch.
+ * The runtime on the partition's leader provides the context (runtime.ts); a new leader epoch has a new shard with a new context.
  *
  * Invariant (faults.md G4, G5): a response that reveals state, or confirms a change, is sent only after a
  * `write` has resolved. That `write` must have begun when the state was read, or later. A response that only
@@ -24,8 +23,8 @@ import type { ConfirmExpiry } from '../base/expiry.ts'
 export type ShardWrite<R> = (records: readonly R[], transaction?: TransactionalWrite) => Promise<void>
 
 /**
- * The read barrier. Take the result from the state, call this in the same turn, and respond when it resolves: the result is
- * then committed, and no other leader had acknowledged a write when it was taken. It appends nothing.
+ * The read barrier. Take the result from the state, call this function in the same event-loop turn, and respond when it resolves.
+ * The result is then committed, and no other leader had acknowledged a write when it was taken. It appends nothing.
  *
  * @throws {CoordinatorFailure} (as a rejection) if leadership cannot be confirmed.
  */
@@ -46,13 +45,13 @@ export interface ShardContext<R, Config> {
   readonly random: Random
   readonly logger: Logger
   readonly config: Config
-  /** The committed cluster as this broker knows it now. */
+  /** Returns this broker's current committed metadata. */
   readonly image: () => ClusterImage
-  /** Most bytes that one `write` may take (batch-size.ts), as the topic is set now. */
+  /** Returns the most bytes that one `write` may take (batch-size.ts), under the topic's current settings. */
   readonly batchBytesMax: () => number
   readonly write: ShardWrite<R>
   readonly read: ShardRead
-  /** Asks a second broker before state expires, and never rejects. Absent: the shard decides alone. */
+  /** Consults a second broker before state expires, and never rejects. If omitted, the shard decides alone. */
   readonly confirmExpiry?: () => Promise<ConfirmExpiry>
 }
 

@@ -1,14 +1,15 @@
 /**
- * Loads a shard: replays the log of its partition, from the start to the end that it has now, in bounded
- * pieces and lets other work run between them.
+ * Loads a shard by replaying its partition's log from the start to the current end. It reads pieces of limited size, and lets
+ * other work run between them.
  *
  * Invariants (docs/development/faults.md G6, CG-1):
- * - It is done only when the state has every record below the end of the log at the election, committed or not yet: this
- *   broker leads, so they are there to stay. Anything else is a failure, and a state that failed to load serves no request. Only
- *   a read-only shard (shard-writer.ts) stops earlier.
- * - Nothing of the state holds on to what was read: values are copied out of the pieces.
- * - No record is skipped. A state without one could return a stale offset, and its writes would let compaction remove the
- *   newer record. So an unknown record fails the load, as do transactional and control batches in a log that has no use for them.
+ * - A load succeeds only when the state has every record that the log had at the election, committed or not. This broker is the
+ *   leader, so those records will not be truncated. A state that failed to load serves no request. Only a read-only shard
+ *   (shard-writer.ts) stops earlier.
+ * - The state keeps no reference to the read buffers: values are copied out of them.
+ * - No record is skipped. A state that lacked one could return a stale offset, and its writes would let compaction remove the
+ *   newer record. So an unknown record fails the load, as do transactional and control batches in a log that does not use
+ *   transactions.
  */
 import { sleep } from '../base/wait.ts'
 import { joinBytes } from '../bytes/join-bytes.ts'
@@ -28,7 +29,7 @@ import type { CoordinatorLog } from './coordinator-log.ts'
 import type { RecordCodec } from './record-codec.ts'
 import type { TransactionReplay } from './shard-context.ts'
 
-/** Bytes that are read and replayed at a time: some 5,000 records, a few ms of work. */
+/** The bytes that are read and replayed at a time: about 5,000 records, or a few ms of work. */
 export const LOAD_PIECE_BYTES = 524_288
 
 const UPGRADE_ADVICE = 'Upgrade this broker to the version that wrote it.'
@@ -37,7 +38,7 @@ export interface LoadOptions<R> {
   readonly codec: RecordCodec<R>
   readonly replay: (record: R) => void
   readonly transactions?: TransactionReplay<R> | undefined
-  /** The start of a batch. Default: the log end offset. */
+  /** The offset at which to stop, which must be the start of a batch. Default: the log end offset. */
   readonly endOffset?: number
   /** Aborts the load when its result is no longer needed. */
   readonly signal: AbortSignal
@@ -116,7 +117,7 @@ function replayTransactional<R>(
     const replay = (record: R): void => transactions.record(record, producerId)
     return replayBatch(batch, codecs, startOffset, { ...options, replay })
   }
-  // Compaction empties a marker once the records of its transaction are gone.
+  // A control batch may be empty: compaction removes its marker once the records of its transaction are gone.
   const marker = readControlRecord(batch)
   if (marker === null) return 0
   if (marker.type !== CONTROL_TYPES.COMMIT && marker.type !== CONTROL_TYPES.ABORT)

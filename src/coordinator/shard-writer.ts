@@ -1,19 +1,20 @@
 /**
- * Writes of one shard in one leader epoch: into its log, into its state, and acknowledged when committed.
+ * Performs the writes of one shard in one leader epoch. A write is applied to the state, appended to the log, and acknowledged
+ * once committed.
  *
- *   write ─► refused? ─► state (replay) ─► open batch ── next round ──► log ── high watermark ──► resolved
+ *   write ─► rejected? ─► state (replay) ─► open batch ── next round ──► log ── high watermark ──► resolved
  *
- * Group commit: the writes between two rounds (append-rounds.ts) become one batch, which is in the log whole or not at all. So
- * a thousand members that commit in one turn cost one append and one round of replication.
+ * Group commit: the writes between two rounds (append-rounds.ts) become one batch, which is appended atomically. So a thousand
+ * members that commit in one event-loop turn cost one append and one round of replication.
  *
  * Invariants (docs/development/faults.md G4, G5, CG-2):
- * - The state is the fold of the log and of the open batch. Should the batch not come into the log, or what was appended be
- *   undone (full disk), then the state is wrong: the writer ends, and the shard with it.
- * - What is refused is not replayed.
+ * - The state is the replay of the log and of the open batch. If the batch cannot be appended, or an append is rolled back (full
+ *   disk), the state is wrong, so the writer and its shard end.
+ * - A rejected write is not replayed.
  * - A write resolves only when the high watermark has passed it while this broker leads in the epoch of the append.
- * - Writes resolve in the order in which they were made, those without records too.
- * - A write with records that is not known to be committed in time ends the shard: its outcome is unknown,
- *   and the next shard learns it from the log.
+ * - Writes resolve in the order in which they were made, including writes without records.
+ * - A write with records that is not known to be committed in time ends the shard: its outcome is unknown, and the next shard
+ *   learns it from the log.
  * - A read-only shard holds exactly the records below the log's `stalledEndOffset`, and ends when that changes.
  */
 import { assert, broken } from '../base/assert.ts'
@@ -32,8 +33,8 @@ import type { TransactionalWrite, TransactionReplay } from './shard-context.ts'
 import { writeFailure } from './write-failure.ts'
 
 /**
- * Bytes of one shard that may be written and not committed. What comes on top is refused with COORDINATOR_NOT_AVAILABLE, and
- * clients come back: as much as 100,000 commits, and two of the largest batches.
+ * The most uncommitted bytes in one shard: enough for 100,000 offset commits, or two of the largest batches. Further writes get
+ * COORDINATOR_NOT_AVAILABLE, which clients retry.
  */
 export const UNCOMMITTED_BYTES_MAX = 16_777_216
 
@@ -45,33 +46,33 @@ const BUILDER_BYTES = 1024
 
 export interface ShardWriterOptions<R> {
   readonly codec: RecordCodec<R>
-  /** The state has every record below it, and no other. */
+  /** The offset up to which the state was loaded. The state has exactly the records below it. */
   readonly endOffset: number
-  /** `endOffset` is the log's `stalledEndOffset`. */
+  /** Whether the shard only serves reads. `endOffset` is then the log's `stalledEndOffset`. */
   readonly isReadOnly?: boolean
-  /** Whether a read ends the shard if a read-only one could serve it and this one cannot. */
+  /** Whether a read that this shard cannot serve ends the shard, if it could be reloaded as a read-only shard that can. */
   readonly readsWhileStalled?: boolean | undefined
   /** How long a write may take to be committed, in ms. */
   readonly timeoutMs: number
   /** Applies a record to the state. */
   readonly replay: (record: R) => void
   readonly transactions?: TransactionReplay<R> | undefined
-  /** Called once, in the turn in which it happens, when the shard must end. */
+  /** Called once, synchronously, when the shard must end. */
   readonly onEnd: (reason: string) => void
 }
 
 interface Waiter {
-  /** What the high watermark must reach. Ascending along the queue. */
+  /** The offset that the high watermark must reach. These offsets ascend along the queue. */
   readonly endOffset: number
-  /** Monotonic ms. Ascending along the queue. */
+  /** The write's deadline on the monotonic clock. Deadlines ascend along the queue. */
   readonly deadlineMs: number
-  /** Whether it has records of its own. */
+  /** Whether the write has records, as opposed to only waiting for earlier writes. */
   readonly hasRecords: boolean
   readonly resolve: () => void
   readonly reject: (failure: CoordinatorFailure) => void
 }
 
-/** The end offset of a read-only shard, if only such a shard can serve reads. */
+/** Returns the end offset for a read-only shard if the log cannot commit but can still confirm its leadership. Otherwise null. */
 export function findReadOnlyEnd(log: CoordinatorLog): number | null {
   const endOffset = log.stalledEndOffset ?? null
   return endOffset !== null && log.canConfirm === true ? endOffset : null
@@ -84,13 +85,13 @@ export class ShardWriter<R> {
   readonly #options: ShardWriterOptions<R>
   readonly #waiters = new Deque<Waiter>()
   readonly #reads: ReadBarrier
-  /** Appended and not committed. */
+  /** The batches that are appended but not yet committed. */
   readonly #batches = new Deque<{ readonly endOffset: number; readonly bytes: number }>()
   #batchBytes = 0
   readonly #open = new BatchBuilder(BUILDER_BYTES)
-  /** Wall clock, ms; of the open batch. */
+  /** The timestamp of the open batch, in wall-clock ms. */
   #openTimestamp = 0
-  /** Where the log must end, or something was lost. Invariant: without the open batch. */
+  /** The expected log end offset, excluding the open batch. Any other log end means that appended records were lost. */
   #appendedEndOffset: number
   /**
    * Whether an append is on the stack. A log in memory may commit a batch before the append has returned its
@@ -101,7 +102,7 @@ export class ShardWriter<R> {
   /** The error that every later write gets. It is set once. */
   #ended: ErrorName | null = null
 
-  /** @param ports - `rounds`: those of all shards of the broker. */
+  /** @param ports - `rounds` is shared by all shards of the broker. */
   constructor(
     { clock, rounds }: { readonly clock: Clock; readonly rounds: AppendRounds },
     log: CoordinatorLog,
@@ -142,7 +143,7 @@ export class ShardWriter<R> {
     await this.#reads.pass(isReadOnly === true ? 0 : this.#appendedEndOffset + this.#open.recordCount)
   }
 
-  /** Ends all reads and writes with an error; what is open is dropped. */
+  /** Fails all waiting reads and writes with an error, and drops the open batch. */
   close(error: ErrorName): void {
     if (this.#ended !== null) return
     this.#ended = error
@@ -191,7 +192,10 @@ export class ShardWriter<R> {
     })
   }
 
-  /** Appends a batch of its own, at once. The log may fence the producer, so the replay comes after the append. */
+  /**
+   * Appends a transactional write at once, as a separate batch. The replay follows the append, because the log may reject a
+   * fenced producer.
+   */
   #appendTransactional(records: readonly R[], write: TransactionalWrite): void {
     const { transactions } = this.#options
     assert(transactions !== undefined, 'A shard that writes in transactions must replay them')
@@ -215,7 +219,7 @@ export class ShardWriter<R> {
     if (this.#hasEnded()) throw this.#failure('NOT_COORDINATOR')
   }
 
-  /** A record that its own state does not take is a defect; the batch it is in must not come into the log. */
+  /** Applies records to the state. A failure is a bug and ends the shard, so that the batch with the bad record never reaches the log. */
   #replay(apply: () => void): void {
     try {
       apply()
@@ -252,7 +256,7 @@ export class ShardWriter<R> {
     return result
   }
 
-  /** Waits until all that was written so far is committed. */
+  /** Waits until all writes so far are committed. */
   #committed(hasRecords: boolean): Promise<void> | undefined {
     const endOffset = this.#appendedEndOffset + this.#open.recordCount
     if (this.#waiters.count === 0 && this.#log.highWatermark >= endOffset) return undefined
@@ -263,7 +267,7 @@ export class ShardWriter<R> {
     })
   }
 
-  /** Takes note of what happened to the log. */
+  /** Checks the log for changes: resolves the committed writes and reads, or ends the shard if leadership or records were lost. */
   #look(): void {
     if (this.#ended !== null || this.#isAppending) return
     const { isLed, logEndOffset, highWatermark } = this.#log

@@ -1,4 +1,4 @@
-/** What the brokers report about the memory for IDs, and about keys in the wrong partitions. */
+/** Health findings and notes from the brokers' reports about deduplication memory and about keys in the wrong partitions. */
 import { groupBy } from '../base/group-by.ts'
 import type { LogDirDescription } from '../client.ts'
 import type { Finding } from './finding.ts'

@@ -44,14 +44,14 @@ import { statusOf } from './finding.ts'
 export interface HealthFacts {
   readonly cluster: ClusterDescription
   readonly topics: readonly TopicDescription[]
-  /** By topic. No finding or note rests on the minimum of a topic that is absent. */
+  /** Each topic's `min.insync.replicas`. For a topic that is absent, no finding or note depends on this setting. */
   readonly minInsyncReplicas: ReadonlyMap<string, number>
   /** Null: no quorum leader responded. Undefined: not known, or not permitted. */
   readonly quorum: QuorumDescription | null | undefined
   readonly reassignments: readonly Reassignment[]
   /** The balancer's moves in progress. Their new replicas do not raise the minimum ISR. */
   readonly balancerMoves?: readonly TopicPartition[] | undefined
-  /** Of the brokers that responded. */
+  /** The log directories of the brokers that responded. */
   readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
     Partial<
       Pick<
@@ -67,19 +67,19 @@ export interface HealthFacts {
         | 'fullBudgets'
       >
     >)[]
-  /** At least `SPACE_CONFIGS`. Without them, the advice for a full disk covers the usual policies. */
+  /** The topics' configs, including at least `SPACE_CONFIGS`. Without them, the advice for a full disk is generic. */
   readonly topicConfigs?: TopicConfigs | undefined
   /** Brokers that report a stalled or failed disk. */
   readonly stalledIds?: readonly number[]
   /** Brokers that did not respond to the caller. */
   readonly unresponsiveIds?: readonly number[]
-  /** Absent if the brokers could not report them. */
+  /** The stuck transactions. Absent if the brokers could not report them. */
   readonly stuckTransactions?: readonly StuckTransaction[] | undefined
-  /** Absent if the brokers could not report them. */
+  /** The queues. Absent if the brokers could not report them. */
   readonly queues?: readonly QueueDescription[] | undefined
-  /** Wall clock, for the age of a queue's losses. */
+  /** The current wall-clock time, used to compute the age of a queue's lost jobs. */
   readonly nowMs?: number
-  /** Absent if they could not be read. */
+  /** The mirrors' statuses. Absent if they could not be read. */
   readonly mirrors?: MirrorFacts | undefined
 }
 
@@ -89,23 +89,23 @@ export interface Health {
   readonly liveBrokerCount: number
   readonly partitionCount: number
   readonly movingCount: number
-  /** The worst first. */
+  /** The findings, most severe first. */
   readonly findings: readonly Finding[]
   /** Risks that do not change the status. */
   readonly notes: readonly Omit<Finding, 'status' | 'name'>[]
 }
 
-/** A voter is unresponsive after this long without a fetch; several are due in that time. */
+/** A voter counts as unresponsive after this long without a fetch. A working voter fetches several times in that period. */
 const VOTER_UNRESPONSIVE_MS = 5000
-/** A disk with less is full: a batch of the default maximum size does not fit. */
+/** A disk with less free space counts as full, because a batch of the default maximum size does not fit. */
 const USABLE_BYTES_MIN = 1024 * 1024
-/** Partitions that a message names. */
+/** The most partitions that a message lists by name. */
 const NAMED_MAX = 4
 
 interface Placed extends PartitionDescription {
   readonly name: string
   readonly topic: string
-  /** What acks=all needs of this partition: never more than it has replicas (KIP-966). */
+  /** The ISR size that acks=all needs for this partition, capped at its number of replicas (KIP-966). */
   readonly minInsyncReplicas: number
   /** Replicas that a reassignment is adding: they do not count as missing. */
   readonly adding: readonly number[]
@@ -202,7 +202,7 @@ function lowMinIsr(partitions: readonly Placed[]): Health['notes'] {
 
 function cappedMinIsr(partitions: readonly Placed[], facts: HealthFacts): Health['notes'] {
   const found = partitions.filter(({ topic, replicas, hasUnacceptedLoss }) => {
-    if (hasUnacceptedLoss === true) return false // New replicas would copy the loss.
+    if (hasUnacceptedLoss === true) return false // Do not advise adding replicas, which would copy the lost log.
     const configured = facts.minInsyncReplicas.get(topic) ?? 1
     return configured > replicas.length
   })
@@ -301,7 +301,7 @@ function underReplicated(partitions: readonly Placed[]): readonly Finding[] {
   ]
 }
 
-/** A partition rejects records only if all its in-sync replicas are on full disks. */
+/** Reports full disks. A partition rejects records only if all its in-sync replicas are on full disks. */
 function fullDisks(
   { logDirs, topics, topicConfigs }: HealthFacts,
   partitions: readonly Placed[],
@@ -311,7 +311,7 @@ function fullDisks(
   )
   if (full.length === 0) return []
   const ids = idsOf(full.map(({ brokerId }) => brokerId))
-  // Internal topics may use a broker's reserve.
+  // Internal topics keep accepting records while the brokers' disk reserve lasts.
   const hasReserve = full.every(({ spaceState }) => spaceState === 'full')
   const spared = new Set(topics.filter(({ isInternal }) => isInternal && hasReserve).map(({ name }) => name))
   const stuck = partitions.filter(
@@ -372,7 +372,7 @@ function corruptSegments({ logDirs }: HealthFacts, partitions: readonly Placed[]
   ]
 }
 
-/** What brings replicas on these brokers into the in-sync set. */
+/** Advice on how to get the replicas on these brokers into the ISR. */
 function adviceToJoin(found: readonly Placed[], ids: readonly number[]): string {
   const areDown = ids.every((id) => found.some(({ offlineReplicas }) => offlineReplicas.includes(id)))
   return areDown
@@ -442,7 +442,7 @@ export function unresponsiveVoterIds(quorum: QuorumDescription): readonly number
   return quorum.voters.filter((one) => !isResponsive(one, quorum)).map(({ nodeId }) => nodeId)
 }
 
-/** Of a voter or an observer. True if the leader does not report its clock. */
+/** Whether a voter or an observer has fetched recently. Always true if the leader does not report its own time. */
 export function isResponsive(node: QuorumReplica, quorum: QuorumDescription): boolean {
   const nowMs = quorum.voters.find(({ nodeId }) => nodeId === quorum.leaderId)?.lastFetchTimestamp ?? null
   if (nowMs === null) return true
@@ -470,13 +470,13 @@ function idsOf(ids: readonly number[]): readonly number[] {
   return [...new Set(ids)].sort((a, b) => a - b)
 }
 
-/** `broker 2`, `brokers 2 and 3`. */
+/** Formats broker IDs for a message, such as `broker 2` or `brokers 2 and 3`. */
 function brokers(ids: readonly number[], and: 'and' | 'or'): string {
   if (ids.length === 1) return `broker ${ids[0]!}`
   return `brokers ${ids.slice(0, -1).join(', ')} ${and} ${ids.at(-1)!}`
 }
 
-/** `events-0 has`, `3 partitions (events-0, events-1, events-2) have`. */
+/** Formats partitions and a verb as the start of a message, such as `events-0 has` or `3 partitions (events-0, events-1, events-2) have`. */
 function subject(partitions: readonly Placed[], one: string, many: string): string {
   if (partitions.length === 1) return `${partitions[0]!.name} ${one}`
   const named = partitions.slice(0, NAMED_MAX).map(({ name }) => name)

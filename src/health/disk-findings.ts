@@ -29,7 +29,7 @@ export interface DiskFacts {
   readonly unresponsiveIds: readonly number[]
 }
 
-/** Queries each broker separately, so that one that fails hides no other. */
+/** Queries each broker separately, so that one broker's failure does not hide the others' results. */
 export async function describeDisks(
   admin: Admin,
   brokerIds: readonly number[],
@@ -60,7 +60,10 @@ export function findDiskProblems(
   ]
 }
 
-/** A note for each broker that keeps data outside its replicas. Torn tails are usual after a crash, and are left out. */
+/**
+ * Returns a note for each broker that keeps stray, quarantined or set-aside data. Torn writes at the end of a log are normal
+ * after a crash, and are left out.
+ */
 export function findKeptData(logDirs: readonly LogDir[]): Omit<Finding, 'status' | 'name'>[] {
   return logDirs.flatMap(({ brokerId, keptLogs = [], setAside = [] }) => {
     const kept = [...keptLogs, ...setAside.filter(({ cause, isRestored }) => cause !== 'torn' && !isRestored)]
@@ -127,8 +130,8 @@ function findLostRecords(logDir: LogDir, topics: readonly TopicDescription[]): F
 }
 
 /**
- * A replica that is still catching up may get the records back, so only a replica that is in sync, or has no
- * leader, shows a loss.
+ * Whether the records in a set-aside file are lost. A replica that is still catching up may get them back, so they count as lost
+ * only if the replica is in sync or the partition has no leader.
  */
 function isLost(
   file: SetAsideFile,
@@ -138,7 +141,7 @@ function isLost(
   const stateOf = ({ topic, partition }: Pick<SetAsideFile, 'topic' | 'partition'>) =>
     topics.find(({ name }) => name === topic)?.partitions.find((each) => each.partition === partition)
   if (file.topic === null) {
-    // The journal does not say which records it lost. They are safe where another replica has taken over.
+    // A set-aside journal does not show which records were lost. They are safe in each partition where another replica has taken over.
     return partitions.some((replica) => {
       const state = stateOf(replica)
       return (

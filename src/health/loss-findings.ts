@@ -3,9 +3,9 @@ import { millraceCommand } from '../base/shell-command.ts'
 import type { BrokerDescription, PartitionDescription, TopicDescription } from '../client.ts'
 import type { Finding } from './finding.ts'
 
-/** Partitions that a message names. */
+/** The most partitions that a message lists by name. */
 const NAMED_MAX = 4
-/** Topics in an advised command. With the longest names, it still fits a command line of 32 KiB. */
+/** The most topics in a suggested command. Even with the longest names, it fits a command line of 32 KiB. */
 const ARGUMENTS_MAX = 100
 
 /** Partitions whose only replica started again without its log. */
@@ -18,7 +18,7 @@ export function findLostLogs(topics: readonly TopicDescription[]): Finding[] {
   if (lost.length === 0) return []
   const partitions = lost.map(({ topic, partition }) => `${topic}-${partition}`)
   const more = partitions.length > NAMED_MAX ? ` and ${partitions.length - NAMED_MAX} more` : ''
-  // `--all-topics` would also elect leaders uncleanly in other topics.
+  // List the topics by name, because `--all-topics` would also elect leaders uncleanly in other topics.
   const names = [...new Set(lost.map(({ topic }) => topic))]
   const elect = millraceCommand('topic elect', names.slice(0, ARGUMENTS_MAX), '--unclean')
   const rest =
@@ -36,7 +36,10 @@ export function findLostLogs(topics: readonly TopicDescription[]): Finding[] {
   ]
 }
 
-/** Sentences that follow the advice for partitions without a leader: the awaited machines, and the risk of not waiting. */
+/**
+ * Returns the sentences to append to the advice for leaderless partitions: which brokers the controller waits for, and the risk
+ * of not waiting.
+ */
 export function describeWait(
   partitions: readonly PartitionDescription[],
   brokers: readonly BrokerDescription[],

@@ -7,7 +7,7 @@ import type { MirrorStatus } from './mirror-status.ts'
 
 export interface MirrorFacts {
   readonly statuses: readonly MirrorStatus[]
-  /** When they were read. */
+  /** When the statuses were read. */
   readonly nowMs: number
 }
 
@@ -17,7 +17,7 @@ export function findMirrorProblems({ statuses, nowMs }: MirrorFacts): Finding[] 
     const errors = status.findings.filter(({ severity }) => severity === 'error')
     const stuck = status.partitions.filter(({ isStuck }) => isStuck)
     if (isStale(status, nowMs) && status.updatedMs > 0) {
-      // All its topics were switched.
+      // A stale status without partitions is no problem: all the mirror's topics have been switched.
       if (status.partitions.length === 0 && errors.length === 0) return []
       return [
         {

@@ -1,4 +1,4 @@
-/** What a running mirror reports. It stores this in the target's key store, where the command and the console read it. */
+/** The status that a running mirror reports. The mirror stores it in the target's key store, where the CLI and the console read it. */
 import { MIRROR_KEY_PREFIX } from '../base/mirror-keys.ts'
 import { ClientError } from '../client.ts'
 import type { AdminOptions, Client } from '../client.ts'
@@ -7,16 +7,16 @@ export const MIRROR_STATUS_PREFIX = `${MIRROR_KEY_PREFIX}status/`
 /** How often the active instance stores its status. */
 export const MIRROR_STATUS_INTERVAL_MS = 2000
 const MIRROR_STALE_MS = 30_000
-/** Reading a key creates it. */
+/** The key store's topic. Check that it exists before reading a key, because a read would create it. */
 export const KEY_STORE_TOPIC = '__millrace_keys'
 
 /** Something that a mirror does not copy, or that needs an operator. */
 export interface MirrorFinding {
   /** Stable, such as `diverged` or `source-unreachable`. */
   readonly code: string
-  /** `error`: records or state are not copied that should be. `note`: left out by design. */
+  /** `error`: records or state that should be copied are not. `note`: something is left out by design. */
   readonly severity: 'error' | 'note'
-  /** Such as `orders-3`, `group billing` or `users`. It may contain users' text. */
+  /** What the finding is about, such as `orders-3`, `group billing` or `users`. It may contain text that users supplied. */
   readonly subject: string
   readonly message: string
   readonly remedy: string
@@ -27,13 +27,13 @@ export interface MirrorPartitionStatus {
   readonly partition: number
   /** The source's high watermark when it last responded; null if it has not. */
   readonly sourceEndOffset: number | null
-  /** The target has committed the records below it. Null if that is not known yet. */
+  /** The offset below which the target has committed the copied records. Null if that is not known yet. */
   readonly copiedEndOffset: number | null
-  /** In offsets; null if either end is unknown. */
+  /** The lag in offsets, or null if either end offset is unknown. */
   readonly lagRecords: number | null
-  /** The time since the source had nothing that the target lacks now. It grows while the source is unreachable. */
+  /** The time since the source last had no record that the target still lacks. It grows while the source is unreachable. */
   readonly lagMs: number
-  /** A finding names the cause. */
+  /** Whether copying of this partition has stopped. One of the findings names the cause. */
   readonly isStuck: boolean
 }
 
@@ -44,25 +44,28 @@ export interface MirrorStatus {
   readonly instance: string
   /** Null until the source has responded. */
   readonly sourceClusterId: string | null
-  /** By the clock of the active instance, as the next two. */
+  /** When the status was written. This time, `sourceSeenMs` and `cutMs` are by the clock of the active instance. */
   readonly updatedMs: number
   /** When the source last responded. */
   readonly sourceSeenMs: number | null
   readonly isConsistent: boolean
   /** In consistent mode, when the cut that readers see was taken. */
   readonly cutMs: number | null
-  /** Since the instance became active. */
+  /** The number of records copied since the instance became active. */
   readonly copiedRecords: number
   readonly copiedBytes: number
-  /** Stuck ones first, then by lag. */
+  /** The partitions: stuck ones first, then ordered by lag. */
   readonly partitions: readonly MirrorPartitionStatus[]
-  /** Errors first. */
+  /** The findings, errors first. */
   readonly findings: readonly MirrorFinding[]
-  /** What did not fit into the stored value. */
+  /** The numbers of partitions and findings that did not fit into the stored value. */
   readonly omitted: { readonly partitions: number; readonly findings: number }
 }
 
-/** No instance is active, or it cannot write to the target. The time includes a takeover by a standby. */
+/**
+ * Whether the status is too old, which means that no instance is active or that it cannot write to the target. The limit allows
+ * time for a standby to take over.
+ */
 export function isStale({ updatedMs }: MirrorStatus, nowMs: number): boolean {
   return nowMs - updatedMs > MIRROR_STALE_MS
 }
@@ -87,7 +90,8 @@ export async function readMirrorStatuses(
         const name = key.slice(MIRROR_STATUS_PREFIX.length)
         return { ...(parseMirrorStatus(new TextDecoder().decode(value)) ?? UNREADABLE), name }
       })
-    // Both listings leave out what the user may not see.
+    // An empty result may only mean that the user lacks permission, because both listings omit what it may not see. So check the
+    // permissions.
     const allowed = await admin.checkPermissions(
       [
         { operation: 'DESCRIBE', resourceType: 'TOPIC', resourceName: KEY_STORE_TOPIC },
@@ -105,7 +109,8 @@ export async function readMirrorStatuses(
 }
 
 /**
- * JSON of at most about 100 KB, in which a partition is a tuple of `PARTITION_FIELDS` and names its topic by an index into `topics`.
+ * Serializes a status as JSON of at most about 100 KB, in which a partition is a tuple of `PARTITION_FIELDS` and names its topic
+ * by an index into `topics`.
  * The last findings and partitions that do not fit are counted in `omitted`.
  */
 export function serializeMirrorStatus(status: MirrorStatus): string {
@@ -141,7 +146,8 @@ export function serializeMirrorStatus(status: MirrorStatus): string {
 }
 
 /**
- * Anyone who may write the key chooses the text. Fields of the wrong type get neutral values, and unknown ones are dropped.
+ * Parses a stored status. The text is untrusted, because anyone who may write the key can set it. Fields of the wrong type get
+ * neutral values, and unknown fields are dropped.
  *
  * @returns Null if it is not a status of format 1.
  */
@@ -179,7 +185,7 @@ export function parseMirrorStatus(json: string): MirrorStatus | null {
 type Fields = Readonly<Record<string, unknown>>
 
 const TEXT_LENGTH_MAX = 2000
-/** It is written every two seconds. About 3,000 partitions fit. */
+/** The size limit of a stored status, which is written every two seconds. About 3,000 partitions fit. */
 const STATUS_BYTES_MAX = 100_000
 const PARTITION_FIELDS = [
   'topic',
@@ -241,7 +247,7 @@ function listOf(value: unknown): Fields[] {
     : []
 }
 
-/** Half a surrogate pair could not be put into a link. */
+/** Returns a string of limited length. Lone surrogates are replaced, because they cannot be encoded in a link. */
 function textOf(value: unknown): string {
   return typeof value === 'string' ? value.slice(0, TEXT_LENGTH_MAX).replace(/\p{Cs}/gu, '\ufffd') : ''
 }

@@ -9,9 +9,9 @@ import { humanCount } from '../base/human-count.ts'
 
 type Note = Omit<Finding, 'status' | 'name'>
 
-/** The counts of lost jobs never fall, so their note ends three days after the last loss, which covers a weekend. */
+/** How long a note about lost jobs is shown after the last loss: three days, which covers a weekend. The counts themselves never decrease. */
 const LOSS_NOTE_MS = 3 * 86_400_000
-/** The queue names for which the default, `NAME-dead-letters`, is a legal topic name. */
+/** Matches the queue names for which the default dead-letter topic, `NAME-dead-letters`, is a legal topic name. */
 const NAMES_DEAD_LETTER_TOPIC = /^[\w.-]{1,236}$/
 
 export function findDeadLetterFailures(queues: readonly QueueDescription[]): Finding[] {
@@ -31,17 +31,17 @@ export function findDeadLetterFailures(queues: readonly QueueDescription[]): Fin
   })
 }
 
-/** @param nowMs - Wall clock. Without it, losses of any age have a note. */
+/** @param nowMs - The wall-clock time. If omitted, losses of any age get a note. */
 export function findQueueNotes(queues: readonly QueueDescription[], nowMs = 0): Note[] {
   return queues.flatMap((queue) => [...lossNotes(queue, nowMs), ...hotKeyNotes(queue), ...pauseNotes(queue)])
 }
 
-/** Jobs that stay where they are until somebody acts: dead letters, and jobs that no worker reads. */
+/** Returns notes about jobs that need an operator: dead letters, and jobs that no worker reads. */
 export function findUnattendedJobs(queues: readonly QueueDescription[]): Note[] {
   return queues.flatMap((queue) => [...deadLetterNotes(queue, queues), ...findUnreadJobs(queue)])
 }
 
-/** Whether no worker subscribes to the topic. While the first workers wait for their assignments, that is not known. */
+/** Whether no worker subscribes to the topic. Returns false while the first workers still wait for their assignments. */
 export function isUnread({ members }: QueueDescription, topic: string): boolean {
   const assigned = members.flatMap(({ assignment }) => assignment ?? [])
   return members.length === 0 || (assigned.length > 0 && assigned.every((one) => one.topic !== topic))
@@ -57,7 +57,7 @@ export function findCompactedDeadLetters(
     .map((topic) => ({ ...describeCompaction(topic), partitions: [] }))
 }
 
-/** Null if the brokers do not count them. */
+/** The number of a queue's dropped and expired jobs. Null if the brokers do not count them. */
 export function countLostJobs({ dropped, expired = 0 }: QueueDescription): number | null {
   return dropped === undefined ? null : dropped + expired
 }
@@ -88,7 +88,7 @@ function lossNotes({ groupId, settings, partitions }: QueueDescription, nowMs: n
 
 function deadLetterNotes(queue: QueueDescription, queues: readonly QueueDescription[]): Note[] {
   const { groupId, settings, deadLetters, deadLettered } = queue
-  // The count of a shared topic includes the dead letters of the other queues.
+  // If the dead-letter topic is shared, its count includes the dead letters of other queues.
   const isShared = queues.some(
     (other) => other !== queue && other.settings.deadLetterTopic === settings.deadLetterTopic,
   )

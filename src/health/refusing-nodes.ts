@@ -1,8 +1,11 @@
-/** Running nodes that stay out of the cluster, because they hold committed metadata that the controller lacks. Pure. */
+/**
+ * The health finding about running nodes that refuse to join the cluster, because they hold committed metadata that the
+ * controller lacks. Pure.
+ */
 import type { BrokerDescription, QuorumReplica } from '../client.ts'
 import type { Finding } from './finding.ts'
 
-/** @param partitions - Those of which the node holds a replica. */
+/** @param partitions - The partitions of which the node holds a replica. */
 export function refusingNode(
   { nodeId }: QuorumReplica,
   brokers: readonly BrokerDescription[],

@@ -1,4 +1,7 @@
-/** The brokers' notes about differing clocks and settings, and about retention that is held back or defeated by the segment size. */
+/**
+ * Collects the brokers' notes about differing clocks and settings, and about retention that is held back or that large segments
+ * make ineffective.
+ */
 import { groupBy } from '../base/group-by.ts'
 import type { LogDirDescription } from '../client.ts'
 import type { Finding } from './finding.ts'
@@ -7,7 +10,7 @@ export function findRetentionNotes(
   logDirs: readonly Pick<LogDirDescription, 'retentionNotes'>[],
 ): Omit<Finding, 'status' | 'name'>[] {
   const notes = logDirs.flatMap(({ retentionNotes = [] }) => retentionNotes)
-  // Each broker lists only its own partitions.
+  // Merge the notes that have the same key, because each broker lists only its own partitions.
   return Array.from(groupBy(notes, ({ key }) => key).values(), (same) => {
     const { message, advice } = same.at(-1)!
     return { message, advice, partitions: [...new Set(same.flatMap(({ partitions }) => partitions))] }

@@ -1,4 +1,4 @@
-/** Warns of what the loss of one broker, machine or rack would take down. These notes do not change the status. */
+/** Warns about what would become unavailable if one broker, machine or rack failed. These notes do not change the status. */
 import { minOf } from '../base/arrays.ts'
 import { humanCount } from '../base/human-count.ts'
 import type { BrokerDescription, QuorumDescription } from '../client.ts'
@@ -11,7 +11,7 @@ export interface ExposedPartition {
   readonly name: string
   readonly topic: string
   readonly isInternal: boolean
-  /** After any reassignment in progress. */
+  /** The replicas that the partition will have after any reassignment in progress. */
   readonly replicas: readonly number[]
   readonly minInsyncReplicas: number
   readonly hasUnacceptedLoss?: true
@@ -31,7 +31,8 @@ export function findSingleFailures(
     brokers.length < 3
       ? 'Start at least three brokers, then run `millrace cluster grow`'
       : 'Run `millrace cluster grow`'
-  // New replicas of a lost log would copy the empty one, and displace the records if their volume returns.
+  // Warn against growing while a log is lost. New replicas would copy the empty log, and would override the real records if the
+  // missing volume returns.
   const hasLoss = partitions.some(({ hasUnacceptedLoss }) => hasUnacceptedLoss === true)
   const grow = hasLoss ? `${command}, but first mount the missing volume or accept the loss` : command
   const single = partitions.filter(({ replicas }) => replicas.length === 1)
@@ -117,7 +118,7 @@ function sharedDomains(
 ): Note[] {
   const domains = new Map(brokers.map((broker) => [broker.id, domainOf(broker)]))
   const domainCount = new Set(domains.values()).size
-  // One host can be a proxy for all brokers, so a single domain proves nothing.
+  // Report nothing if all brokers share one rack or host. That host may be only a proxy in front of separate machines.
   if (domainCount < 2) return []
   const leftAfterWorst = (ids: readonly number[]): number =>
     minOf(

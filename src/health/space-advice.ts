@@ -1,4 +1,4 @@
-/** What frees a disk, for the findings `disk-low` and `disk-full`. It depends on the topic that takes most of the space. */
+/** Advice on how to free disk space, for the findings `disk-low` and `disk-full`. It depends on the topic that takes the most space. */
 import { millraceCommand } from '../base/shell-command.ts'
 import { groupBy } from '../base/group-by.ts'
 import { humanCount } from '../base/human-count.ts'
@@ -7,7 +7,7 @@ import type { LogDirDescription, TopicDescription } from '../client.ts'
 /** The topic configs that the advice depends on. */
 export const SPACE_CONFIGS = ['cleanup.policy', 'remote.storage.enable']
 
-/** By topic and key. */
+/** Config values by topic name and config key. */
 export type TopicConfigs = ReadonlyMap<string, ReadonlyMap<string, string | null>>
 
 const GROW = 'Add disk space, or delete topics'

@@ -13,19 +13,24 @@ import type {
 
 export interface StuckTransaction extends ProducerDescription {
   /**
+   * Why the transaction counts as stuck.
+   *
    * - `hanging`: no coordinator tracks it in this partition, so only an operator can end it.
    * - `overdue`: its coordinator has not ended it, although its timeout has passed.
-   * - `no-coordinator`: no coordinator reports it, but one is unavailable.
+   * - `no-coordinator`: no coordinator reports it, but one of the coordinators is unavailable.
    */
   readonly reason: 'hanging' | 'overdue' | 'no-coordinator'
   readonly transactionalId: string | null
 }
 
 export const STATE_TOPIC = '__transaction_state'
-/** Allows for writing the markers, and for clock skew between this machine and the coordinator. */
+/**
+ * How long after its timeout a transaction counts as overdue. It allows for writing the markers, and for clock skew between this
+ * machine and the coordinator.
+ */
 const OVERDUE_GRACE_MS = 60_000
 
-/** Skips partitions that have no leader. */
+/** Finds the stuck transactions in the given topics. Partitions without a leader are skipped. */
 export async function findStuckTransactions(
   admin: Admin,
   topics: readonly TopicDescription[],
@@ -46,7 +51,7 @@ export async function findStuckTransactions(
     listed.map(({ transactionalId }) => transactionalId),
     options,
   )
-  // The listing silently omits the IDs of a coordinator that is offline or moving.
+  // The listing is complete only if no coordinator was offline or moved meanwhile, because it silently omits such a coordinator's IDs.
   const isComplete = coordinators !== null && coordinators === (await coordinatorEpochs(admin, options))
   const byProducer = new Map(described.map((transaction) => [transaction.producerId, transaction]))
   const suspects = open.flatMap((producer) => {
@@ -57,7 +62,7 @@ export async function findStuckTransactions(
       : [{ ...producer, reason, transactionalId: transaction?.transactionalId ?? null }]
   })
 
-  // A transaction that ended between the two lookups would otherwise appear to hang.
+  // Check that the suspects are still open. A transaction that ended between the two lookups would otherwise appear to hang.
   const affected = new Map(suspects.map((suspect) => [placeOf(suspect), suspect]))
   const stillOpen = new Set((await admin.describeProducers([...affected.values()], options)).map(keyOf))
   return suspects.filter((suspect) => stillOpen.has(keyOf(suspect)))

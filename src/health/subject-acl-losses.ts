@@ -1,9 +1,12 @@
-/** A subject follows the ACLs of its topic only until an ACL names it, so the first such ACL can take access from other users. */
+/**
+ * Warns when new ACLs would take access to schema subjects away from users. A subject inherits its topic's ACLs only until an ACL
+ * names the subject, so the first such ACL can lock other users out.
+ */
 import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../base/subject-names.ts'
 import { ClientError } from '../client.ts'
 import type { AclBinding, Admin } from '../client.ts'
 
-/** What an ACL for each operation allows on a subject. */
+/** The rights on a subject that an ACL for each operation grants. */
 const RIGHTS: Readonly<Record<string, readonly string[]>> = {
   ALL: ['DESCRIBE', 'WRITE', 'DELETE', 'ALTER_CONFIGS'],
   READ: ['DESCRIBE'],
@@ -20,7 +23,7 @@ export async function findSubjectLosses(admin: Admin, added: readonly AclBinding
   const naming = added.filter(namesSubjects)
   if (naming.length === 0) return null
   const existing = await admin.describeAcls({ resourceType: 'TOPIC' }).catch((error: unknown) => {
-    // The creation reports its own failure, and may be allowed where this is not.
+    // Ignore a failed lookup. The user may be allowed to create ACLs but not to list them, and the creation reports its own failure.
     if (error instanceof ClientError) return []
     throw error
   })
@@ -59,7 +62,7 @@ function matches({ resourceName, patternType }: AclBinding, name: string): boole
   return patternType === 'PREFIXED' ? name.startsWith(resourceName) : [name, '*'].includes(resourceName)
 }
 
-/** Resource names of subjects that follow `grant`, including one for each ACL of `naming` that overlaps it. */
+/** The resource names of subjects that inherit `grant` from their topic, including one for each ACL in `naming` that overlaps it. */
 function inheritingSubjects(grant: AclBinding, naming: readonly AclBinding[]): string[] {
   const named = naming.map(({ resourceName }) => resourceName.slice(SUBJECT_RESOURCE_PREFIX.length))
   return [grant.resourceName, ...named]

@@ -19,22 +19,22 @@ import { readRecords } from './read-records.ts'
 
 export interface JobDetails {
   readonly queue: QueueDescription
-  /** Null if it has ended. */
+  /** The unfinished job, or null if it has ended. */
   readonly job: Job | null
-  /** With the whole key and value. Null if the topic no longer has it. */
+  /** The job's record, with the whole key and value. Null if the topic no longer has it. */
   readonly record: ConsumerRecord | null
   readonly name: string | null
   readonly id: string | null
   readonly priority: string | null
-  /** Null unless it is running, and its worker is still a member of the queue. */
+  /** The worker that runs the job. Null unless the job is running and its worker is still a member of the queue. */
   readonly worker: GroupMember | null
-  /** When its worker acquired it. Null unless it is running, and after a change of leader. */
+  /** When the worker acquired the job. Null if the job is not running, or the leader has changed since. */
   readonly acquiredMs: number | null
-  /** Undefined if none was reported, or the user may not read the queue's outcomes. */
+  /** The job's last reported progress. Undefined if none was reported, or the user may not read the queue's outcomes. */
   readonly progress: unknown
-  /** How it ended, if the queue has stored that. */
+  /** How the job ended, if the queue has stored its outcome. */
   readonly outcome: Exclude<JobOutcome, { state: 'running' }> | null
-  /** Each obstacle, as words that follow "Waits for". */
+  /** What keeps the job from running. Each entry completes the phrase "Waits for …". */
   readonly waitsFor: readonly string[]
 }
 
@@ -58,7 +58,8 @@ export async function inspectJob(
   if (!partitions.some((one) => one.topic === topic && one.partition === partition))
     throw notFound(`queue '${groupId}' does not read that partition`)
   const requests = Admin.requestsOf(client.admin())
-  // Read first: a record that becomes stable after the listing would otherwise seem to have ended.
+  // Read the end offset before listing the jobs. Otherwise a record that becomes stable after the listing would look like a job
+  // that has ended.
   const [range] = await client
     .admin()
     .listOffsetRanges([{ topic, partition }], { ...options, isolation: queue.settings.isolation })
@@ -96,7 +97,10 @@ export async function inspectJob(
   }
 }
 
-/** A queue that reads only committed records does not list those in or after an open transaction. */
+/**
+ * Builds a waiting job from a record that the queue does not list yet. A queue that reads only committed records does not list
+ * those in or after an open transaction.
+ */
 function unlistedJob({ topic, partition, offset, timestamp, key, value }: ConsumerRecord): Job {
   const contents = { timestamp, key, value, valueBytes: value?.length ?? 0 }
   return {
@@ -148,7 +152,8 @@ function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], 
   if (members.length === 0) obstacles.push('a worker: the queue has none')
   else if (isUnread(queue, job.topic)) obstacles.push(`a worker: none reads topic ${job.topic}`)
   const earlier = line.filter(({ offset }) => offset < job.offset)
-  // A name is also the key, and a replacement waits until the delivery of its predecessor ends.
+  // Look for an earlier job with the same key. That applies to a named job too: its name is its key, and it waits until the
+  // delivery of the job that it replaces has ended.
   const blocker =
     settings.orderByKey === true || isNamed ? earlier.find((one) => hasSameKey(one, job)) : undefined
   if (blocker !== undefined)

@@ -1,15 +1,15 @@
-/** How the command and the console write the place of a job, and what a search for a text finds. */
+/** Formats and parses a job's position (`topic:partition:offset`), and matches search text, for the CLI and the console. */
 import type { Client, QueueDescription, QueueOffset } from '../client.ts'
 import { ClientError } from '../client/client-error.ts'
 import { priorityOfTopic } from '../protocol/queue-topics.ts'
 
 export interface ReadOptions {
   readonly signal?: AbortSignal | undefined
-  /** For each request. */
+  /** The timeout for each request. */
   readonly timeoutMs?: number | undefined
 }
 
-/** Bytes that only look as if they had a schema, or whose schema the user may not read, are searched as they are. */
+/** The error codes after which a value is searched as raw bytes: it only looks as if it had a schema, or the user may not read its schema. */
 const UNDECODABLE =
   /^(CLIENT_BAD_FORMAT|INVALID_REQUEST|CLIENT_UNSUPPORTED_BY_BROKER|\w+_AUTHORIZATION_FAILED)$/
 
@@ -27,7 +27,7 @@ export function parsePlace(text: string): QueueOffset | null {
   return match && { topic: match[1]!, partition: Number(match[2]), offset: Number(match[3]) }
 }
 
-/** Null if the queue has only one. */
+/** The priority that a topic stands for in a queue. Null if the queue has only one priority. */
 export function priorityOf(
   { groupId, settings: { priorities = [] } }: QueueDescription,
   topic: string,
@@ -51,14 +51,17 @@ export async function containsText(
       const decoded = await client.schemas().toJson(part, { signal, timeoutMs })
       if (decoded !== null && contains(decoded.json, needle)) return true
     } catch (error) {
-      // Any other failure could hide a match.
+      // Rethrow any other failure, because ignoring it could hide a match.
       if (!(error instanceof ClientError && UNDECODABLE.test(error.code))) throw error
     }
   }
   return false
 }
 
-/** Python's JSON escapes every character outside ASCII, and PHP's also escapes slashes. */
+/**
+ * Whether the text contains `needle`, also after JSON escapes are resolved. Python's JSON escapes every character outside ASCII,
+ * and PHP's also escapes slashes.
+ */
 function contains(text: string, needle: string): boolean {
   if (text.toLowerCase().includes(needle)) return true
   if (!text.includes('\\')) return false

@@ -1,4 +1,4 @@
-/** Reads the whole records of jobs, of which a listing has only the beginning. */
+/** Reads the complete records of jobs. A job listing has only the beginning of each. */
 import { groupBy } from '../base/group-by.ts'
 import type { Client, ConsumerRecord, QueueOffset } from '../client.ts'
 import { Admin } from '../client/admin/admin.ts'
@@ -6,10 +6,10 @@ import { ClientError } from '../client/client-error.ts'
 import type { ReadOptions } from './job-text.ts'
 
 const TIMEOUT_MS = 30_000
-/** The wanted records may lie far apart, so reading ahead is mostly wasted. */
+/** Small fetch limits, because the requested records may lie far apart, so that reading ahead is mostly wasted. */
 const FETCH_LIMITS = { partitionBytesMax: 256 * 1024, prefetchBytesMax: 1024 * 1024 }
 
-/** @param places - Ascending within a partition. One whose record is gone is left out. */
+/** @param places - The positions to read, ascending within each partition. A position whose record is gone is skipped. */
 export async function* readRecords(
   client: Client,
   places: readonly QueueOffset[],

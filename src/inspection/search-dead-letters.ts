@@ -1,7 +1,7 @@
 /**
  * Finds and counts the dead letters that match a filter, in steps.
  *
- * Invariant: the selection of a tally covers exactly the dead letters that it counted, so none that arrives later.
+ * Invariant: a tally's `selection` covers exactly the dead letters that it counted, and none that arrive later.
  */
 import type { Client, DeadLetter, DeadLetterOptions } from '../client.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
@@ -12,27 +12,30 @@ import type { Found } from './search-jobs.ts'
 export type LetterPlace = Pick<DeadLetter, 'partition' | 'offset'>
 
 export interface LetterFilter {
-  /** A part of the name, key, ID, value or error, or the whole place of the letter or its origin. Empty for all. */
+  /**
+   * The text to search for: a part of the name, key, ID, value or error, or the full position of the dead letter or its original
+   * job. Empty matches all.
+   */
   readonly text: string
-  /** The whole of `errorOf`. */
+  /** Matches only the dead letters whose `errorOf` equals this text. */
   readonly error?: string | undefined
 }
 
 export interface LetterSearch extends LetterFilter, ReadOptions {
-  /** How errors are shown to the user, who may pass `error` in that form. */
+  /** Formats an error as it is shown to the user, who may pass `error` in that form. */
   readonly show?: ((error: string) => string) | undefined
   readonly only?: readonly LetterPlace[] | undefined
   readonly after?: LetterPlace | undefined
-  /** Of matches. */
+  /** The maximum number of matches. */
   readonly limit: number
 }
 
 export interface Tally {
   readonly count: number
   readonly searchedCount: number
-  /** The most frequent first. */
+  /** The errors with their counts, the most frequent first. */
   readonly errors: readonly ErrorCount[]
-  /** Matches whose errors are not among `errors`, because there were too many different ones. */
+  /** The number of matches whose errors are not in `errors`, because there were too many different errors. */
   readonly otherCount: number
   /** Whether the search has ended. Only then is `selection` complete. */
   readonly isDone: boolean
@@ -47,13 +50,13 @@ export interface ErrorCount {
   readonly count: number
 }
 
-/** A step is sized by the letters of the previous one, so that it holds about this many bytes. */
+/** The target size of one search step, in bytes. Each step's length is estimated from the sizes of the previous step's dead letters. */
 const STEP_BYTES = 16 * 2 ** 20
 const STEP_LETTERS = { first: 101, max: 2000 }
-/** Errors that contain an ID are all different. */
+/** The most distinct errors to count. A limit is needed because errors that contain an ID are all different. */
 const ERRORS_MAX = 1000
 
-/** What dead letters are counted by: the first line of the handler's error, or else the broker's reason. */
+/** The text by which dead letters are grouped: the first line of the handler's error, or else the broker's reason. */
 export function errorOf({ error, reason }: DeadLetter): string {
   return (error ?? reason ?? '').trim().split(/\r?\n/, 1)[0]!.trimEnd() || 'Unknown'
 }
@@ -80,7 +83,7 @@ export async function* searchDeadLetters(
   }
 }
 
-/** Yields after each step. It keeps no payloads. */
+/** Counts the matching dead letters by error, and yields the tally after each step. It keeps no payloads. */
 export async function* tallyDeadLetters(
   client: Client,
   groupId: string,
@@ -113,7 +116,7 @@ export async function* tallyDeadLetters(
   }
 }
 
-/** Yields the matches of each step alone. */
+/** Searches in steps, and yields only the new matches of each step. */
 async function* steps(
   client: Client,
   groupId: string,
@@ -155,7 +158,7 @@ async function matches(client: Client, letter: DeadLetter, search: LetterSearch)
   )
 }
 
-/** A fetched record's bytes are views that would keep the whole response in memory. */
+/** Copies a dead letter's bytes. Those of a fetched record are views that would keep the whole response in memory. */
 function detached(letter: DeadLetter): DeadLetter {
   const copy = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
   const headers = letter.headers.map(({ key, value }) => ({ key, value: copy(value) }))

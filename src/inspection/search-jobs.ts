@@ -15,13 +15,13 @@ export interface Found<Row, Place> {
 
 export interface JobSearch extends ReadOptions {
   readonly states?: readonly JobState[] | undefined
-  /** A part of the name, key, ID, value or last error, or the whole place. Empty for all jobs. */
+  /** The text to search for: a part of the name, key, ID, value or last error, or the job's full position. Empty matches all jobs. */
   readonly text: string
   readonly after?: QueueOffset | undefined
   readonly limit: number
 }
 
-/** One response of a leader holds no more. */
+/** The number of jobs in one search step, which is the most that one response of a leader holds. */
 const STEP_JOBS = 1000
 
 /** Yields after each step, and ends when the page is full or no job is left. */
@@ -34,7 +34,7 @@ export async function* searchJobs(
   const rows: Job[] = []
   let searchedCount = 0
   for (let { after } = search; ;) {
-    // One more than the page holds tells whether there is a next page.
+    // Without a search text, request one job more than the page holds, to learn whether there is a next page.
     const stepCount = text === '' ? limit + 1 : STEP_JOBS
     const jobs = await client
       .admin()

@@ -9,7 +9,10 @@ import type { ClusterImage, PartitionImage } from './cluster-image.ts'
 
 const balancedByImage = new WeakMap<ClusterImage, ReadonlySet<PartitionImage | undefined>>()
 
-/** Whether the balancer has a move of the partition in progress. @param partition - An object of `image`. */
+/**
+ * Whether the balancer has a move of the partition in progress. @param partition - Must be the partition object from `image`,
+ * because it is compared by identity.
+ */
 export function isBalancing(image: ClusterImage, partition: PartitionImage): boolean {
   const moves = image.balanceRun?.moves ?? []
   if (moves.length === 0) return false
@@ -30,7 +33,10 @@ export function minIsrWhileBalancing(
   return Math.min(minInsyncReplicas, replicas.length - addingReplicas.length)
 }
 
-/** A move that another reassignment has replaced ends without a change of its partition, and its cap ends with it. */
+/**
+ * Finds the topics in which another reassignment has replaced a balancer move. Such a move ends without a partition change, but
+ * its cap on the minimum ISR must end too.
+ */
 export function topicsWithEndedMoves(before: ClusterImage, after: ClusterImage): string[] {
   if (before.balanceRun === after.balanceRun) return []
   return (before.balanceRun?.moves ?? []).flatMap(({ topicId, partitionId }) => {

@@ -1,10 +1,9 @@
 /**
- * The settings of a broker that touch topics and the cluster: the defaults of every topic setting, under the names
- * Kafka gives them, and what governs creation. The broker's own table (listeners, directories, limits) joins this one
- * in the broker layer.
+ * The broker settings that concern topics and the cluster: the defaults of all topic settings under their Kafka names, and the
+ * settings for topic creation. The broker layer adds its own table (listeners, directories, limits) to this one.
  *
- * Topic defaults, connection limits, throttles and the settings of config-runtime.ts can be changed while brokers run (for one broker, or for all with an empty resource
- * name); the others are read from the broker's configuration when it starts.
+ * Topic defaults, connection limits, throttles and the settings of config-runtime.ts can be changed at run time, for one broker
+ * or, with an empty resource name, for all. The other settings are read when the broker starts.
  */
 import { groupBoundShape } from './config-groups.ts'
 import { connectionLimitShape } from './config-limits.ts'
@@ -108,8 +107,8 @@ export const clusterConfigShape = {
 export type ClusterConfig = ConfigOf<typeof clusterConfigShape>
 
 /**
- * One broker key for every synonym of a topic setting. The definition is the topic's own, under the broker's name; a
- * synonym in another unit (`log.retention.hours`) has no default, since the one in ms has it.
+ * The broker keys that supply topic defaults, one for each synonym of a topic setting. Each reuses the topic setting's definition
+ * under the broker's key. A synonym in another unit (`log.retention.hours`) has no default, because the key in ms has it.
  */
 export const topicDefaultDefinitions: readonly ConfigDefinition<unknown>[] = topicConfigs.definitions.flatMap(
   (definition) =>
@@ -130,9 +129,8 @@ export const topicDefaultDefinitions: readonly ConfigDefinition<unknown>[] = top
 )
 
 /**
- * The default durability cannot be `memory`: only a topic's own config sets that, at its creation. A default
- * may differ from broker to broker and change while there are logs, and the controller must know whose
- * records do not outlive a process.
+ * The default durability cannot be `memory`, which only a topic's own config can set, at creation. A default can differ between
+ * brokers and change while logs exist, but the controller must know which topics lose their records when a process exits.
  */
 const defaultDurability = wordConfig({
   name: 'log.durability',
@@ -142,7 +140,7 @@ const defaultDurability = wordConfig({
   documentation: 'Default of the topic setting durability. Only a topic itself can select memory.',
 })
 
-/** Kafka's dynamic tuning keys that tools and runbooks set. */
+/** Kafka's dynamic tuning keys that tools and runbooks set. They are accepted and have no effect. */
 const inertDefinitions: readonly ConfigDefinition<unknown>[] = [
   ...Object.entries({
     'background.threads': '10',
@@ -203,7 +201,7 @@ const inertDefinitions: readonly ConfigDefinition<unknown>[] = [
   }),
 ]
 
-/** Joins `own` (a broker's further settings) with the settings of this file. */
+/** Builds the broker config table from the settings of this file and the further settings in `own`. */
 export function brokerConfigTable(
   own: Readonly<Record<string, ConfigDefinition<unknown>>> = {},
 ): ConfigTable {

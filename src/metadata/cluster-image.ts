@@ -1,11 +1,11 @@
 /**
- * The whole state of the cluster at one offset of the metadata log, immutable. Every decision reads one
- * image, which never changes under it. image-builder.ts folds records into the next one.
+ * The immutable state of the whole cluster at one offset of the metadata log. Every decision reads a single image.
+ * image-builder.ts replays records to build the next image.
  *
  * Invariants (faults.md M6, M9):
  * - An image is a function of the records before `endOffset` and nothing else: no clock, no randomness.
- * - `topicsById` and `topicsByName` hold the same topics; partitions of a topic are dense from 0.
- * - The leader of a partition is in its in-sync set, which lies within its replicas.
+ * - `topicsById` and `topicsByName` hold the same topics; a topic's partitions are numbered from 0 without gaps.
+ * - The leader of a partition is in its ISR, which is a subset of its replicas.
  * - Broker, leader and partition epochs and `nextProducerId` only rise from one image to the next.
  */
 import type { CommitPoint } from './commit-point.ts'
@@ -19,14 +19,14 @@ import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
 import type { CopyOrigin } from './copy-origin.ts'
 
 export interface ClusterImage extends SecurityImage {
-  /** Offset after the last record folded in; 0 before the first. */
+  /** The offset after the last replayed record; 0 before the first. */
   readonly endOffset: number
-  /** Epoch of the controller that wrote that record; 0 before the first. */
+  /** The epoch of the controller that wrote the last replayed record; 0 before the first. */
   readonly epoch: number
   readonly brokers: ReadonlyMap<number, BrokerImage>
   readonly topicsById: ShardedMap<TopicImage>
   readonly topicsByName: ShardedMap<TopicImage>
-  /** Name of the topic that has each form in which dots and underscores are one (topic-name.ts). */
+  /** Topic names by their collision key, in which dots and underscores count as equal (topic-name.ts). */
   readonly collisionKeys: ShardedMap<string>
   /** Settings of each resource that has any, by `resourceKey`. */
   readonly configs: ShardedMap<ConfigEntries>
@@ -40,7 +40,7 @@ export interface ClusterImage extends SecurityImage {
   readonly nextProducerId: number
   /** Partitions of all topics. */
   readonly partitionCount: number
-  /** By topic ID. @internal */
+  /** The mirror state of topics, by topic ID. @internal */
   readonly mirrors: ShardedMap<MirroredTopic>
   /** The copies of partitions in the bucket, by `remoteLogKey`. */
   readonly remoteLogs: ShardedMap<RemoteLogImage>
@@ -59,7 +59,7 @@ export interface BrokerImage {
   /** A fenced broker leads nothing and is shown to no client. */
   readonly isFenced: boolean
   readonly isInControlledShutdown: boolean
-  /** Its disk is far slower than the others: it leads and is in sync only where it is needed. */
+  /** True if the broker's disk is far slower than the others'. It then leads, and stays in an ISR, only where it is needed. */
   readonly isDiskSlow?: boolean
   /** Directory ids. */
   readonly logDirs: readonly string[]
@@ -75,14 +75,14 @@ export interface ListenerImage {
 
 export interface TopicImage {
   readonly name: string
-  /** Never used again for another topic, also not for one of the same name (M9). */
+  /** The topic ID. It is never reused, not even for a new topic of the same name (M9). */
   readonly id: string
   /** By partition index. */
   readonly partitions: readonly PartitionImage[]
 }
 
 export interface PartitionImage {
-  /** Broker id, or null while no replica can lead. */
+  /** The leader's broker ID, or null while no replica can lead. */
   readonly leader: number | null
   /** Rises with every election, even when the same broker wins. */
   readonly leaderEpoch: number
@@ -90,32 +90,35 @@ export interface PartitionImage {
   readonly partitionEpoch: number
   /** Broker ids, the preferred leader first. */
   readonly replicas: readonly number[]
-  /** Broker ids; empty only without a leader. */
+  /** The broker IDs of the in-sync replicas. Empty only while there is no leader. */
   readonly isr: readonly number[]
   readonly removingReplicas: readonly number[]
-  /** What a move adds; those as well that it no longer wants, until they are gone. */
+  /** The replicas that a reassignment is adding. This includes those added by a superseded reassignment, until they have been removed. */
   readonly addingReplicas: readonly number[]
-  /** True from an unclean election until the leader has made up its mind about its log. */
+  /** True from an unclean election until the leader reports that it has recovered its log (KIP-704). */
   readonly isRecovering: boolean
   /** Directory id of each replica. */
   readonly directories: readonly string[]
   /** Replicas outside the ISR that have everything committed (KIP-966); none while the ISR is large enough. */
   readonly eligibleLeaderReplicas: readonly number[]
-  /** Replicas that would be eligible but for an unclean shutdown, the last leader first. See controller/partition-change.ts. */
+  /** The replicas that would be in the ELR if they had not shut down uncleanly, the last leader first. See controller/partition-change.ts. */
   readonly lastKnownEligibleLeaders: readonly number[]
   /** From feature level 3, the last leader epoch that began with a leader from outside the ISR and the ELR. */
   readonly recoveryEpoch?: number
   /** From feature level 4, the leader epoch of the last accepted loss: committed records of earlier epochs may be gone. */
   readonly lossEpoch?: number
-  /** The last leader lacked records that a follower knows to be committed, and no other has been elected. */
+  /** Set if the last leader lacked records that a follower knows to be committed, until a new leader is elected. */
   readonly isDisputed?: true
-  /** From feature level 5. No leader commits while it is set. @internal */
+  /**
+   * The position that covers every committed record while the partition has stopped committing. No leader commits while it is
+   * set. From feature level 5. @internal
+   */
   readonly commitPoint?: CommitPoint
-  /** From feature level 5: members of the last known ELR whose logs have survived their restarts. Never empty. @internal */
+  /** From feature level 5: members of the last known ELR whose logs were verified as unchanged after a restart. Never empty. @internal */
   readonly verifiedReplicas?: readonly number[]
   /** From feature level 5: the only replica has lost its log, and no operator has accepted that. @internal */
   readonly hasUnacceptedLoss?: true
-  /** From feature level 5, for a partition that a mirror or a restore has filled. @internal */
+  /** Where the partition was copied from, if a mirror or a restore filled it. From feature level 5. @internal */
   readonly origin?: CopyOrigin
 }
 
@@ -172,7 +175,7 @@ export function configsOf(image: ClusterImage, resource: ConfigResource): Config
   return image.configs.get(resourceKey(resource)) ?? noEntries
 }
 
-/** Brokers that may lead and be placed on, by id in ascending order. */
+/** The brokers that may get leaderships and new replicas, in ascending order of ID. */
 export function liveBrokers(image: ClusterImage): readonly BrokerImage[] {
   return [...image.brokers.values()]
     .filter((broker) => !broker.isFenced && !broker.isInControlledShutdown)

@@ -1,6 +1,6 @@
 /**
- * Kafka's numbers for where a setting comes from, what it is, and what is done to it; and a setting the way
- * DescribeConfigs and CreateTopics show it.
+ * Kafka's numeric codes for config sources, types and operations, and the conversion of a setting to the form that
+ * DescribeConfigs and CreateTopics return.
  */
 import type { ExplainedConfig } from './config-resolution.ts'
 import { splitList } from './config-table.ts'
@@ -30,7 +30,7 @@ export const SET_OPERATION = 0
 export const DELETE_OPERATION = 1
 export const APPEND_OPERATION = 2
 export const SUBTRACT_OPERATION = 3
-/** Millrace's own, from 0.5.0: sets a key unless the resource already has it. */
+/** An operation specific to Millrace, since 0.5.0: sets a key unless the resource already has it. */
 export const SET_IF_ABSENT_OPERATION = 100
 
 /** One entry of a DescribeConfigs response; a CreateTopics response has the first five fields. */
@@ -51,7 +51,7 @@ export function describeConfig(
   options: { readonly withSynonyms: boolean; readonly withDocumentation: boolean },
 ): DescribedConfig {
   const { definition } = explained
-  // Kafka lists no default beside the value of a subscription.
+  // For a client metrics subscription, Kafka lists only the value itself, without the default.
   const candidates =
     explained.source === 'dynamic client metrics' ? explained.candidates.slice(0, 1) : explained.candidates
   const shown = (value: string): string | null =>

@@ -161,7 +161,7 @@ export function checkGroupConstraints(
       new ConfigError('CONFIG_INVALID', name, `Cannot set ${name} to ${value}: ${rule}`)
     const min = `${property}Min` as const
     const max = `${property}Max` as const
-    // Kafka's default bound forbids a single attempt. Here only a bound that an operator has set does.
+    // Kafka's default minimum forbids a delivery count limit of 1. Here that minimum applies only if an operator has set it.
     const hasMin = property !== 'deliveryCountLimit' || staticEntries.has(groupBoundShape[min].name)
     if (hasMin && value < bounds[min])
       throw invalid(`it must be at least ${groupBoundShape[min].name} (${bounds[min]})`)

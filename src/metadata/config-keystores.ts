@@ -9,9 +9,9 @@ import { ImageBuilder } from './image-builder.ts'
 
 const KEY =
   /^listener\.name\.[a-z\d._-]{1,64}\.ssl\.((key|trust)store\.(location|password|type)|key\.(location|password)|keystore\.(key|certificate\.chain)|truststore\.certificates)$/
-/** Enough for a PEM chain. In UTF-8 it always fits the 32,767 bytes of a config record's value. */
+/** The longest value, which is enough for a PEM chain. In UTF-8 it always fits the 32,767 bytes of a config record's value. */
 const VALUE_LENGTH_MAX = 10_000
-/** Listener names are free text, so only this bounds the metadata of a broker. */
+/** The most keystore configs for one broker. Listener names are free text, so nothing else limits this metadata. */
 const KEYS_MAX = 64
 
 export function isKeystoreKey(name: string): boolean {
@@ -22,7 +22,7 @@ export function keystoreEntries(entries: ConfigEntries): Map<string, string> {
   return new Map([...entries].filter(([name]) => isKeystoreKey(name)))
 }
 
-/** For metadata that leaves the cluster, which must not contain private keys or their passwords. */
+/** Returns the image without keystore configs. Metadata that leaves the cluster must not contain private keys or their passwords. */
 export function withoutKeystores(image: ClusterImage): ClusterImage {
   const builder = new ImageBuilder(image)
   for (const [key, entries] of image.configs) {
@@ -40,7 +40,7 @@ export function keystoreDefinition(name: string): ConfigDefinition<string> {
   return defineConfig({ name, fallback: '', isSensitive, documentation }, 'string', 'text', String)
 }
 
-/** Checks the entry `name` among a broker's new `entries`. @throws {ConfigError} `CONFIG_INVALID`, never with the value. */
+/** Checks the entry `name` among a broker's new `entries`. @throws {ConfigError} `CONFIG_INVALID`. The message never includes the value. */
 export function checkKeystoreEntry(
   image: FinalizedFeatures,
   broker: string,

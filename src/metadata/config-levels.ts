@@ -54,7 +54,10 @@ const LEVEL_1_BROKER_KEYS = new Map(
   }),
 )
 
-/** A leader of a lower level would append without checking. */
+/**
+ * The settings that each need a feature level, because a broker of a lower level would not enforce them. For example, its leaders
+ * would append without checking.
+ */
 const CONDITION_CONFIGS = [
   [topicConfigs.shape.conditionalAppendEnable, VersionLevel.KEYS],
   [topicConfigs.shape.fencingLock, VersionLevel.KEYS],
@@ -72,14 +75,14 @@ const CONDITION_CONFIGS = [
   [shareConfigShape.retryJitterPercent, VersionLevel.NAMED_JOBS],
 ] as const
 
-/** A broker of level 2 would ignore them. */
+/** The settings that can be changed at run time only from level 3, because a broker of level 2 would ignore the change. */
 const RUNTIME_CONFIGS = [
   ...Object.values(runtimeConfigShape),
   ...Object.values(balancerConfigShape),
   excludedConfig,
 ]
 
-/** A broker of level 4 would report them as unreadable. */
+/** Matches the keys added in Kafka 4.4, which a broker of level 4 would report as unreadable. */
 const KAFKA_4_4_KEY =
   /^((log\.)?remote\.copy\.lag|max\.decompressed|errors\.deadletterqueue\.(group|auto)|\w+\.coordinator\.cached)\./
 

@@ -1,10 +1,10 @@
 /**
- * Which value of a setting is in force, and why. A topic's setting comes from the strongest layer that has it:
+ * Resolves the effective value of a setting and its source. A topic's setting comes from the first of these layers that has it:
  *
  *   the topic itself > this broker, changed at run time > all brokers, changed at run time
  *     > this broker's configuration > the built-in default
  *
- * In the layers of brokers a topic's setting goes by its synonyms (`retention.ms` is `log.retention.ms` there).
+ * In the broker layers, a topic's setting is looked up by its synonyms (`retention.ms` is `log.retention.ms` there).
  *
  * Resolution never fails. The metadata log is replayed at every start, so a stored value that this version cannot parse
  * would stop the broker permanently; it is replaced by the setting's `failSafe` value, or else skipped.
@@ -19,13 +19,13 @@ import { topicConfigs } from './topic-config.ts'
 import type { TopicConfig } from './topic-config.ts'
 import { isInternalIn, KEYS_TOPIC } from './topic-name.ts'
 
-/** Settings from one source. Layers are given strongest first; `default` is implied and never given. */
+/** The settings from one source. Layers are passed in order of precedence, highest first. The `default` layer is implied. */
 export interface ConfigLayer {
   readonly source: Exclude<ConfigSource, 'default'>
   readonly entries: ConfigEntries
 }
 
-/** One value that a setting has or would have. */
+/** A value for a setting from one source, whether or not it takes effect. */
 export interface ConfigCandidate {
   /** The key it was found under: the setting's own or a synonym. */
   readonly name: string
@@ -35,14 +35,14 @@ export interface ConfigCandidate {
 
 export interface ExplainedConfig {
   readonly definition: ConfigDefinition<unknown>
-  /** Text of the value in force. */
+  /** The effective value, as text. */
   readonly value: string
   readonly source: ConfigSource
-  /** Every value that was set and the default, strongest first; the first is in force. */
+  /** Every value that was set, and the default, in order of precedence. The first is the effective one. */
   readonly candidates: readonly ConfigCandidate[]
 }
 
-/** Returns the value in force for `definition`, and the values that would apply if it were removed. */
+/** Returns the effective value of a setting, and the values that would apply if it were removed. */
 export function explainConfig(
   definition: ConfigDefinition<unknown>,
   layers: readonly ConfigLayer[],
@@ -73,10 +73,10 @@ function namesIn(
     : [{ name: definition.name, factor: 1 }]
 }
 
-/** `text` in the unit of `factor`, as text in the unit of 1; below zero stays "no limit". */
+/** Multiplies a number given as text by `factor`, for example to convert hours to ms. Any negative number becomes -1, "no limit". */
 export function multiplied(text: string, factor: number): string {
   const trimmed = text.trim()
-  if (!/^[+-]?\d{1,20}$/.test(trimmed)) return trimmed // left for the parser to refuse, with the text as it was
+  if (!/^[+-]?\d{1,20}$/.test(trimmed)) return trimmed // Return invalid text unchanged, so that the parser rejects it.
   const count = BigInt(trimmed.replace('+', ''))
   const product = count < 0n ? -1n : count * BigInt(factor)
   return (product > INT64_MAX ? INT64_MAX : product).toString()
@@ -88,8 +88,8 @@ export function resolveTopicConfig(layers: readonly ConfigLayer[]): TopicConfig 
 }
 
 /**
- * Whether a topic is in memory, by its own settings: a default cannot select that (broker-config.ts), and it
- * never changes (controller/configs.ts), so all nodes agree on it for as long as there is the topic.
+ * Whether a topic's own settings have `durability=memory`. A default cannot select that (broker-config.ts), and it never changes
+ * (controller/configs.ts), so all nodes agree on it for the topic's lifetime.
  */
 export function isInMemory(entries: ConfigEntries): boolean {
   const { durability } = topicConfigs.shape
@@ -135,7 +135,7 @@ export function checkTopicConstraints(config: TopicConfig): TopicConfig {
   return config
 }
 
-/** A topic's own settings as they take effect. */
+/** A topic's own settings, with the required values and defaults of internal topics applied. */
 export function topicEntries(image: ClusterImage, topic: string): ConfigEntries {
   const stored = configsOf(image, { type: TOPIC_RESOURCE, name: topic })
   const entries = isInternalIn(image, topic) ? protectedEntries(topic, stored) : stored
@@ -143,7 +143,7 @@ export function topicEntries(image: ClusterImage, topic: string): ConfigEntries 
   return hasDefaults ? withKeyStoreDefaults(entries) : entries
 }
 
-/** Where a topic's settings come from, strongest first. */
+/** The layers from which a topic's settings are resolved, highest precedence first. */
 export function topicLayers(
   topic: string,
   image: ClusterImage,
@@ -156,7 +156,7 @@ export function topicLayers(
   ]
 }
 
-/** Where a broker's settings, and with them the defaults of topics, come from, strongest first. */
+/** The layers from which a broker's settings, including the topic defaults, are resolved, highest precedence first. */
 export function brokerLayers(
   image: ClusterImage,
   nodeId: number,

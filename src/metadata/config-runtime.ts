@@ -65,7 +65,7 @@ export function runtimeConfigOf(
   return resolveConfigs(runtimeConfigShape, brokerLayers(image, nodeId, staticEntries))
 }
 
-/** These apply to the whole cluster, and cannot be set for one broker. */
+/** The balancer's settings. They apply to the whole cluster, and cannot be set for one broker. */
 export const balancerConfigShape = {
   isContinuous: booleanConfig({
     name: 'balancer.continuous.enable',

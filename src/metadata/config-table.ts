@@ -1,10 +1,10 @@
 /**
- * The language in which configuration is declared, and the only place that turns its text into values. A
- * table lists definitions by the property they become; from the table come the typed object, the checks of
- * AlterConfigs, the responses of DescribeConfigs and the tables of docs/reference/configuration.md.
+ * Declares configuration settings, and is the only place that parses their text into values. A table lists the definitions by
+ * property name. From it come the typed config object, the checks of AlterConfigs, the responses of DescribeConfigs and the
+ * tables of docs/reference/configuration.md.
  *
- * Values arrive from clients, so nothing here loads, opens or runs what a value names (faults.md X9, X10): a value is
- * a number, a word of a list, or text within a bound; a key that is not in the table is refused.
+ * Values arrive from clients, so nothing here loads, opens or runs anything that a value names (faults.md X9, X10). A value is a
+ * number, a word from a list, or text of limited length. A key that is not in the table is rejected.
  */
 import { assert } from '../base/assert.ts'
 import { editDistance } from '../base/edit-distance.ts'
@@ -12,12 +12,12 @@ import { editDistance } from '../base/edit-distance.ts'
 /** Dynamic or static settings of one resource: key to text. */
 export type ConfigEntries = ReadonlyMap<string, string>
 
-/** Longest value in characters: far above any real one, far below what would swell the metadata log (X26). */
+/** The longest value in characters. It is far above any real value, but keeps the metadata log small (X26). */
 export const CONFIG_VALUE_LENGTH_MAX = 4096
 
 export type ConfigType = 'boolean' | 'string' | 'int' | 'long' | 'double' | 'list'
 
-/** Where a value came from, strongest first. Each becomes a code of DescribeConfigs. */
+/** The source of a value, highest precedence first. Each maps to a source code of DescribeConfigs. */
 export type ConfigSource =
   | 'dynamic topic'
   | 'dynamic group'
@@ -27,7 +27,7 @@ export type ConfigSource =
   | 'static broker'
   | 'default'
 
-/** When a broker's setting may change: never while it runs, or for one broker or all at once by AlterConfigs. */
+/** Whether a broker setting is fixed while the broker runs, or can be changed with AlterConfigs for one broker or for all. */
 export type ConfigUpdate = 'read-only' | 'dynamic'
 
 export interface ConfigDefinition<T> {
@@ -38,9 +38,9 @@ export interface ConfigDefinition<T> {
   readonly fallback: string
   /** One or two full sentences for DescribeConfigs and docs/reference/configuration.md. */
   readonly documentation: string
-  /** What is allowed, as the end of "it must be …". */
+  /** Describes the valid values, in words that complete the error message "it must be …". */
   readonly allowed: string
-  /** Broker keys that give the default of a topic's setting, strongest first. */
+  /** The broker keys that supply the default of a topic setting, highest precedence first. */
   readonly synonyms: readonly ConfigSynonym[]
   readonly update: ConfigUpdate
   /** A sensitive value never leaves the broker. */
@@ -55,13 +55,13 @@ export interface ConfigDefinition<T> {
   readonly parse: (text: string) => T | undefined
 }
 
-/** A broker key whose value, times `factor`, is a topic's default: `log.retention.hours` counts in 3,600,000 ms. */
+/** A broker key whose value, multiplied by `factor`, is a topic setting's default. For `log.retention.hours` the factor is 3,600,000. */
 export interface ConfigSynonym {
   readonly name: string
   readonly factor: number
 }
 
-/** Settings by property name; the keys of clients are inside the definitions. */
+/** Setting definitions by property name. The key that clients use is each definition's `name`. */
 export type ConfigShape = Readonly<Record<string, ConfigDefinition<unknown>>>
 
 /** The typed object a table's text parses into. */
@@ -132,8 +132,8 @@ export function intConfig(options: Options & { min: number; max?: number }): Con
 export const INT64_MAX = 2n ** 63n - 1n
 
 /**
- * A whole number of 64 bits from `min` to `max` (default: all). In memory a value past 2^53 - 1 becomes 2^53 - 1: as milliseconds that is
- * 285,000 years and as bytes 8 PiB, so nothing can tell them apart. Its text is kept and reported as it was given.
+ * Defines a 64-bit integer setting from `min` to `max` (default: the largest 64-bit integer). A value above 2^53 - 1 is parsed as
+ * 2^53 - 1, which is 285,000 years or 8 PiB, so the difference does not matter. The text is kept and reported as given.
  */
 export function longConfig(options: Options & { min: number; max?: number }): ConfigDefinition<number> {
   const max = options.max === undefined ? INT64_MAX : BigInt(options.max)
@@ -162,7 +162,10 @@ export function doubleConfig(options: Options & { min: number; max: number }): C
   })
 }
 
-/** One word out of `words`. A static setting takes any letter case; the text of another is stored, and earlier releases must read it. */
+/**
+ * Defines a setting whose value is one of `words`. A static setting accepts any letter case. A dynamic one must match exactly,
+ * because its text is stored and earlier releases must be able to read it.
+ */
 export function wordConfig<const W extends string>(
   options: Options & { words: readonly W[] },
 ): ConfigDefinition<W> {
@@ -197,7 +200,7 @@ function oneOf(words: readonly string[]): string {
 }
 
 function parseWhole(text: string): bigint | undefined {
-  // 20 digits hold every 64-bit number; the bound keeps BigInt from chewing on a megabyte of them.
+  // 20 digits hold every 64-bit number. The limit keeps BigInt from parsing a huge string.
   return /^[+-]?\d{1,20}$/.test(text) ? BigInt(text.replace('+', '')) : undefined
 }
 
@@ -291,7 +294,7 @@ export function quote(given: string): string {
   return JSON.stringify(isLong ? `${text.slice(0, QUOTED_LENGTH_MAX)}…` : text)
 }
 
-/** The known name that fewest edits lead to, or null when none is near enough to have been meant. */
+/** The known name with the smallest edit distance from `name`, or null if none is close enough to be a likely typo. */
 function nearestName(name: string, known: Iterable<string>): string | null {
   const wanted = name.slice(0, QUOTED_LENGTH_MAX).toLowerCase()
   let best: string | null = null

@@ -10,7 +10,10 @@ export type ThrottleSide = 'leader' | 'follower'
 /** All replicas, or a set of `partition:brokerId` pairs. */
 export type ThrottledReplicas = '*' | ReadonlySet<string>
 
-/** The protocol's string limit. A reassignment lists every moving replica of a topic in one value. */
+/**
+ * The longest list of throttled replicas, which is the protocol's string limit. A reassignment lists every moving replica of a
+ * topic in one value.
+ */
 const REPLICA_LIST_LENGTH_MAX = 32_767
 
 export function throttledReplicasConfig(side: ThrottleSide): ConfigDefinition<ThrottledReplicas> {
@@ -39,8 +42,8 @@ export function includesReplica(replicas: ThrottledReplicas, partition: number, 
 }
 
 /**
- * Kafka's tools take the presence of these in a broker's configs for a throttle, so they get them only while they are set.
- * Millrace's client always gets them: its command refuses to set a key that is not listed.
+ * The throttle rate keys. Kafka's tools assume an active throttle if a broker's configs list them, so those tools get them only
+ * while they are set. Millrace's client always gets them, because its command refuses to set an unlisted key.
  */
 export const THROTTLE_RATE_KEYS: ReadonlySet<string> = new Set([
   'leader.replication.throttled.rate',

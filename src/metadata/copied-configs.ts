@@ -1,4 +1,4 @@
-/** Which configs the copy of a topic gets, by the rules in topic-config.ts. Backups, bucket restores and mirrors all decide here. Pure. */
+/** Decides which configs the copy of a topic gets, by the rules in topic-config.ts. Backups, bucket restores and mirrors all use it. Pure. */
 import { millraceCommand } from '../base/shell-command.ts'
 import { explainConfig } from './config-resolution.ts'
 import type { ConfigLayer } from './config-resolution.ts'
@@ -11,19 +11,19 @@ export type Configs = Readonly<Record<string, string>>
 
 export interface SourceConfigs {
   readonly own: Configs
-  /** What the topic takes from its cluster. Empty if that is unknown. */
+  /** The configs that the topic inherits from its cluster's defaults. Empty if they are unknown. */
   readonly inherited: Configs
 }
 
 export interface AcceptedConfigs extends SourceConfigs {
-  /** As `name=value`: the source's configs that Millrace does not accept, by name. Some have a substitute in `own` or `inherited`. */
+  /** The source's configs that Millrace does not accept, as `name=value` by name. Some have a substitute value in `own` or `inherited`. */
   readonly refused: ReadonlyMap<string, string>
 }
 
-/** What retention would be applied to. */
+/** The age and size of the restored data, to compare with the retention limits. */
 export interface RestoredExtent {
   readonly ageMs: number
-  /** Of the largest partition. */
+  /** The size of the largest partition. */
   readonly sizeBytes: number
 }
 
@@ -33,13 +33,13 @@ export function copyRuleOf(name: string): TopicConfigUse['copy'] | undefined {
   return DEFINITIONS.get(name)?.use.copy
 }
 
-/** The values in force of the configs that a copy keeps even if they are inherited. */
+/** The effective values of the configs that a copy keeps even if the source only inherits them. */
 export function effectiveConfigs(layers: readonly ConfigLayer[]): Configs {
   const definitions = TOPIC_CONFIGS.filter(({ use }) => use.copy === 'effective')
   return Object.fromEntries(definitions.map((each) => [each.name, explainConfig(each, layers).value]))
 }
 
-/** Those of them that cluster-wide configs set. */
+/** Like `effectiveConfigs`, but only for the values that the cluster-wide defaults in `entries` set. */
 export function clusterDefaults(entries: ConfigEntries): Configs {
   const explained = TOPIC_CONFIGS.map((each) =>
     explainConfig(each, [{ source: 'dynamic default broker', entries }]),
@@ -51,7 +51,10 @@ export function clusterDefaults(entries: ConfigEntries): Configs {
   )
 }
 
-/** A value of another product that could delete records, such as `delete.retention.ms=-1`, becomes the one that deletes none. */
+/**
+ * Filters a source's configs down to those that Millrace accepts. An unsupported value that could delete records, such as another
+ * product's `delete.retention.ms=-1`, is replaced by the value that deletes none.
+ */
 export function acceptConfigs(source: SourceConfigs, replicationFactor: number): AcceptedConfigs {
   const refused = new Map<string, string>()
   const accept = ([name, value]: [string, string]): [string, string][] => {
@@ -76,7 +79,7 @@ export function acceptConfigs(source: SourceConfigs, replicationFactor: number):
   }
 }
 
-/** Such as `delete.retention.ms=-1 (it has 9223372036854775807 instead)`. */
+/** Describes each rejected config, for example `delete.retention.ms=-1 (it has 9223372036854775807 instead)`. */
 export function describeRefused({ own, inherited, refused }: AcceptedConfigs): string[] {
   const values = new Map(Object.entries({ ...inherited, ...own }))
   return Array.from(refused, ([name, text]) =>
@@ -84,7 +87,7 @@ export function describeRefused({ own, inherited, refused }: AcceptedConfigs): s
   )
 }
 
-/** The copy's own configs. An inherited value becomes one of them only where the target's default differs. */
+/** Returns the configs to set on the copy. A value that the source inherits is included only if the target's default differs. */
 export function withInherited({ own, inherited }: SourceConfigs, targetDefaults: Configs): Configs {
   const differing = Object.entries(inherited).filter(([name, value]) => targetDefaults[name] !== value)
   return { ...Object.fromEntries(differing), ...own }
@@ -105,9 +108,9 @@ export function describeStricter(topic: string, key: string, configs: Configs): 
 }
 
 /**
- * Lifts the retention limits that would delete restored records as soon as they apply.
+ * Disables the retention limits that would delete the restored records at once.
  *
- * @param configs - The values in force.
+ * @param configs - The effective values.
  */
 export function liftRetention(
   topic: string,
@@ -130,7 +133,7 @@ export function liftRetention(
   }
 }
 
-/** Without uploads, a local limit must equal the total one, which a restore lifts. */
+/** Resets a local retention limit when a restore disables the total limit. With uploads disabled, the two must be equal. */
 export function liftedLocalLimit(configs: Configs, key: string): Configs {
   const isBound =
     configs['remote.log.copy.disable']?.trim().toLowerCase() === 'true' && `local.${key}` in configs

@@ -1,5 +1,5 @@
 /**
- * Feature levels: what every node must support before any node uses it. `millrace.version` plays the part of Kafka's
+ * Feature levels, which ensure that no node uses a feature before every node supports it. `millrace.version` plays the part of Kafka's
  * `metadata.version`. A node writes a new record, config value or file format only once the level that introduces it
  * is finalized, so that a cluster can be rolled back to the previous release until then. See docs/operations/upgrade.md.
  */
@@ -46,33 +46,36 @@ export const VersionLevel = {
   TIERED_STORAGE: 3,
   /** The balancer's runs, dedicated controllers, and the settings of config-runtime.ts at run time. */
   BALANCER: 3,
-  /** The record of each accepted loss, and followers that keep committed records without one. */
+  /** A record of each loss that an election accepts. Without such a record, followers refuse to truncate committed records. */
   ACCEPTED_LOSS: 4,
-  /** The random identity of a quorum's founding. */
+  /** A random ID that a quorum gets when it is bootstrapped. */
   FOUNDING_IDENTITY: 4,
-  /** Bucket generations, kept and pinned restore points, and points that name the partitions that are behind. */
+  /** Bucket generations, kept and pinned restore points, and restore points that list the partitions that are behind. */
   BUCKET_HISTORY: 4,
   /** The topic config for conditions on a key. */
   KEY_CONDITIONS: 4,
   /** Keys with a TTL, a lock's token as the condition of a write, and short retention of the key store's tombstones. */
   KEY_TTLS: 4,
-  /** Schemas that are unchecked, in a context, with metadata or rules, or identified and numbered by the current rules. */
+  /**
+   * Schemas that are unchecked, belong to a context, or have metadata or rules; and the current rules for identifying and
+   * numbering schemas.
+   */
   SCHEMA_EXTENSIONS: 4,
   /** The mirror state of topics. */
   MIRRORS: 4,
   /** The origin of a copied partition, whose leader epochs continue above its source's. */
   COPY_ORIGINS: 5,
-  /** Brokers guard the salt of a mirror's ledgers. */
+  /** Brokers restrict read access to the salt of a mirror's ledgers. */
   LEDGER_SALT: 5,
   /** The reads that an HTTP gateway makes at other brokers. */
   EVENT_STREAMS: 5,
-  /** The point that covers a stopped partition's committed records, and elections that rely on it. */
+  /** Commit points (positions that cover a stopped partition's committed records), and elections that rely on them. */
   COMMIT_POINTS: 5,
   /** Config records of client metrics subscriptions. */
   CLIENT_METRICS: 5,
   /** The request with which a coordinator learns where the log of a share partition was truncated. */
   QUEUE_TRUNCATION: 5,
-  /** The topic configs for deduplication by ID, and for retention that spares unfinished jobs. */
+  /** The topic configs for deduplication by ID, and for retention that keeps unfinished jobs. */
   JOB_TOPICS: 5,
   /** Quotas on IP addresses and on partition mutations. */
   RATE_QUOTAS: 5,
@@ -86,9 +89,9 @@ export const VersionLevel = {
   COPIED_DEFAULTS: 5,
   /** The committed intent to renew the vote of a node with a new data directory. */
   VOTE_RENEWAL: 5,
-  /** A dedicated controller keeps a connection to the active one, which may resign if it has none. */
+  /** A dedicated controller keeps a connection to the active controller, which may resign if nodes cannot connect to it. */
   CONTROLLER_LINKS: 5,
-  /** Pauses, rate limits and single attempts of queues, packed cancellations, and the request that changes several jobs. */
+  /** Paused, rate-limited and single-attempt queues, packed cancellation records, and the request that changes several jobs. */
   QUEUE_CONTROLS: 6,
   /** The topic config that refuses a key in the wrong partition. */
   KEY_PLACEMENT: 6,
@@ -110,7 +113,7 @@ export interface SupportedFeature extends FeatureRange {
   readonly name: string
 }
 
-/** What the first release supports; its peer handshake lists no features. */
+/** The features of the first release, whose peer handshake lists none. */
 export const FIRST_RELEASE_FEATURES: readonly SupportedFeature[] = [
   { name: MILLRACE_VERSION, min: VersionLevel.INITIAL, max: VersionLevel.INITIAL },
 ]

@@ -1,10 +1,9 @@
 /**
- * Folds metadata records into the next image: the `replay` of the state machine, and the only way an image comes to
- * be. It trusts no record: each is checked against the state it changes, so that a damaged or crafted log or snapshot
- * is refused instead of being put into effect (faults.md X21, ST-5).
+ * Replays metadata records to build the next image. This is the only way that an image is created. Each record is checked against
+ * the state that it changes, so that a damaged or crafted log or snapshot is rejected instead of applied (faults.md X21, ST-5).
  *
- * A builder holds drafts of what changes and shares the rest: one record costs its own topic, not the cluster.
- * `finish` freezes them. After an error the builder is of no use, and the image it started from is as it was.
+ * A builder copies only what changes and shares the rest with the base image, so a record costs time in proportion to its topic,
+ * not to the cluster. `finish` freezes the copies. After an error the builder is unusable, but the base image is unchanged.
  */
 import { assert, assertNever } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -37,7 +36,7 @@ import { SecurityBuilder } from './security-image.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
 
-/** A topic in the making: the list is the builder's own. */
+/** A mutable copy of a topic. Its partition list belongs to the builder. */
 interface TopicDraft {
   readonly name: string
   readonly id: string
@@ -64,7 +63,7 @@ export class ImageBuilder {
   readonly #topicDrafts = new Map<string, TopicDraft>()
   readonly #configDrafts = new Map<string, Map<string, string>>()
   readonly #changedBrokers = new Set<number>()
-  /** Resources whose settings changed, also those of topics that are gone. */
+  /** The resources whose settings changed, including deleted topics. */
   readonly #changedConfigs = new Set<string>()
 
   constructor(base: ClusterImage) {
@@ -84,7 +83,7 @@ export class ImageBuilder {
   }
 
   /**
-   * Folds one record in.
+   * Applies one record.
    *
    * @throws {MetadataError} `METADATA_RECORD_INVALID` if it breaks a rule of the image.
    */
@@ -159,7 +158,7 @@ export class ImageBuilder {
   }
 
   /**
-   * The image with all that was replayed, and what changed.
+   * Returns the new image, and its delta from the base image.
    *
    * @param endOffset - Offset after the last record replayed.
    * @param epoch - Controller epoch of that record.
@@ -323,7 +322,8 @@ export class ImageBuilder {
     const entries = this.#draftConfigs(resourceKey(resource))
     const isSwitched =
       name === REMOTE_STORAGE_ENABLE && enablesTiering(value) !== enablesTiering(entries.get(name))
-    // While tiering is off, records are deleted from the disks alone. An earlier copy would bring them back.
+    // Drop the topic's copies in the bucket whenever tiering is switched. While it is off, records are deleted only from the
+    // disks, and an old copy would bring them back.
     if (isSwitched && resource.type === TOPIC_RESOURCE)
       this.#removeRemoteLogs(this.#topicsByName.get(resource.name)!)
     if (value === null) entries.delete(name)

@@ -1,7 +1,7 @@
 /**
- * What changed from one image to the next, so that a broker can put the change into effect without comparing
- * everything. A delta may span many records: what came and went inside it is in neither image and not in the delta,
- * while epochs show what happened in between (faults.md MQ-13).
+ * The changes from one image to the next, so that a broker can apply them without comparing everything. A delta may span many
+ * records. Anything that was created and removed within it does not appear, but the epochs show that changes happened in between
+ * (faults.md MQ-13).
  */
 import type { ClusterImage, ConfigResource, TopicImage } from './cluster-image.ts'
 import { resourceOfKey } from './cluster-image.ts'
@@ -29,11 +29,11 @@ export interface TopicChange {
   readonly partitions: readonly number[]
 }
 
-/** What records touched, by key; whether it differs in the end is found by comparing. */
+/** The keys that the replayed records touched. A comparison then finds which of them actually changed. */
 export interface TouchedKeys {
   readonly topicIds: ReadonlySet<string>
   readonly brokers: ReadonlySet<number>
-  /** Keys of `resourceKey`. */
+  /** The touched config resources, as `resourceKey` strings. */
   readonly configs: ReadonlySet<string>
 }
 
@@ -67,8 +67,8 @@ export function makeDelta(before: ClusterImage, after: ClusterImage, touched: To
 }
 
 /**
- * The delta between any two images, for a listener that starts late or jumped over a snapshot. Costs as much as the
- * images are large.
+ * Computes the delta between any two images, for a listener that starts late or skips ahead to a snapshot. Its cost is linear in
+ * the size of the images.
  */
 export function compareImages(before: ClusterImage, after: ClusterImage): ImageDelta {
   const differing = <K, V>(a: Iterable<[K, V]>, b: Iterable<[K, V]>): Set<K> => {

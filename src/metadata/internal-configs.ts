@@ -1,6 +1,6 @@
 /**
- * The settings that an internal topic needs. A request for another value is refused. Whatever else would change one has no effect:
- * its removal, a default of the brokers, or a value that an earlier release stored.
+ * The settings that an internal topic requires. A request for another value is rejected. Deleting such a setting, a broker
+ * default, or a value stored by an earlier release has no effect on it.
  */
 import { ConfigError, quote } from './config-table.ts'
 import type { ConfigEntries } from './config-table.ts'
@@ -17,7 +17,10 @@ const NOT_REMOTE: Values = Object.fromEntries(
   ),
 )
 
-/** A tiered log cannot be compacted. If an earlier release let the topic be tiered, it keeps everything until that is turned off. */
+/**
+ * The settings of an internal topic that an earlier release allowed to be tiered. A tiered log cannot be compacted, so it keeps
+ * all records until tiering is turned off.
+ */
 const KEEPING_ALL: Values = {
   'cleanup.policy': 'delete',
   [REMOTE_STORAGE_ENABLE]: 'true',
@@ -28,8 +31,9 @@ const KEEPING_ALL: Values = {
 }
 
 /**
- * Every released lock leaves two tombstones, which each new coordinator replays. Only replicas read this log, and one that has
- * missed a tombstone fetches it again (replication/missed-tombstones.ts), so they need not stay for a day.
+ * How long the key store's topic keeps tombstones, and its maximum compaction lag. Every released lock leaves two tombstones,
+ * which each new coordinator replays. They need not stay for a day: only replicas read this log, and a replica that has missed a
+ * tombstone refetches the log (replication/missed-tombstones.ts).
  */
 const KEYS_CLEANUP_MS = 300_000
 
@@ -43,13 +47,13 @@ export function withKeyStoreDefaults(entries: ConfigEntries): ConfigEntries {
   ])
 }
 
-/** The internal topic's own settings as they take effect. */
+/** An internal topic's own settings, with the required values applied over the stored ones. */
 export function protectedEntries(topic: string, stored: ConfigEntries): ConfigEntries {
   const entries = new Map([...stored].filter(([name]) => !Object.hasOwn(NOT_REMOTE, name)))
   const isTiered = enablesTiering(stored.get(REMOTE_STORAGE_ENABLE))
   for (const [name, value] of Object.entries({ ...requiredOf(topic), ...(isTiered ? KEEPING_ALL : {}) }))
     entries.set(name, value)
-  // A log cannot move between memory and disk.
+  // Keep a stored `durability=memory`, because a log cannot move between memory and disk.
   if (isMemory(stored)) entries.set('durability', 'memory')
   return entries
 }

@@ -18,12 +18,12 @@ export const BalanceRunRecord = message(
   'BalanceRunRecord',
   { versions: '0', flexible: '0+' },
   {
-    state: int8(), // an index of BALANCE_STATES
-    reason: string({ nullable: '0+' }), // of a failure
+    state: int8(), // why the run failed
+    reason: string({ nullable: '0+' }), // the brokers that this run has excluded
     excludedBrokers: array(int32()), // those that this run has excluded
     minReplicationFactor: int16(),
     allowSharedRacks: bool(),
-    throttleBytesPerSecond: int64(), // 0: the setting
+    throttleBytesPerSecond: int64(), // 0 means balancer.throttle.bytes.per.second
     totalCount: int32(),
     totalBytes: int64(),
     doneCount: int32(),
@@ -42,7 +42,7 @@ export const BalanceRunRecord = message(
 
 export type BalanceRun = Readonly<Infer<typeof BalanceRunRecord>>
 
-/** A node runs without the broker role, until it registers as a broker. */
+/** Records that a node runs without the broker role. It applies until the node registers as a broker. */
 export const DedicatedControllerRecord = message(
   'DedicatedControllerRecord',
   { versions: '0', flexible: '0+' },

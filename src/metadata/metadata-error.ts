@@ -1,6 +1,6 @@
 /**
- * What goes wrong with the cluster's metadata: bytes that are no record, and records that do not fit the state they
- * are folded into. Both mean that the log or snapshot at hand must not be believed (faults.md ST-5, X21).
+ * The error for metadata bytes that are not a valid record, and for a record that does not fit the state it is applied to. Either
+ * means that the log or snapshot being read cannot be trusted (faults.md ST-5, X21).
  */
 export class MetadataError extends Error {
   override readonly name = 'MetadataError'

@@ -12,19 +12,19 @@ export const MirroredTopicRecord = message(
   mirrorShape,
 )
 
-/** What the mirror state of its topic means for a replica. */
+/** The rules that a replica must follow because of its topic's mirror state. */
 export interface MirrorRules {
   readonly state: number
   readonly generation: number
   readonly isConsistent: boolean
   readonly isCopy: boolean
-  /** Why clients cannot write, and what to do. */
+  /** The error message for a client's write: why it is rejected, and what to do instead. */
   readonly refusal: string
   /** Whether a marker may end an open transaction. */
   readonly acceptsMarkers: boolean
-  /** Readers, the cleaner and uploads stay below it. */
+  /** Consumers, the log cleaner and uploads see only the records below this offset. */
   readonly visibleEndOffset: number
-  /** A replica has no role until its log ends at or below it. */
+  /** A replica must truncate its log to this offset before it can lead or follow. */
   readonly truncationOffset: number
 }
 
@@ -39,7 +39,7 @@ export function sourceTopicIdOf({ mirrors }: ClusterImage, { id, partitions }: T
   return (isCopy(link) ? link?.sourceTopicId : partitions[0]?.origin?.topicId) ?? ZERO_UUID
 }
 
-/** Whether clients may arrive as members of groups that only another cluster knows. */
+/** Whether the cluster has mirrored or copied topics, whose clients may arrive as members of groups that only the source cluster knows. */
 export function hasCopies({ mirrors, topicsById }: ClusterImage): boolean {
   if (mirrors.size > 0) return true
   for (const { partitions } of topicsById.values()) if (partitions[0]?.origin !== undefined) return true
@@ -56,7 +56,8 @@ export function mirrorRulesOf(topic: MirroredTopic | undefined, index: number): 
   const { state, generation, mirror, clusterIds } = topic
   const { offset, cutStableOffset } = topic.partitions[index] ?? NEW_MIRRORED_PARTITION
   const isSource = state === MirrorState.READ_ONLY
-  // A source may have been a consistent copy once. Its last cut is older than its own records.
+  // Ignore the consistent cut of a topic that is now a source. It may have been a copy once, but its last cut is older than its
+  // own records.
   const isConsistent = topic.isConsistent && !isSource
   return {
     state,

@@ -7,9 +7,9 @@ import type { PartitionImage } from './cluster-image.ts'
 import { MetadataError } from './metadata-error.ts'
 import type { RecordOfKind } from './records.ts'
 
-/** In a record: the partition has no leader. */
+/** The `leader` value in a record for a partition that has no leader. */
 export const NO_LEADER = -1
-/** In a change: the leader stays, and so does its epoch. */
+/** The `leader` value in a change record that keeps the current leader and leader epoch. */
 export const LEADER_UNCHANGED = -2
 
 /** @throws {MetadataError} `METADATA_RECORD_INVALID`. */
@@ -87,7 +87,10 @@ export function changePartition(
   })
 }
 
-/** What can prove a single log complete (faults.md R25, R26). A loss or a dispute voids it. */
+/**
+ * The partition's commit point and verified replicas after a change. Either can prove a single log complete (faults.md R25, R26).
+ * A loss or a dispute clears both.
+ */
 function proofsAfter(
   before: PartitionImage,
   change: RecordOfKind<'partitionChange'>,
@@ -105,7 +108,7 @@ function proofsAfter(
   }
 }
 
-/** A replica that stays keeps its directory; a new one has none yet. */
+/** The directory IDs for a new replica list. A replica that stays keeps its directory, and a new one has none yet. */
 function moveDirectories(before: PartitionImage, replicas: readonly number[]): readonly string[] {
   return replicas.map((replica) => before.directories[before.replicas.indexOf(replica)] ?? ZERO_UUID)
 }
@@ -118,7 +121,7 @@ function checked(topicName: string, index: number, partition: PartitionImage): P
     throw invalid(topicName, index, `its replicas ${replicas.join()} contain duplicates`)
   if (replicas.some((replica) => replica < 0))
     throw invalid(topicName, index, `its replicas ${replicas.join()} are not valid broker ids`)
-  // Both sets may be empty. No replica is then known to have all committed records, and the partition has no
+  // The ISR and the ELR may both be empty. No replica is then known to have all committed records, and the partition has no
   // leader.
   const { eligibleLeaderReplicas: elr } = partition
   if (elr.some((replica) => !known.has(replica) || isr.includes(replica)) || new Set(elr).size < elr.length) {

@@ -1,5 +1,6 @@
 /**
- * Keeps the producer IDs of mirroring clusters apart. A producer may continue, with the ID that it has, at the cluster that took over.
+ * Keeps the producer IDs of mirroring clusters apart. After a switchover, a producer may continue at the other cluster with its
+ * existing ID.
  * If another producer had the same ID there, the records of one would be taken for duplicates of the other's.
  *
  * A cluster that has a mirrored or switched topic therefore adds a base, derived from its cluster ID, to each ID that it issues.
@@ -7,15 +8,19 @@
 import { crc32c } from '../bytes/crc32c.ts'
 import type { ClusterImage } from './cluster-image.ts'
 
-/** The base is one of 1,023 such ranges below 2^52, where mirrored transactions begin, plus a shift. */
+/**
+ * The size of a range of producer IDs. A cluster's base is the start of one of 1,023 such ranges, plus a shift. All are below
+ * 2^52, where the IDs of mirrored transactions begin.
+ */
 const RANGE = 2 ** 42
 const RANGE_COUNT = 1023
-/** With the IDs that are issued between two recoveries, it stays below the step of a recovery. */
+/** The largest shift of a base within its range. Added to the IDs issued between two recoveries, it stays below a recovery's step. */
 const SHIFT_MAX = 500_000_000
 
 export function producerIdBase({ mirrors }: ClusterImage, clusterId: string): number {
   if (mirrors.size === 0) return 0
-  // Two clusters with one ID know each other by longer names, which differ.
+  // Two clusters that have the same cluster ID are told apart by longer names that start with that ID, so use the longer name if
+  // there is one.
   let name = clusterId
   for (const { clusterIds } of mirrors.values())
     if (clusterIds[0]!.startsWith(`${clusterId}.`) && clusterIds[0]! > name) name = clusterIds[0]!

@@ -1,6 +1,6 @@
 /**
- * The records of the metadata log: every change of the cluster's state is one of these, and the state is nothing but
- * their fold (cluster-image.ts). Types, versions and numbers are Kafka's, so that its tools can read the log.
+ * The records of the metadata log: every change of the cluster's state is one of these, and the state is the result of replaying
+ * them (cluster-image.ts). Types, versions and numbers are Kafka's, so that its tools can read the log.
  *
  * One record is the value of one record of a v2 batch (no key), framed as Kafka frames it (KIP-631):
  *
@@ -9,7 +9,7 @@
  * `recordType` is the number in `recordTypes` below, `body` the declared message in `version`. The batch's CRC covers it all. All
  * records of one change are in one batch, so a change is applied whole or not at all, whatever its size
  * (faults.md MQ-11); METADATA_BATCH_BYTES_MAX bounds it. A type or version that is not declared here cannot be
- * skipped, since the state would then differ from that of its author: decoding fails.
+ * skipped, since the state would then differ from the writer's, so decoding fails.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
@@ -45,7 +45,7 @@ import { BalanceRunRecord, DedicatedControllerRecord } from './management-record
 import { MirroredTopicRecord } from './mirrored-topics.ts'
 import { copyOriginStruct } from './copy-origin.ts'
 
-/** Listeners of a broker, as registered. */
+/** One listener of a broker, as registered. */
 const endPoint = struct({
   name: string(),
   host: string(),
@@ -68,7 +68,7 @@ export const RegisterBrokerRecord = message(
     fenced: bool({ fallback: true }),
     inControlledShutdown: bool({ versions: '1+', fallback: false }),
     logDirs: array(uuid(), { versions: '3+', tag: 0 }),
-    isDiskSlow: bool({ versions: '3+', tag: OWN_TAG_FIRST, fallback: false }), // ours, in snapshots from level 3
+    isDiskSlow: bool({ versions: '3+', tag: OWN_TAG_FIRST, fallback: false }), // Millrace's own; in snapshots from feature level 3
   },
 )
 
@@ -96,17 +96,17 @@ export const PartitionRecord = message(
     isr: array(int32()),
     removingReplicas: array(int32()),
     addingReplicas: array(int32()),
-    leader: int32({ fallback: -1 }), // -1 none
+    leader: int32({ fallback: -1 }), // -1 if there is no leader
     leaderRecoveryState: int8({ tag: 0, fallback: 0 }), // 1 while recovering from an unclean election
     leaderEpoch: int32({ fallback: -1 }),
     partitionEpoch: int32({ fallback: -1 }),
     directories: array(uuid(), { versions: '1+' }), // one for each replica
     eligibleLeaderReplicas: array(int32(), { versions: '2+', nullable: '2+', tag: 1, fallback: null }),
     lastKnownElr: array(int32(), { versions: '2+', nullable: '2+', tag: 2, fallback: null }),
-    recoveryEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // ours, in snapshots from level 3
-    lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: -1 }), // ours, from level 4
-    isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 2, fallback: false }), // ours, from level 4
-    // Ours, in snapshots from level 5.
+    recoveryEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // Millrace's own; in snapshots from feature level 3
+    lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: -1 }), // Millrace's own; from feature level 4
+    isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 2, fallback: false }), // Millrace's own; from feature level 4
+    // The following fields are Millrace's own, and appear in snapshots from feature level 5.
     commitPoints: array(commitPointStruct, { versions: '2+', tag: OWN_TAG_FIRST + 3 }), // at most one
     hasUnacceptedLoss: bool({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: false }),
     verifiedReplicas: array(int32(), { versions: '2+', tag: OWN_TAG_FIRST + 5 }),
@@ -122,8 +122,8 @@ export const ConfigRecord = message(
 )
 
 /**
- * Changes a partition. A field at its fallback does not change. The partition epoch rises by one with each of these,
- * the leader epoch with each that names a leader, be it the same or none.
+ * Changes a partition. A field that has its fallback value is left unchanged. Each such record increments the partition epoch. It
+ * also increments the leader epoch if it sets `leader`, even to the same broker or to none.
  */
 export const PartitionChangeRecord = message(
   'PartitionChangeRecord',
@@ -132,29 +132,30 @@ export const PartitionChangeRecord = message(
     partitionId: int32({ fallback: -1 }),
     topicId: uuid(),
     isr: array(int32(), { nullable: '0+', tag: 0, fallback: null }),
-    leader: int32({ tag: 1, fallback: -2 }), // -2 as before, -1 none
+    leader: int32({ tag: 1, fallback: -2 }), // -2 unchanged, -1 no leader
     replicas: array(int32(), { nullable: '0+', tag: 2, fallback: null }),
     removingReplicas: array(int32(), { nullable: '0+', tag: 3, fallback: null }),
     addingReplicas: array(int32(), { nullable: '0+', tag: 4, fallback: null }),
-    leaderRecoveryState: int8({ tag: 5, fallback: -1 }), // -1 as before
+    leaderRecoveryState: int8({ tag: 5, fallback: -1 }), // -1 unchanged
     eligibleLeaderReplicas: array(int32(), { versions: '2+', nullable: '2+', tag: 6, fallback: null }),
     lastKnownElr: array(int32(), { versions: '2+', nullable: '2+', tag: 7, fallback: null }),
     directories: array(uuid(), { versions: '1+', nullable: '1+', tag: 8, fallback: null }),
-    // Ours, from level 4. The next election ends a dispute.
-    lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // -1 as before
-    isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: false }), // false as before
-    // Ours, from level 5. One entry sets the commit point. An empty list voids it, as a loss or a dispute does.
+    // Millrace's own fields, from feature level 4. The next election clears `isDisputed`.
+    lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // -1 unchanged
+    isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: false }), // false leaves it unchanged
+    // Millrace's own, from feature level 5. One entry sets the commit point. An empty list clears it, as a loss or a dispute does.
     commitPoints: array(commitPointStruct, {
       versions: '2+',
       nullable: '2+',
       tag: OWN_TAG_FIRST + 2,
       fallback: null,
     }),
-    unacceptedLoss: int8({ versions: '2+', tag: OWN_TAG_FIRST + 3, fallback: 0 }), // -1 accepted, 0 as before, 1 lost
-    // A replica joins or leaves the verified ones; -1 none. It also leaves them with the last known ELR, a loss or a dispute.
+    unacceptedLoss: int8({ versions: '2+', tag: OWN_TAG_FIRST + 3, fallback: 0 }), // -1 loss accepted, 0 unchanged, 1 log lost
+    // The replica to add to, or remove from, the partition's verified replicas; -1 for none. A replica is also removed when it
+    // leaves the last known ELR, and after a loss or a dispute.
     verifiedReplica: int32({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: -1 }),
     unverifiedReplica: int32({ versions: '2+', tag: OWN_TAG_FIRST + 5, fallback: -1 }),
-    // One entry sets the origin, and raises the leader epoch to its first own epoch.
+    // One entry sets the copy's origin, and raises the leader epoch to the entry's `firstOwnEpoch`.
     origins: array(copyOriginStruct, { versions: '2+', tag: OWN_TAG_FIRST + 6 }),
   },
 )
@@ -173,7 +174,7 @@ export const FeatureLevelRecord = message(
   { name: string(), featureLevel: int16() },
 )
 
-/** A block of producer ids went to a broker: all ids below `nextProducerId` are taken. */
+/** Allocates a block of producer IDs to a broker. All IDs below `nextProducerId` are then taken. */
 export const ProducerIdsRecord = message(
   'ProducerIdsRecord',
   { versions: '0', flexible: '0+' },
@@ -187,14 +188,14 @@ export const BrokerRegistrationChangeRecord = message(
   {
     brokerId: int32(),
     brokerEpoch: int64(),
-    fenced: int8({ tag: 0, fallback: 0 }), // -1 unfenced, 0 as before, 1 fenced
-    inControlledShutdown: int8({ versions: '1+', tag: 1, fallback: 0 }), // 0 as before, 1 begins
-    logDirs: array(uuid(), { versions: '2+', tag: 2 }), // empty: as before
-    diskSlow: int8({ versions: '2+', tag: OWN_TAG_FIRST, fallback: 0 }), // ours, from level 3: -1 no, 0 as before, 1 yes
+    fenced: int8({ tag: 0, fallback: 0 }), // -1 unfenced, 0 unchanged, 1 fenced
+    inControlledShutdown: int8({ versions: '1+', tag: 1, fallback: 0 }), // 0 unchanged, 1 shutdown begins
+    logDirs: array(uuid(), { versions: '2+', tag: 2 }), // empty: unchanged
+    diskSlow: int8({ versions: '2+', tag: OWN_TAG_FIRST, fallback: 0 }), // Millrace's own, from feature level 3: -1 not slow, 0 unchanged, 1 slow
   },
 )
 
-/** Changes nothing: moves the end of the log. */
+/** A record that changes nothing, and only advances the end of the log. */
 export const NoOpRecord = message('NoOpRecord', { versions: '0', flexible: '0+' }, {})
 
 /** Every type of record by the name it has in the code, with Kafka's number for it and the version we write. */
@@ -252,15 +253,15 @@ export function encodeMetadataRecord(record: MetadataRecordInput): Uint8Array {
   writer.uvarint(FRAME_VERSION)
   writer.uvarint(type)
   writer.uvarint(version)
-  // The table pairs each kind with its schema; the union of both sides is more than the compiler can pair again.
+  // The casts are safe: `recordTypes` pairs each kind with its schema, but the compiler cannot correlate the two union types.
   encodeMessage(schema as never, version, record as never, writer)
   return joinBytes(writer.finish())
 }
 
 /**
- * Reads one record back.
+ * Decodes one record.
  *
- * @throws {MetadataError} `METADATA_RECORD_CORRUPT` if the bytes are no record of a kind and version known here.
+ * @throws {MetadataError} `METADATA_RECORD_CORRUPT` if the bytes are not a record of a kind and version known here.
  */
 export function decodeMetadataRecord(bytes: Uint8Array): MetadataRecord {
   try {

@@ -1,6 +1,6 @@
 /**
- * What the metadata knows of the bucket: whether this cluster owns it, and for each partition one pointer to the manifest of its
- * copy. Objects that no committed pointer leads to are not part of any log. The size does not depend on the number of objects.
+ * The metadata about the bucket: whether this cluster owns it, and for each partition a pointer to the manifest of its copy. An
+ * object that no committed pointer leads to is not part of any log. This metadata does not grow with the number of objects.
  */
 import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import { array, bool, int32, int64, message, struct, uuid } from '../protocol/schema/fields.ts'
@@ -11,19 +11,25 @@ import { remoteLogShape } from '../protocol/messages/remote-logs.ts'
 export type RemoteLogImage = Readonly<Infer<{ readonly shape: typeof remoteLogShape }>>
 
 export interface BucketClaim {
-  /** Random, and not the cluster ID: a cluster whose disks were wiped may get its old ID again. */
+  /**
+   * The cluster's random ID as the bucket's owner. It is not the cluster ID, because a cluster whose disks were wiped may get its
+   * old cluster ID again.
+   */
   readonly ownerId: string
   /** The number of the owner object that names `ownerId`; 0 until there is one. */
   readonly generation: number
-  /** The latest active controllers, oldest first. Each drew its ID in memory, so a copy of this cluster continues with other IDs. */
+  /**
+   * The most recent runs of active controllers, oldest first. Each run chooses a random ID in memory, so a copy of this cluster
+   * continues with different IDs.
+   */
   readonly runs?: readonly { readonly id: string; readonly firstTick: number }[]
-  /** Rises before each heartbeat and restore point, which name it and their run. */
+  /** A counter that is incremented before each bucket heartbeat and restore point. Both record it, together with their run. */
   readonly tick?: number
-  /** The highest era that a copy was given. See `eraOf`. */
+  /** The highest era (writer epoch) that any copy has been given. See `eraOf`. */
   readonly era?: number
-  /** How many generations it has passed without losing any state, because an operator ended a conflict. */
+  /** The number of generations that the cluster has advanced without losing any state, because an operator resolved a conflict. */
   readonly chosenCount?: number
-  /** This cluster only reads the bucket of another. */
+  /** True if this cluster only reads another cluster's bucket. */
   readonly isRehearsal?: boolean
 }
 
@@ -35,8 +41,9 @@ export const ERA_VERSIONS = 1_000_000_000
 export const GENERATION_ERAS = 1000
 
 /**
- * A copy that is restored, or that continues in a new generation, skips to the versions of a new era. Several logs can therefore
- * add objects to one directory, and the version in an object's name tells which of them wrote it.
+ * Returns the era (writer epoch) of a copy's version. A copy that is restored, or that continues in a new generation, skips to
+ * the versions of a new era. Several logs can therefore add objects to one directory, and the version in an object's name tells
+ * which of them wrote it.
  */
 export function eraOf(version: number): number {
   return Math.floor(version / ERA_VERSIONS)
@@ -55,7 +62,7 @@ export const BucketClaimRecord = message(
   {
     ownerId: uuid(),
     generation: int32(),
-    // From level 4 on.
+    // The following fields exist from feature level 4 on.
     runs: array(struct({ id: uuid(), firstTick: int64() }), { tag: OWN_TAG_FIRST }),
     tick: int64({ tag: OWN_TAG_FIRST + 1 }),
     era: int32({ tag: OWN_TAG_FIRST + 2 }),

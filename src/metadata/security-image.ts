@@ -1,5 +1,5 @@
 /**
- * The ACLs, client quotas and SCRAM credentials of a cluster image, and the fold of their records. A part that no record
+ * The ACLs, client quotas and SCRAM credentials of a cluster image, and the builder that applies their records. A part that no record
  * changes keeps its identity from one image to the next, which is how caches detect changes.
  */
 import { findAclProblem, patternKey, PatternType } from '../security/acl.ts'
@@ -76,7 +76,7 @@ export class SecurityBuilder {
     if (record.kind === 'removeUserScramCredential') {
       byMechanism.delete(record.mechanism)
     } else {
-      // Copies, because decoded bytes are views of a whole batch.
+      // Copy the bytes, because the decoded ones are views that keep a whole batch in memory.
       byMechanism.set(record.mechanism, {
         salt: new Uint8Array(record.salt),
         storedKey: new Uint8Array(record.storedKey),
@@ -88,7 +88,7 @@ export class SecurityBuilder {
     else this.#credentials.set(record.name, byMechanism)
   }
 
-  /** A controller whose clock is behind cannot make a revoked token valid again. */
+  /** Applies a revocation. The time never decreases, so a controller whose clock is behind cannot make a revoked token valid again. */
   revokeTokens({ name, revokedAtMs }: RecordOfKind<'tokenRevocation'>): void {
     this.#revocations ??= this.#base.tokenRevocations.edit()
     this.#revocations.set(name, Math.max(revokedAtMs, this.#revocations.get(name) ?? -Infinity))

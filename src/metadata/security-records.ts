@@ -46,7 +46,7 @@ export const UserScramCredentialRecord = message('UserScramCredentialRecord', VE
   iterations: int32(),
 })
 
-/** Millrace's own; requires `VersionLevel.TOKEN_REVOCATION`. Revokes the user's tokens that were issued up to that time. */
+/** Millrace's own; requires `VersionLevel.TOKEN_REVOCATION`. Revokes the user's tokens that were issued up to `revokedAtMs`. */
 export const TokenRevocationRecord = message('TokenRevocationRecord', VERSIONS, {
   name: string(),
   revokedAtMs: int64(),

@@ -1,9 +1,8 @@
 /**
- * A map from text that never changes, and can be copied with changes cheaply: keys are spread over shards, a change
- * copies only the shards it touches and shares the others. With 10,000 topics, one more costs a copy of some 40
- * entries and of 256 references, where copying a Map would cost 10,000 entries.
+ * An immutable map with string keys that is cheap to copy with changes. Keys are spread over shards, and a change copies only the
+ * shards that it touches. With 10,000 topics, adding one copies about 40 entries and 256 references instead of 10,000 entries.
  *
- * Plain Maps inside, so keys such as `__proto__` are keys like any other (faults.md X22). Order of iteration
+ * The shards are plain Maps, so keys such as `__proto__` are not special (faults.md X22). Order of iteration
  * depends on the history of changes: a caller that needs a fixed order must sort.
  */
 import { assert } from '../base/assert.ts'
@@ -57,13 +56,13 @@ export class ShardedMap<V> {
     }
   }
 
-  /** A copy to be changed; this map stays as it is. */
+  /** Returns a mutable draft. This map is not affected by changes to it. */
   edit(): ShardedMapDraft<V> {
     return new ShardedMapDraft(this, this.#shards, (shards, size) => new ShardedMap(shards, size))
   }
 }
 
-/** Changes on their way into a new map. */
+/** A mutable draft of a `ShardedMap`, which `freeze` turns into a new map. */
 export class ShardedMapDraft<V> {
   readonly #base: ShardedMap<V>
   readonly #freeze: (shards: Shards<V>, size: number) => ShardedMap<V>
@@ -127,7 +126,7 @@ export class ShardedMapDraft<V> {
   }
 }
 
-/** FNV-1a over code units; names chosen to collide cost their sender's cluster a larger copy, no more. */
+/** Picks a key's shard by FNV-1a over its code units. Keys chosen to collide only make that shard more expensive to copy. */
 function shardOf(key: string): number {
   let hash = 0x811c9dc5
   for (let index = 0; index < key.length; index++) hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193)

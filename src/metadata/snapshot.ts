@@ -1,10 +1,10 @@
 /**
- * An image as records, and back. A snapshot is the shortest log that folds into the image: features first (they say
- * whether the rest can be understood), then brokers, topics with their partitions, settings, the producer ids,
- * ACLs, quotas, SCRAM credentials, token revocations and the state of the bucket.
+ * Converts an image to snapshot records and back. A snapshot is the shortest log that replays to the image. Features come first,
+ * because they determine whether the rest can be understood. Then come brokers, topics with their partitions, settings, producer
+ * IDs, ACLs, quotas, SCRAM credentials, token revocations and the state of the bucket.
  *
- * The order is one for equal images, whatever their history, so equal images have equal snapshots, and a hash of the
- * snapshot is a hash of the image (faults.md M6). The file the records go into is raft/snapshot-file.ts's affair.
+ * The order does not depend on the image's history, so equal images have equal snapshots, and a hash of the snapshot is a hash of
+ * the image (faults.md M6). raft/snapshot-file.ts handles the file that holds the records.
  */
 import type { BrokerImage, ClusterImage, PartitionImage } from './cluster-image.ts'
 import { EMPTY_IMAGE, resourceOfKey } from './cluster-image.ts'
@@ -15,7 +15,7 @@ import type { MetadataRecord, MetadataRecordInput } from './records.ts'
 import { partitionOfRemoteLog } from './remote-logs.ts'
 
 /**
- * The records of `image`, made one by one as they are taken.
+ * Generates the records of `image` lazily.
  *
  * @param deletedTopicIds - Each is written as a topic that is created and removed, which every release can read.
  */
@@ -79,7 +79,7 @@ export function* encodeSnapshot(
 /**
  * The image that a snapshot holds.
  *
- * @param endOffset - The snapshot's end offset: the image is the fold of all records before it.
+ * @param endOffset - The snapshot's end offset: the image is the result of replaying all records before it.
  * @param epoch - Epoch of the last of those records.
  * @throws {MetadataError} `METADATA_RECORD_CORRUPT`, `METADATA_RECORD_INVALID`.
  */

@@ -1,9 +1,9 @@
 /**
- * Every setting a topic can have. One table: the typed `TopicConfig`, the checks of CreateTopics and AlterConfigs,
- * DescribeConfigs and docs/reference/configuration.md all come from it.
+ * Every setting a topic can have. The typed `TopicConfig`, the checks of CreateTopics and AlterConfigs,
+ * DescribeConfigs and docs/reference/configuration.md all come from this table.
  *
- * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and those for conditional writes and queues are ours. Ranges
- * are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.
+ * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and those for conditional writes
+ * and queues are ours. Ranges are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.
  */
 import {
   booleanConfig,
@@ -24,12 +24,12 @@ import type { TopicConfigDefinition } from './topic-config-use.ts'
 
 const HOUR_MS = 3_600_000
 const MINUTE_MS = 60_000
-/** Each costs a request in a retention check. */
+/** The most groups in `retention.share.groups`. Each costs one request in every retention check. */
 const RETAINING_GROUPS_MAX = 32
 const INT64_MAX_TEXT = '9223372036854775807'
 
 export const topicConfigs = new ConfigTable('topic', {
-  // A lost write would let a token or an ID repeat.
+  // Internal topics that issue numbers need `disk`, because a lost write would let a token or an ID repeat.
   durability: used(
     { copy: 'initially', internalTopic: { value: 'disk', from: 'issues numbers' } },
     wordConfig({
@@ -104,7 +104,7 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Age at which the log rolls a segment that is not full.',
     }),
   ),
-  // A refused batch would keep a lease from ending.
+  // Internal topics that issue numbers need a large limit, because a rejected batch would keep a lease from ending.
   maxMessageBytes: used(
     {
       copy: 'effective',
@@ -328,7 +328,7 @@ export const topicConfigs = new ConfigTable('topic', {
         'Maximum random time subtracted from segment.ms, so that partitions do not all roll at once.',
     }),
   ),
-  // Saved records carry the offsets and tokens of their time.
+  // These checks are off during a restore, because saved records carry the offsets and tokens from when they were first written.
   conditionalAppendEnable: used(
     { copy: 'if set', whileRestoring: { ifSet: 'false' } },
     booleanConfig({
@@ -361,7 +361,8 @@ export const topicConfigs = new ConfigTable('topic', {
       (text) => text,
     ),
   ),
-  // A backup can hold keys from before the topic refused them, or had its partitions.
+  // Ignored during a restore, because a backup can hold keys from before the topic rejected misplaced keys or had its current
+  // partition count.
   keyPlacement: used(
     { copy: 'if set', whileRestoring: { ifSet: 'ignore' }, internalTopic: 'default' },
     wordConfig({
@@ -372,7 +373,7 @@ export const topicConfigs = new ConfigTable('topic', {
         "What happens to a record whose key is in another partition than Java's partitioner chooses. warn: cluster health names the topic, if the record has an ID or is a job of an ordered queue. refuse: its batch is rejected.",
     }),
   ),
-  // A backup can hold an ID twice, a window apart.
+  // Off during a restore, because a backup can hold the same ID twice, written more than a window apart.
   deduplicationWindowMs: used(
     { copy: 'if set', whileRestoring: { ifSet: '0' }, internalTopic: 'default' },
     intConfig({
@@ -400,7 +401,7 @@ export const topicConfigs = new ConfigTable('topic', {
       },
     ),
   ),
-  // Old records may have the ID of a deleted version.
+  // Off during a restore, because old records may have the ID of a deleted schema version.
   validatesKeySchema: used(
     { copy: 'if set', whileRestoring: { ifSet: 'false' } },
     booleanConfig({
@@ -419,7 +420,7 @@ export const topicConfigs = new ConfigTable('topic', {
         'Whether each value must start with a schema ID that is registered under the subject TOPIC-value. Tombstones pass.',
     }),
   ),
-  // These name brokers of the original cluster.
+  // Never copied, because these lists name brokers of the original cluster.
   leaderThrottledReplicas: used({ copy: 'never' }, throttledReplicasConfig('leader')),
   followerThrottledReplicas: used({ copy: 'never' }, throttledReplicasConfig('follower')),
   preallocate: used(
@@ -529,7 +530,7 @@ export const topicConfigs = new ConfigTable('topic', {
   ),
 } satisfies Record<string, TopicConfigDefinition>)
 
-/** The configs with how each is treated. */
+/** All topic config definitions, each with its `TopicConfigUse`. */
 export const TOPIC_CONFIGS: readonly TopicConfigDefinition[] = Object.values(topicConfigs.shape)
 
 /** A topic's settings, parsed. Times in ms, sizes in bytes; -1 in the retention settings is "no limit". */

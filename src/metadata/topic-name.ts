@@ -1,5 +1,5 @@
 /**
- * What a topic may be called: Kafka's rules, checked wherever a name enters (a request, a metadata record, a
+ * Kafka's rules for topic names. They are checked wherever a name enters (a request, a metadata record, a
  * snapshot), since a name becomes part of a directory's name (faults.md X21).
  *
  * Names like `__proto__` are legal in Kafka and are ordinary here: names are only ever keys of a Map, never of an
@@ -31,7 +31,7 @@ interface InternalTopicRules {
 
 const RULES = {
   [CONSUMER_OFFSETS_TOPIC]: { strictness: 'compacted', isInBucket: true },
-  // A restored cluster has no open transactions, and its producers get new IDs.
+  // Not in restore points: a restored cluster has no open transactions, and its producers get new IDs.
   [TRANSACTION_STATE_TOPIC]: { strictness: 'clean elections', isInBucket: false },
   [KEYS_TOPIC]: { strictness: 'issues numbers', isInBucket: true },
   [SCHEMAS_TOPIC]: { strictness: 'issues numbers', isInBucket: true },
@@ -43,12 +43,12 @@ export type InternalTopicName = keyof typeof RULES
 export const INTERNAL_TOPIC_RULES: ReadonlyMap<string, InternalTopicRules> = new Map(Object.entries(RULES))
 export const INTERNAL_TOPICS: ReadonlySet<string> = new Set(Object.keys(RULES))
 
-/** Topics that the broker keeps its own state in; clients see them marked. */
+/** Whether the broker keeps its own state in a topic of this name. Clients see such topics marked as internal. */
 export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name)
 }
 
-/** Earlier releases let users create topics with these names. */
+/** The internal topics added at feature level 3. Earlier releases let users create topics with these names. */
 export const LEVEL_3_TOPICS: readonly string[] = [KEYS_TOPIC, SCHEMAS_TOPIC]
 
 /** Whether an existing topic is internal. Below level 3, one of `LEVEL_3_TOPICS` can only be a user's. */
@@ -85,8 +85,8 @@ export function findTopicNameProblem(name: string): string | null {
 }
 
 /**
- * The form in which two names must differ: metric names write a dot as an underscore, so `a.b` and `a_b` would be
- * one metric. Kafka refuses the second of them, and so do we.
+ * The key in which topic names must differ. Metric names write a dot as an underscore, so `a.b` and `a_b` would share a metric.
+ * Like Kafka, Millrace rejects the second such name.
  */
 export function topicCollisionKey(name: string): string {
   return name.replaceAll('.', '_')

@@ -1,4 +1,4 @@
-/** Gives the portable client Node's facilities. Loading this module does it, once per process. */
+/** Installs Node's facilities in the portable client's runtime. This happens once per process, when the module is loaded. */
 import { runtime } from '../client/runtime.ts'
 import { RecordBuffer } from '../env/node/record-buffer.ts'
 import type { NodeBytes } from '../env/node/record-buffer.ts'

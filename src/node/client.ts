@@ -1,6 +1,4 @@
-/**
- * The client on this machine: the portable one, bound to the real clock, randomness and network.
- */
+/** The client for Node: the portable client, bound to the real clock, randomness and network. */
 import './native.ts'
 import './client-runtime.ts'
 import { checkObject } from '../client/check-options.ts'
@@ -14,10 +12,13 @@ import { nodeDialer } from '../env/node/node-dialer.ts'
 import { NodeRandom } from '../env/node/node-random.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
 
-/** One environment of either kind is enough for a process: clients share nothing else through it. */
+/**
+ * The process's client environments, keyed by `isGuest` (true for test clients, which do not keep the process alive). All clients
+ * of one kind can share one, because it holds no client state.
+ */
 const shared = new Map<boolean, ClientPorts>()
 
-/** Not `nodeEnv`, whose file system a client would only pay for loading. */
+/** Returns the environment for a client. It avoids `nodeEnv`, which would load a file system that a client does not use. */
 function environment(isGuest: boolean): ClientPorts {
   let env = shared.get(isGuest)
   if (env === undefined) {

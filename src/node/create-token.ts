@@ -43,7 +43,7 @@ const OPTIONS = {
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
  */
 export async function createToken(options: TokenOptions): Promise<string> {
-  // First, because checkOptions would quote a secret that was passed in place of the options.
+  // Check the secret first, because `checkOptions` would quote a secret that was passed in place of the options.
   checkCredential('options.secret', (options as TokenOptions | undefined)?.secret)
   checkOptions('the options of a token', options, OPTIONS)
   const { user, topics, groups = [], transactionalIds = [], operations = ['READ'] } = options

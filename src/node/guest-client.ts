@@ -1,5 +1,5 @@
 /**
- * Clients of brokers that run inside a test's process: see `held.ts`. An open consumer prefetches forever, and an idle
+ * Clients of brokers that run inside a test's process (see `held.ts`). An open consumer prefetches forever, and an idle
  * producer has timers, but neither keeps the process alive. Only a pending promise that one of their methods has
  * returned does.
  */
@@ -13,7 +13,7 @@ import { Client } from './client.ts'
 import type { NodeClientOptions } from './client.ts'
 import { held } from './held.ts'
 
-/** Methods of a client that give a part of it, with promises of its own. */
+/** The client methods that return a sub-client, such as a producer, whose own methods return promises. */
 const PARTS: ReadonlySet<PropertyKey> = new Set([
   'producer',
   'consumer',
@@ -23,7 +23,7 @@ const PARTS: ReadonlySet<PropertyKey> = new Set([
   'service',
 ])
 
-/** How long a test broker that closes waits for its clients to flush, commit and leave their groups, in ms. */
+/** How long a closing test broker waits for its clients to flush, commit and leave their groups, in ms. */
 const CLIENT_CLOSE_MS = 1_000
 
 /** Options of a test broker's or cluster's `client()`. */
@@ -58,10 +58,13 @@ export class GuestClients {
     return client
   }
 
-  /** Silences and closes them. A client that waits for a handler or a killed broker finishes closing in the background. */
+  /**
+   * Silences the clients' logs and closes the clients. A client that waits for a handler or a killed broker finishes closing in
+   * the background.
+   */
   async close(): Promise<void> {
     this.#isClosed = true
-    // Not the client's own method, whose promise would keep the process alive.
+    // Call the unwrapped `close`, because the wrapped method's promise would keep the process alive.
     const closing = Promise.allSettled([...this.#open].map((client) => Client.prototype.close.call(client)))
     this.#open.clear()
     await within(new NodeClock(), CLIENT_CLOSE_MS, closing)
@@ -85,7 +88,10 @@ export class GuestClient extends Client {
   }
 }
 
-/** Has the promises of all methods keep the process alive, and those of the parts and iterators that they give. */
+/**
+ * Wraps an object's methods so that the promises they return keep the process alive. The sub-clients and iterators that they
+ * return are wrapped too.
+ */
 function holding<T extends object>(owner: T): T {
   const seen = new Set<PropertyKey>(['constructor'])
   for (let type = owner; type !== Object.prototype; type = Object.getPrototypeOf(type) as T) {

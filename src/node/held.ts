@@ -1,6 +1,7 @@
 /**
- * A broker in a test's process is a guest there (`NodeEnvOptions.isGuest`): one that the test does not close ends with the process. What the
- * test waits for must come all the same, and a process ends when nothing but guests are at work.
+ * Keeps the process alive while a test awaits an in-process broker or client. Their timers and sockets do not keep it alive
+ * (`NodeEnvOptions.isGuest`), so a broker that the test never closes ends with the process. Without this module, the process
+ * could exit while the test still awaits a result.
  */
 import { NodeClock, TIMER_MS_MAX } from '../env/node/node-clock.ts'
 
@@ -8,7 +9,7 @@ const clock = new NodeClock()
 let waitingCount = 0
 let release: () => void = () => undefined
 
-/** Keeps the process alive until `work` has settled, as it does. */
+/** Keeps the process alive until `work` has settled, and settles with the same result. */
 export async function held<T>(work: Promise<T>): Promise<T> {
   if (waitingCount++ === 0) release = clock.after(TIMER_MS_MAX, () => undefined)
   try {

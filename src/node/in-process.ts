@@ -1,6 +1,6 @@
 /**
- * Connections inside this process, beside those of the machine: `in-process://NAME.in-process` leads to a broker that
- * was started in the same process, by any of its clients here. One network a process, as there is one loopback.
+ * In-process connections, alongside the machine's network. `in-process://NAME.in-process` connects any client in this process to
+ * a broker that was started in it. Each process has one such network, just as a machine has one loopback interface.
  */
 import type { Clock, Network } from '../env/index.ts'
 import { InProcessNetwork } from '../env/memory/in-process-network.ts'
@@ -10,13 +10,16 @@ export const IN_PROCESS_SUFFIX = '.in-process'
 
 let shared: InProcessNetwork | null = null
 
-/** The process's own network. */
+/** Returns this process's in-process network, and creates it on first use. */
 export function inProcessNetwork(clock: Clock): InProcessNetwork {
   shared ??= new InProcessNetwork({ clock })
   return shared
 }
 
-/** Listens in-process or on the machine, by the ending of the host name. */
+/**
+ * Combines both networks into one. It listens in-process if the host name ends with `.in-process`, and connects in-process for an
+ * `in-process:` URL.
+ */
 export function joinNetworks(inProcess: Network, machine: Network): Network {
   return {
     resolvesNames: machine.resolvesNames,

@@ -1,6 +1,6 @@
 /**
- * Looks into the files of a stopped broker, on the real disk: for `millrace dump`, `salvage` and `verify`, and for scripts of
- * operators. Nothing here changes a log.
+ * Inspects the files of a stopped broker on the real disk, for `millrace dump`, `salvage` and `verify`, and for operators'
+ * scripts. Nothing here changes a log.
  */
 import './native.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
@@ -31,7 +31,7 @@ export async function* dumpSegmentFile(path: string): AsyncGenerator<DumpedBatch
 }
 
 /**
- * Checks every log of a data directory; yields first what it found of the directory, then each log.
+ * Checks every log of a data directory. Yields the result for the directory first, and then the result for each log.
  *
  * @throws {FileError} `FILE_LOCKED` while a broker uses it; `FILE_NOT_FOUND` and others.
  */
@@ -41,8 +41,8 @@ export async function* verifyDataDirectory(path: string): AsyncGenerator<Verifie
 }
 
 /**
- * Yields the committed batches of segments or set-aside files at their original offsets, what it leaves out, and the faults that it
- * skips.
+ * Yields the committed batches of segments or set-aside files at their original offsets. It also yields items that describe what
+ * it leaves out and the faults that it skips.
  *
  * @param paths - Files of one partition, in the order of their offsets.
  * @throws {FileError} `FILE_NOT_FOUND` and others. @throws {RecordError} If a batch at an end of the range cannot be decoded.
@@ -56,7 +56,7 @@ export async function* salvageBatches(
   yield* salvage.salvageBatches(await loadFiles(), new CodecSet(), absolute, range)
 }
 
-/** On first use, so that a program that only needs the client does not load it. */
+/** Loads the file system on first use, so that a program that needs only the client does not load it. */
 async function loadFiles(): Promise<FileSystem> {
   const { nodeEnv } = await import('../env/node/index.ts')
   return nodeEnv().files

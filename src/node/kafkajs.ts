@@ -1,6 +1,6 @@
 /**
- * kafkajs over WebSocket: the `socketFactory` that kafkajs takes, for brokers' WebSocket listeners. kafkajs itself is
- * unchanged and no dependency: what it hands to a socket factory is declared here, in the shape of its own types.
+ * Connects kafkajs over WebSocket, through a `socketFactory` for the brokers' WebSocket listeners. kafkajs is used unchanged and
+ * is not a dependency, so the arguments that it passes to a socket factory are declared here, matching its own types.
  */
 import { RESPONSE_BYTES_MAX } from '../client/client-options.ts'
 import { openWebSocketStream } from '../env/node/websocket-stream.ts'

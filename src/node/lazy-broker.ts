@@ -1,6 +1,6 @@
 /**
- * The broker's public entry points. They load it on first use: it is three times the size of the client, and most programs that
- * import `millrace` start none.
+ * The broker's public entry points. They load the broker's code on first use, because it is three times the size of the client,
+ * and most programs that import `millrace` start no broker.
  */
 import type { Broker as RealBroker, BrokerOptions } from '../server/broker.ts'
 import type { Env } from '../env/index.ts'

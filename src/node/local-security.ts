@@ -13,7 +13,7 @@ export interface LocalSecurity {
   /** Broker settings for a `SASL_SSL` listener with ACLs. They contain secrets. */
   readonly settings: Readonly<Record<string, string>>
   readonly caFile: string
-  /** A super user. */
+  /** The name of the admin user, which is a super user. */
   readonly username: string
   readonly password: string
 }
@@ -69,7 +69,7 @@ function parseSecrets(bytes: Uint8Array, path: string): StoredSecrets {
     const parsed = JSON.parse(new TextDecoder().decode(bytes)) as Record<string, unknown>
     if (SECRET_FIELDS.every((field) => typeof parsed[field] === 'string')) return parsed as StoredSecrets
   } catch {
-    // The parser's message would quote the file.
+    // Drop the parser's error, because its message would quote the file's secrets.
   }
   throw new Error(
     `Cannot read ${path}: it is corrupt. Restore it, or delete it to create a new CA and admin password`,

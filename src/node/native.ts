@@ -4,7 +4,7 @@ import { loadNativeLz4, loadNativeSnappy } from '../env/node/native-blocks.ts'
 import { loadNativeCrc32c, loadNativeZstd, nativeGzip } from '../env/node/native.ts'
 import { nativeBlockLoaders, setNativeCodec } from '../records/compression/native-codecs.ts'
 
-/** Loads the native checksum now. A client leaves that to its first large batch. */
+/** Loads the native CRC-32C now. A client instead loads it at its first large batch. */
 export function useNativeCrc32c(): void {
   setNativeCrc32c(loadNativeCrc32c())
 }

@@ -70,7 +70,7 @@ function startSend(tracer: Tracer, { clientId, records, headers }: SendTrace): S
 }
 
 function noteDelivery(span: Span, result: unknown): void {
-  if (Array.isArray(result)) return // The ranges of `sendAll`.
+  if (Array.isArray(result)) return // `sendAll` returns offset ranges, not a single delivery.
   const { partition, offset } = result as Delivery
   span.setAttribute('messaging.destination.partition.id', String(partition))
   if (offset >= 0) span.setAttribute('messaging.kafka.offset', offset)
@@ -137,7 +137,10 @@ function operationAttributes(operation: string, clientId: string, topic: string 
   }
 }
 
-/** The conventions leave out a key that has no unambiguous text form. */
+/**
+ * The span attributes for a record's key and tombstone flag. As the semantic conventions require, a key without an unambiguous
+ * text form is left out.
+ */
 function recordAttributes({ key, value }: { readonly key?: unknown; readonly value?: unknown }): Attributes {
   return {
     ...(typeof key === 'string' && { 'messaging.kafka.message.key': key }),
@@ -145,7 +148,10 @@ function recordAttributes({ key, value }: { readonly key?: unknown; readonly val
   }
 }
 
-/** A handler can throw anything, and an exception in a subscriber would end the process. */
+/**
+ * Records an error on a span. It accepts any value, because a handler can throw anything, and an exception in this subscriber
+ * would end the process.
+ */
 function noteError(span: Span, error: unknown): void {
   const { code, name, message, stack } = Object(error) as Partial<Record<string, unknown>>
   const type = [code, name].find(isText) ?? '_OTHER'

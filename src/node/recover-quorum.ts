@@ -13,7 +13,7 @@ export async function recoverMetadataQuorum(
   dataDirectory: string,
   options: { readonly dryRun: boolean },
 ): Promise<QuorumRecoveryPlan> {
-  // Loaded here, so that programs that use only the client do not pay for it.
+  // Import on first use, so that programs that use only the client do not load the broker's code.
   const { nodeEnv } = await import('../env/node/index.ts')
   const { recoverQuorum } = await import('../broker/cluster/quorum-recovery.ts')
   return recoverQuorum(nodeEnv({ logLevel: 'warn' }), absolutePath(dataDirectory), options.dryRun)

@@ -4,13 +4,13 @@ export const ADMIN_USER = 'admin'
 export const LOCAL_HOSTS: readonly string[] = ['localhost', '127.0.0.1', '::1']
 
 export interface LocalSecrets {
-  /** Of the admin user. */
+  /** The admin user's password. */
   readonly password: string
   readonly clusterSecret: string
   readonly tokenSecret: string
 }
 
-/** Every SASL mechanism, and ACLs that deny everything to all users except the admin. */
+/** Returns settings that enable every SASL mechanism, and ACLs that deny everything to all users except the admin. */
 export function secureSettings({
   password,
   clusterSecret,

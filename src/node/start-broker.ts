@@ -1,7 +1,4 @@
-/**
- * Starts a broker in this process, on the real clock, disk and network: what `millrace start` and the tests of other
- * projects call.
- */
+/** Starts a broker in this process, on the real clock, disk and network. `millrace start` and the tests of other projects call it. */
 import { Broker } from '../server/broker.ts'
 import { loadBrokerConfig } from '../broker/config/broker-config.ts'
 import type { ConfigSources } from '../broker/config/broker-config.ts'
@@ -65,7 +62,7 @@ useNativeCrc32c()
 
 const LOG_FORMATS: readonly LogFormat[] = ['text', 'json']
 
-/** Where an ephemeral broker's data would be. */
+/** The data directory of an ephemeral broker, in its in-memory file system. */
 const EPHEMERAL_DIRECTORY = '/millrace'
 
 /** The implementation of the public `startBroker`, which is in lazy-broker.ts. */
@@ -76,9 +73,10 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Bro
 }
 
 /**
- * As `startBroker`, on ports that are not quite those of the machine, as a guest or not.
+ * Like `startBroker`, but with an adapted environment, for test brokers.
  *
- * @param adapt - Gets the machine's ports; the broker has what it returns.
+ * @param isGuest - If true, the broker does not keep the process alive.
+ * @param adapt - Receives the machine's environment, and returns the one that the broker uses.
  */
 export async function startBrokerOn(
   options: StartBrokerOptions,
@@ -114,7 +112,8 @@ export async function startBrokerOn(
     network: joinNetworks(inProcessNetwork(machine.clock), machine.network),
   }
   if (!ephemeral && config.literalDataDirectory !== null) {
-    // Earlier releases took log.dir literally, so that is where their data is. The name may be invalid on this system.
+    // Earlier releases took log.dir literally, so use that directory if it exists. Errors are ignored, because the literal name
+    // may be invalid on this system.
     const existing = await env.files.stat(absolutePath(config.literalDataDirectory)).catch(() => null)
     if (existing !== null) config = loadBrokerConfig({ ...options, literalLogDir: true })
   }

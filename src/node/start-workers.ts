@@ -3,7 +3,7 @@ import { NodeWorker } from '../env/node/node-worker.ts'
 import { siblingUrl } from '../env/node/sibling-url.ts'
 import type { WorkerThread } from '../env/worker.ts'
 
-/** A schema of the largest size takes well under a second. */
+/** The limits for one job of the schema worker. A schema of the largest size takes well under a second. */
 const SCHEMA_JOB_LIMITS = { cpuMs: 5000, timeoutMs: 20_000, heapMiB: 512 }
 
 export function recordsWorker(): WorkerThread {

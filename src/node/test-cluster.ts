@@ -48,8 +48,8 @@ const BROKERS_MAX = 9
 const REPLICAS = 3
 
 /**
- * Timeouts for a faster failover than in production. There a pause of seconds may just be a busy machine, whereas here
- * all brokers pause together.
+ * Shorter timeouts, for a faster failover than in production. In production a pause of seconds may just be a busy machine, but
+ * here all brokers share a process and pause together.
  */
 const QUICK: Readonly<Record<string, string>> = {
   'broker.session.timeout.ms': '2000',
@@ -63,10 +63,10 @@ let startedCount = 0
 /** An embedded replicated cluster with fault injection. Create one with {@link Cluster.start}. */
 export class Cluster {
   readonly #options: ClusterOptions
-  /** Ordered by node ID, starting at 1. */
+  /** The brokers, ordered by node ID, which starts at 1. */
   readonly brokers: readonly ClusterBroker[]
   readonly #hosts: readonly string[]
-  /** Ports on loopback; absent before a broker's first start, the same ever after. */
+  /** Each broker's loopback port. It is assigned at the broker's first start, and kept across restarts. */
   readonly #ports = new Map<ClusterBroker, number>()
   readonly #links: Links
   readonly #clients = new GuestClients()
@@ -109,7 +109,8 @@ export class Cluster {
     const cluster = new Cluster({ ...options, settings }, brokers, secured?.security)
     try {
       await Promise.all(cluster.brokers.map((broker) => broker.start()))
-      // Each broker's image shows that broker as live, so the newest image shows all of them.
+      // Wait until every broker has applied the newest image. Each broker's own image shows it as live, so the newest one shows
+      // all of them.
       const running = cluster.brokers.flatMap(({ broker }) => broker ?? [])
       const endOffset = maxOf(running.map(({ image }) => image.endOffset))
       await Promise.all(running.map((broker) => Promise.race([broker.inEffect(endOffset), broker.stopped])))
@@ -237,7 +238,7 @@ export class Cluster {
       'default.replication.factor': String(replicas),
       'min.insync.replicas': String(Math.max(1, replicas - 1)),
       'group.initial.rebalance.delay.ms': '0',
-      // So that `fullDisk(freeBytes)` leaves exactly that much for records.
+      // No disk reserve, so that `fullDisk(freeBytes)` leaves exactly that much space for records.
       'log.disk.reserve.bytes': '0',
       'broker.rack': racks[nodeId - 1] ?? '',
       ...settings,
@@ -257,7 +258,7 @@ export class Cluster {
     return broker
   }
 
-  /** All pairs of the two sides. @throws {Error} for a name that is none of a broker. */
+  /** All pairs of one broker from each side. @throws {Error} If a name is not that of a broker. */
   #pairs(side: readonly string[], other: readonly string[]): (readonly [string, string])[] {
     const names = this.brokers.map(({ name }) => name)
     for (const name of [...side, ...other])

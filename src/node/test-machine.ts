@@ -18,7 +18,7 @@ import { held } from './held.ts'
 /** `failed`: the broker stopped on an error. `down`: the test stopped or killed it. */
 export type ClusterBrokerState = 'up' | 'paused' | 'failed' | 'down'
 
-/** What a machine needs of the cluster that it belongs to. */
+/** The parts of its cluster that a `ClusterBroker` needs. */
 export interface MachineHost {
   start(machine: ClusterBroker): Promise<Broker>
   readonly links: Links
@@ -34,7 +34,7 @@ interface Ports {
 /** A broker of a `Cluster`. */
 export class ClusterBroker {
   readonly nodeId: number
-  /** For `partition` and `delay`: `b1` for broker 1. */
+  /** The broker's name in `partition`, `cut` and `delay`, such as `b1` for broker 1. */
   readonly name: string
   readonly #host: MachineHost
   readonly #files: MemoryFileSystem

@@ -11,7 +11,7 @@ const MAP_KEY = 'listener.security.protocol.map'
 export interface TestSecurity {
   /** The CA certificate to trust, as PEM. */
   readonly ca: string
-  /** A super user, for PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512. */
+  /** The name of a super user, for PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512. */
   readonly username: string
   readonly password: string
   /** The value of `sasl.token.secrets`, for minting browser tokens. */

@@ -8,7 +8,7 @@ import type {
 export type { BucketReport, VerifiedCopy }
 
 export interface VerifyBucketOptions extends VerifyStoreOptions {
-  /** Of an S3-compatible store. Credentials come from the AWS SDK's chain. */
+  /** The endpoint of an S3-compatible store. Credentials come from the AWS SDK's provider chain. */
   readonly endpoint?: string | undefined
   readonly region?: string | undefined
 }
@@ -20,7 +20,7 @@ export interface VerifyBucketOptions extends VerifyStoreOptions {
  * @throws If the store cannot be used; `code` is `STORE_DENIED`, `STORE_NOT_FOUND`, `STORE_UNAVAILABLE` or `STORE_INVALID_URL`.
  */
 export async function verifyBucket(url: string, options: VerifyBucketOptions = {}): Promise<BucketReport> {
-  // Loaded here, so that programs that use only the client do not pay for it.
+  // Import on first use, so that programs that use only the client do not load this code.
   const { nodeEnv } = await import('../env/node/index.ts')
   const { verifyStore } = await import('../services/tiered/store/verify-bucket.ts')
   const store = nodeEnv({ logLevel: 'warn' }).openObjectStore({

@@ -1,6 +1,6 @@
 /** Whether the copies of a plan fit on the disks that receive them. Pure. */
 
-/** Left free on a target, or an eighth of a smaller volume. It covers the broker's default reserve. */
+/** The space to leave free on a target disk, or an eighth of the volume if that is less. It covers the broker's default reserve. */
 const MARGIN_BYTES = 256 * 2 ** 20
 
 export interface DiskSpace {

@@ -1,16 +1,19 @@
 /**
  * Evens out the bytes on the brokers without making the replica counts less even. Pure.
  *
- * Every exchange lowers the sum of the squares of the bytes, so this ends. It must also be worth its copies, so that
- * partitions of about the same size do not change places as they grow.
+ * Every swap of replicas lowers the sum of the squares of the brokers' bytes, so the algorithm terminates. A swap must also gain
+ * enough to justify its copies, so that partitions of about the same size do not keep trading places as they grow.
  */
 import { hasRoom, mayMove, moveReplica } from './layout.ts'
 import type { Layout, Node, Slot } from './layout.ts'
 
-/** A broker is even within this share of the mean, or within the minimum. */
+/** A broker counts as balanced if its bytes differ from the mean by at most `TOLERANCE` of the mean, or by at most `TOLERANCE_BYTES_MIN`. */
 const TOLERANCE = 0.1
 const TOLERANCE_BYTES_MIN = 4 * 2 ** 20
-/** An exchange must shift this share of the larger replica, and stay as far from merely reversing the difference. */
+/**
+ * The minimum gain of a swap, as a fraction of the larger replica. The bytes that it shifts must be at least this much, and at
+ * least this much below the difference between the two brokers.
+ */
 const GAIN_MIN = 0.2
 
 /** @returns Whether anything moved. */

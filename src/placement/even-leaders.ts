@@ -9,7 +9,8 @@ export function evenLeaders({ nodes, slots }: Layout): void {
   for (const slot of slots) led.get(slot.nodes[0]!)!.add(slot)
   const count = (node: Node): number => led.get(node)!.size
   const mean = slots.length / nodes.length
-  // Direct handovers do most of the work. Taking every fourth partition first spreads them over the topics.
+  // First hand leaderships over directly, which does most of the work. Visiting every fourth partition spreads the changes over
+  // the topics.
   for (const first of [0, 2, 1, 3]) {
     for (let index = first; index < slots.length; index += 4) {
       const slot = slots[index]!
@@ -26,7 +27,7 @@ export function evenLeaders({ nodes, slots }: Layout): void {
   }
 }
 
-/** Passes one leadership along the shortest chain of partitions to a broker that has at least two fewer. */
+/** Passes one leadership along the shortest chain of partitions to a broker that has at least two fewer leaderships. */
 function shiftOne(from: Node, led: Leaderships): boolean {
   const reachedBy = new Map<Node, Slot | null>([[from, null]])
   for (const node of reachedBy.keys()) {

@@ -5,28 +5,28 @@ export interface PlanBroker {
   readonly rack: string | null
   /** Brokers with the same host share a machine. */
   readonly host: string
-  /** Bytes that it can still take. Default: unlimited. */
+  /** The bytes of new replicas that the broker can still take. Default: unlimited. */
   readonly roomBytes?: number
-  /** Replicas outside the plan. They only break ties. */
+  /** The number of replicas on the broker that are outside the plan. It only breaks ties. */
   readonly otherReplicas?: number
 }
 
 export interface PlanPartition {
   readonly topic: string
-  /** The preferred leader first. Brokers that are not in the plan lose their replicas. */
+  /** The current replicas, the preferred leader first. Replicas on brokers that are not in the plan are moved away. */
   readonly replicas: readonly number[]
-  /** At most the number of brokers. */
+  /** The target replication factor, at most the number of brokers. */
   readonly replicationFactor: number
   readonly sizeBytes: number
 }
 
 export interface Node {
   readonly id: number
-  /** A broker without a rack counts its machine as one. */
+  /** The broker's rack, or its host if it has no rack. */
   readonly rack: string
   readonly host: string
   readonly otherReplicas: number
-  /** In no particular order. */
+  /** The partitions that have a planned replica on this broker, in no particular order. */
   readonly held: Slot[]
   readonly countByTopic: Map<string, number>
   bytes: number
@@ -104,7 +104,7 @@ export function isCopy(slot: Slot, node: Node): boolean {
   return !slot.replicas.includes(node.id)
 }
 
-/** A disk without free space takes no empty replica either, because it could not follow the leader. */
+/** Whether `node` has disk space for the replica. A full disk takes not even an empty replica, because that could not follow its leader. */
 export function hasRoom(slot: Slot, node: Node): boolean {
   return !isCopy(slot, node) || node.roomBytes > slot.sizeBytes
 }

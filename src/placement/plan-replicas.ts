@@ -27,7 +27,7 @@ import type { Node, PlanBroker, PlanPartition, Slot } from './layout.ts'
 /** `repair` is step 1 alone, and `counts` omits step 4. */
 export type PlanGoal = 'repair' | 'counts' | 'disks'
 
-/** Replicas that are compared for one move. More give little, and cost time with every move. */
+/** The most replicas that are compared to choose one move. More would gain little, and cost time in every move. */
 const CANDIDATES_MAX = 32
 /** A prime above the replica count of any broker: stepping by it visits each replica once, and mixes topics. */
 const STRIDE = 1_000_003
@@ -44,7 +44,7 @@ export function planReplicas(
   for (const slot of layout.slots) repair(slot, layout)
   if (goal !== 'repair') {
     for (const slot of layout.slots) separate(slot, layout)
-    // A replica that is copied anyway can go elsewhere at no cost.
+    // First even out the counts with the replicas that must be copied anyway, because redirecting those costs nothing.
     evenCounts(layout, true)
     do evenCounts(layout, false)
     while (goal === 'disks' && evenDisks(layout))
@@ -69,14 +69,17 @@ function separate(slot: Slot, layout: Layout): void {
   while (slot.nodes.some(isCrowded) && worstOf(slot).some(improve));
 }
 
-/** The replicas that add the least protection first, and among equals those on the fullest broker. */
+/**
+ * Sorts a partition's brokers from the most to the least dispensable: those that add the least protection first, and among equals
+ * the one with the most replicas.
+ */
 function worstOf(slot: Slot): Node[] {
   return slot.nodes.toSorted((a, b) => overlap(slot, b, b) - overlap(slot, a, a) || byCount(b, a))
 }
 
 /**
- * The broker that shares the least with the other replicas, and less than `bound`; then one with disk space;
- * then the emptiest.
+ * Finds the best broker for a new replica. It has the least rack and machine overlap with the other replicas, which must be below
+ * `bound`. Ties go to a broker with disk space, then to the one with the fewest replicas.
  */
 function findBest(slot: Slot, { nodes }: Layout, leaving: Node | null, bound = Infinity): Node | null {
   let best: Node | null = null
@@ -92,7 +95,7 @@ function findBest(slot: Slot, { nodes }: Layout, leaving: Node | null, bound = I
   return best
 }
 
-/** Each move lowers the sum of the squares of the counts, so this ends. */
+/** Evens out the replica counts. Each move lowers the sum of the squares of the counts, so the loop terminates. */
 function evenCounts(layout: Layout, onlyCopies: boolean): void {
   if (onlyCopies && !layout.slots.some((slot) => slot.nodes.some((node) => isCopy(slot, node)))) return
   const order = [...layout.nodes]
@@ -114,14 +117,17 @@ function evenCounts(layout: Layout, onlyCopies: boolean): void {
     }
     return false
   }
-  // A move can unblock a pair, so the last pass is one without any.
+  // A move can make a blocked pair of brokers usable again, so repeat until a pass makes no move.
   while (moveOne()) {
     while (moveOne());
     for (const set of blocked.values()) set.clear()
   }
 }
 
-/** Prefers a size that brings both disks to the mean, and a topic of which `from` has more than `to`. */
+/**
+ * Picks the replica to move. It prefers a size that brings both disks towards the mean, and a topic of which `from` has more
+ * replicas than `to`.
+ */
 function pickReplica(
   from: Node,
   to: Node,
@@ -138,7 +144,8 @@ function pickReplica(
   for (let step = 0, seen = 0; step < held.length && seen < CANDIDATES_MAX; step++) {
     const slot = held[((step + to.held.length * CANDIDATES_MAX) * STRIDE) % held.length]!
     if ((onlyCopies && !isCopy(slot, from)) || !mayMove(slot, from, to)) continue
-    // A disk that is full with its share of the data is left alone. One that cannot take its share fails the caller's check.
+    // Skip a full disk that already holds its share of the data. If a full disk holds less, plan the move anyway, so that the
+    // caller's space check fails.
     if (!hasRoom(slot, to) && (onlyCopies || to.bytes >= mean.bytes)) continue
     seen++
     const skew = from.countByTopic.get(slot.topic)! - (to.countByTopic.get(slot.topic) ?? 0)

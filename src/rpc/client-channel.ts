@@ -56,7 +56,10 @@ export interface ClientChannelOptions {
   readonly unresponsiveMs?: number
   /** Called again after each further `unresponsiveMs`. */
   readonly onUnresponsive?: () => void
-  /** Called before the first request after `idleMs` without one in flight. It may send a request, which goes first. @internal */
+  /**
+   * `run` is called before the first request after `idleMs` without any request in flight. It may send a request of its own,
+   * which goes first. @internal
+   */
   readonly afterIdle?: { readonly idleMs: number; readonly run: (timeoutMs: number) => void } | undefined
   readonly onClose: (reason: string) => void
 }
@@ -75,7 +78,10 @@ export interface CallOptions {
   /** How long the request allows the peer to delay its response; this does not count as unresponsive. Default: 0. */
   readonly expectedMs?: number | undefined
   readonly signal?: AbortSignal | undefined
-  /** Takes over the hold on the response's frame, if the connection reuses buffers. Ignored with a `signal`. @internal */
+  /**
+   * Keeps the response's frame from being reused until the lease is released, if the connection reuses buffers. Ignored if
+   * `signal` is set. @internal
+   */
   readonly lease?: BufferLease | undefined
 }
 
@@ -86,11 +92,14 @@ export class ClientChannel {
   /** Requests in flight, oldest first. */
   readonly #calls = new Deque<Call>()
   #nextCorrelationId = 0
-  /** Invariant: set no later than the earliest deadline and the time at which the peer becomes unresponsive. */
+  /** The channel's one timer. Invariant: it fires no later than the earliest deadline, or the time at which the peer becomes unresponsive. */
   readonly #alarm: Alarm
   readonly #unresponsiveMs: number
   #lastResponseMs = -Infinity
-  /** The last request has no response, so it may still be on its way, or have the connection throttled. */
+  /**
+   * Whether the last request expects no response. If so, it may still be in transit, or may have caused the broker to throttle
+   * the connection.
+   */
   #isLastOneWay = false
   #closeReason: string | null = null
   /** Encoded requests that wait for `release`; null unless the channel is held. */
@@ -125,7 +134,7 @@ export class ClientChannel {
     return this.#connection.bufferedBytes
   }
 
-  /** Callers should wait for `onDrain`, although requests are still accepted. */
+  /** Whether callers should wait for `onDrain`. Requests are still accepted. */
   get isCongested(): boolean {
     return this.#held !== null || this.#connection.bufferedBytes > this.#options.sendHighWaterBytes
   }
@@ -163,7 +172,7 @@ export class ClientChannel {
     return this.#lastResponseMs
   }
 
-  /** A response is overdue by `unresponsiveMs`: the peer is slow, or has died without closing the connection. */
+  /** Whether a response is overdue by `unresponsiveMs`. The peer is then slow, or has died without closing the connection. */
   get isUnresponsive(): boolean {
     return this.#unresponsiveAtMs() <= this.#clock.monotonicMs()
   }

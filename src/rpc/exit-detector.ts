@@ -27,10 +27,10 @@ export const HOLD_DOWN_MS = 60_000
 interface WatchedNode {
   readonly incarnationId: string
   readonly sessions: Set<PeerSession>
-  /** The address at which this node last reached the incarnation; null if only the peer has dialled. */
+  /** The address at which this node last reached the incarnation. Null if all connections were opened by the peer. */
   reachedUrl: string | null
   hasExited: boolean
-  /** Until then, on the monotonic clock, lost connections are not probed. */
+  /** The monotonic time until which lost connections do not trigger probes. */
   holdDownEndMs: number
   cancelProbe: Cancel
 }
@@ -44,7 +44,7 @@ export class ExitDetector {
   readonly #logger: Logger
   readonly #authenticator: Pick<PeerAuthenticator, 'dial'>
   readonly #addresses: PeerAddresses
-  /** By id, the latest incarnation of each node that has connected. */
+  /** The latest incarnation of each node that has connected, by node ID. */
   readonly #nodes = new Map<number, WatchedNode>()
   #isClosed = false
 
@@ -65,7 +65,8 @@ export class ExitDetector {
 
   /** @param url - The address that this node dialled; null for an accepted connection. */
   sessionBegan(session: PeerSession, url: string | null): void {
-    // Probes are forwarding connections. If those counted, two nodes would answer each other's probes with probes forever.
+    // Ignore forwarding connections, which probes use too. If they counted, two nodes would respond to each other's probes with
+    // new probes forever.
     if (session.purpose === 'forward') return
     const { nodeId, incarnationId } = session.peer
     let node = this.#nodes.get(nodeId)
@@ -105,7 +106,8 @@ export class ExitDetector {
     const delayMs = PROBE_DELAYS_MS[attempt]
     if (delayMs === undefined) return
     node.cancelProbe = this.#clock.after(delayMs, () => {
-      // A stale address refuses too, so without one that is known to work, all must refuse.
+      // Probe the address that is known to have worked. Without one, all addresses must refuse, because a stale address refuses
+      // connections too.
       const urls = node.reachedUrl === null ? this.#addresses.all(nodeId) : [node.reachedUrl]
       this.#probe(nodeId, node, urls, attempt)
     })

@@ -13,7 +13,7 @@
  * - There are at most `forwardsPerNodeMax` channels per node and `forwardsMax` in total. Long polls hold at most
  *   `forwardLongPollsMax` per node, so they never lock out other requests.
  * - A restricted user's long polls take at most `USER_SHARE` of the channels that other users leave, per node and in
- *   total. Its further ones are queued, and other users overtake them.
+ *   total. That user's further long polls are queued, and other users overtake them.
  * - An unreachable node is dialled by one channel at a time, with exponential backoff. Each failure fails the queued
  *   requests.
  */
@@ -27,7 +27,10 @@ import type { PeerLimits } from './peer-limits.ts'
 /** Whether a request may wait for an event (Fetch), or completes as soon as possible. */
 export type ForwardKind = 'long-poll' | 'short'
 
-/** High, because all visitors of a site often have one user name. */
+/**
+ * The fraction of the available channels that one restricted user's long polls may take. It is high because all visitors of a
+ * site often share one user name.
+ */
 const USER_SHARE = 0.9
 
 /** Counts the channels that are leased for long polls. A null user is not restricted. */
@@ -78,7 +81,7 @@ interface PooledChannel extends ForwardLink {
   state: 'leased' | 'idle' | 'closed'
   kind: ForwardKind
   user: string | null
-  /** Its first connection is not established yet. */
+  /** Whether the channel's first connection is still being established. */
   isOpening: boolean
   idleSinceMs: number
 }
@@ -94,9 +97,9 @@ interface Waiter {
 interface NodePool {
   readonly id: number
   readonly channels: Set<PooledChannel>
-  /** Most recently used last. */
+  /** The idle channels, the most recently used last. */
   readonly idle: PooledChannel[]
-  /** Oldest first. */
+  /** The requests that wait for a channel, oldest first. */
   readonly queue: Set<Waiter>
   /** The number of channels that are still connecting. */
   openingCount: number
@@ -319,7 +322,7 @@ export class ForwardChannels {
     pooled.state = 'idle'
     pooled.idleSinceMs = this.#ports.clock.monotonicMs()
     pooled.node.idle.push(pooled)
-    // The user may be queued for another node because it had reached its share of all channels.
+    // Serve the other nodes' queues too, because this user may be queued there after reaching its share of all channels.
     if (pooled.kind === 'long-poll' && pooled.user !== null)
       for (const other of this.#nodes.values()) if (other !== pooled.node) this.#serveQueue(other)
     this.#serveQueue(pooled.node)
@@ -330,7 +333,7 @@ export class ForwardChannels {
   #serveQueue(node: NodePool): void {
     for (const kind of ['short', 'long-poll'] as const) {
       for (const waiter of [...node.queue]) {
-        // `#tryLease` may close an idle channel, which re-enters this method and serves other waiters.
+        // Skip a waiter that has already been served: `#tryLease` may close an idle channel, which re-enters this method.
         if (waiter.kind !== kind || !node.queue.has(waiter) || this.#isAtShare(node, waiter)) continue
         const pooled = this.#tryLease(node, kind, waiter.user)
         if (pooled === null) break
@@ -350,7 +353,7 @@ export class ForwardChannels {
     this.#count--
     pooled.close()
     if (this.#isClosed) return
-    // Requests for any node may have been waiting for the total to fall.
+    // Serve every node's queue, because requests for any node may have been waiting for the total number of channels to fall.
     for (const other of this.#nodes.values()) if (other.queue.size > 0) this.#serveQueue(other)
   }
 

@@ -1,18 +1,25 @@
 /**
- * Finds a node that has restarted at another IP address while caches still resolve its name to the former one, as for a pod. It
- * connects to this node from the new address, so that address is tried when the name fails. Control plane.
+ * Finds a node that has restarted at another IP address, such as a pod, while DNS caches still resolve its name to the old one.
+ * The node connects to this one from its new address, so that address is tried when the name fails. Control plane.
  *
  * Invariants:
- * - An address is used only after a handshake there has proved the node, because the source of a connection can be a proxy.
- * - A name that leads to the node wins, and a name that never does fails again after `DETOUR_MS`.
+ * - An address is used only after a handshake there has proved the node's identity, because a connection's source can be a proxy.
+ * - The name takes precedence as soon as it reaches the node. The source address is used for at most `DETOUR_MS`, after which a
+ *   name that is still wrong fails again.
  */
 import type { Cancel, Clock, Logger } from '../env/index.ts'
 import type { PeerSession } from './peer-limits.ts'
 import { hostNameOf, ipAddressOf } from './verified-addresses.ts'
 
-/** How long the name is tried alone. A former address usually drops packets, so its failure takes seconds. */
+/**
+ * How long only the name is tried before the source address is tried too. An old address usually drops packets, so its failure
+ * takes seconds.
+ */
 const HEAD_START_MS = 250
-/** Longer than the usual DNS caches in a row. Open connections outlast it. */
+/**
+ * How long the source address is used in place of the name. It exceeds the combined lifetime of the usual DNS caches. Open
+ * connections stay open after it.
+ */
 const DETOUR_MS = 120_000
 
 interface Detour {
@@ -33,7 +40,7 @@ type Reaches = (url: string, nodeId: number, address?: string) => Promise<boolea
 export class MovedNodes {
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #reaches: Reaches
-  /** By node ID, for its latest incarnation. */
+  /** The search for each node's latest incarnation, by node ID. */
   readonly #searches = new Map<number, Search>()
 
   constructor(ports: { readonly clock: Clock; readonly logger: Logger }, reaches: Reaches) {
@@ -47,7 +54,7 @@ export class MovedNodes {
     return detour?.url === url && this.#ports.clock.monotonicMs() < detour.endMs ? detour.address : undefined
   }
 
-  /** A connection to the address that `find` returned has failed. */
+  /** Stops using an address that `find` returned, after a connection to it has failed. */
   forget(nodeId: number, address: string): void {
     const search = this.#searches.get(nodeId)
     if (search?.detour?.address === address) search.detour = null
@@ -64,7 +71,7 @@ export class MovedNodes {
     let isNameCurrent = false
     const trySource = async (): Promise<void> => {
       if (!(await this.#reaches(url, nodeId, address))) {
-        // A busy node may have answered neither in time, so its next connection starts another search.
+        // If neither the name nor the address responded in time, the node may be busy, so let its next connection start another search.
         if (!(await byName) && this.#searches.get(nodeId) === search) this.#searches.delete(nodeId)
         return
       }

@@ -97,7 +97,7 @@ export class PeerAuthenticator {
     return this.dialAt({ url, address }, toNodeId, purpose, { opened: outcome.opened, failed })
   }
 
-  /** As `dial`, at the given IP address, or else at the one that the resolver gives. */
+  /** Like `dial`, but connects to the given IP address, if there is one, instead of resolving the URL's host name. */
   dialAt(
     { url, address }: { readonly url: string; readonly address: string | undefined },
     toNodeId: number,

@@ -26,7 +26,7 @@ export interface PeerCallOptions extends CallOptions {
 export interface PeerChannel {
   readonly nodeId: number
   readonly isConnected: boolean
-  /** As the node announced it on the latest connection. */
+  /** Whether the node accepts a `bulk-replica` connection, as it announced on the latest connection. */
   readonly hasBulkLane?: boolean
 
   /**
@@ -48,7 +48,7 @@ export class LinkedChannel implements PeerChannel {
   readonly #limits: PeerLimits
   readonly #clientId: string
   #channel: ClientChannel | null = null
-  /** Negotiated on the connection of `#channel`. */
+  /** The API versions that were negotiated on the connection of `#channel`. */
   #versions: PeerVersions | null = null
   /** Calls that wait for a connection, oldest first. */
   readonly #waiting = new Set<WaitingCall>()
@@ -131,7 +131,7 @@ export class LinkedChannel implements PeerChannel {
       onClose: (reason) => {
         if (this.#channel === channel) this.#channel = null
         onClose(reason)
-        // These calls arrived after this end began to close the connection, and before it had closed.
+        // Reconnect for the calls that arrived while the connection was closing.
         if (this.#waiting.size > 0) this.#link.ensureConnected()
       },
     })

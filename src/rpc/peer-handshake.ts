@@ -33,7 +33,7 @@ import type { ProverRole } from './peer-proof.ts'
 import type { ServedApi } from './peer-versions.ts'
 import { acceptsLongWelcome, apisFor } from './peer-versions.ts'
 
-/** The levels of one feature that a node supports. */
+/** The range of levels that a node supports for one feature. */
 export type PeerFeature = Readonly<PeerHello['features'][number]>
 
 /** The identity of an authenticated node. */
@@ -47,7 +47,7 @@ export interface PeerIdentity {
   readonly features?: readonly PeerFeature[]
   /** The API versions that it serves; only an acceptor sends them. Absent or empty for a node of the first release. */
   readonly apis?: readonly ServedApi[]
-  /** Whether it takes a `bulk-replica` connection; only the acceptor of a `replica` connection says so. */
+  /** Whether the node accepts a `bulk-replica` connection. Only the acceptor of a `replica` connection announces this. */
   readonly hasBulkLane?: true
   /** A hash of its advertised addresses. Absent or 0 if it announces none. */
   readonly addressHash?: number
@@ -92,7 +92,7 @@ export interface Handshake {
   receive(frame: Uint8Array): HandshakeStep
 }
 
-/** The reason that a node gives itself when it looks for its original, and finds none. */
+/** The rejection reason when a node that checks whether it is a copy dials its stored address and reaches itself. */
 export const DIALLED_ITSELF = 'this node has dialled its own address'
 
 /** How much of a peer's cluster ID an error message quotes. */
@@ -267,7 +267,8 @@ export class AcceptorHandshake implements Handshake {
       this.#self
     const fault = findProofFault(proof, proofOf(prover, 'dialler', frame, this.#challenge))
     if (fault !== null) return reject('PEER_WRONG_PROOF', fault)
-    // Only after the proof: this refusal stops a copy, and one with another secret can do no harm here.
+    // Check for a duplicate node ID only after the proof. This rejection stops a copied node, and a copy with a different secret
+    // can do no harm here.
     const { nodeId } = this.#self
     if (peer.nodeId === nodeId)
       return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)

@@ -6,7 +6,7 @@ import type { PeerPurpose } from './peer-messages.ts'
 export interface PeerLimits {
   /** The timeout for opening a connection, and again for its handshake. */
   readonly handshakeMs: number
-  /** Inbound handshakes in progress; one more aborts the oldest. */
+  /** The most inbound handshakes in progress. One more aborts the oldest. */
   readonly handshakesMax: number
   /**
    * A connection that is idle this long is pinged, and closed after the same time again. A half-open connection is thus
@@ -22,32 +22,32 @@ export interface PeerLimits {
   readonly sendHighWaterBytes: number
   /** Raft frames are dropped while more bytes than this are unsent to their receiver. */
   readonly raftBytesMax: number
-  /** Raft frames queued while a connection opens; one more drops the oldest. */
+  /** The most Raft frames queued while a connection opens. One more drops the oldest. */
   readonly raftFramesQueuedMax: number
-  /** Calls queued per node and purpose while a connection opens. */
+  /** The most calls queued per node and purpose while a connection opens. */
   readonly callsWaitingMax: number
-  /** Requests in progress on one connection before reading pauses. */
+  /** The number of requests in progress on one connection at which reading pauses. */
   readonly inFlightMax: number
-  /** Bytes of peer requests in progress, over all connections. Client requests have a separate budget. */
+  /** The limit on the bytes of peer requests in progress, over all connections. Client requests have a separate budget. */
   readonly requestBytesMax: number
-  /** Bytes of responses unsent to slow nodes, over all connections. */
+  /** The limit on the bytes of responses that are not yet sent to slow nodes, over all connections. */
   readonly responseBytesMax: number
   /**
-   * Forwarding connections from this node to one other. Each carries one client's requests, so this bounds the clients
-   * that are served at once; the others wait.
+   * The most forwarding connections from this node to one other node. Each carries one client's requests, so this limits the
+   * clients that are served at once. Further clients wait.
    */
   readonly forwardsPerNodeMax: number
-  /** Forwarding connections to all nodes. */
+  /** The most forwarding connections to all nodes together. */
   readonly forwardsMax: number
-  /** How many of the connections to one node long polls may hold. The rest are reserved for short requests. */
+  /** The most forwarding connections to one node that long polls may hold. The remainder is reserved for short requests. */
   readonly forwardLongPollsMax: number
-  /** Forwarding connections to one node that may be opening at once; well below that node's `handshakesMax`. */
+  /** The most forwarding connections to one node that may be opening at once. It is well below that node's `handshakesMax`. */
   readonly forwardDialsMax: number
   /** A forwarding connection that is idle this long is closed. */
   readonly forwardIdleMs: number
   /** The longest wait for a forwarding connection. */
   readonly forwardWaitMs: number
-  /** Bytes of forwarded requests in progress, over all connections. `peers.ts` explains the separate budget. */
+  /** The limit on the bytes of forwarded requests in progress, over all connections. `peers.ts` explains the separate budget. */
   readonly forwardRequestBytesMax: number
   /** How long `close` waits for requests in progress. */
   readonly closeMs: number
@@ -56,8 +56,8 @@ export interface PeerLimits {
 const MIB = 1024 * 1024
 
 /**
- * For brokers on one site: a dead connection is detected before the replica lag time (30 s) or the broker session
- * timeout (9 s).
+ * The default limits, for brokers on one site. They detect a dead connection within the replica lag time (30 s) and the broker
+ * session timeout (9 s).
  */
 export const PEER_LIMITS: PeerLimits = {
   handshakeMs: 5_000,

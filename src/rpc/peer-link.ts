@@ -38,7 +38,7 @@ export class PeerLink {
   readonly #authenticator: PeerAuthenticator
   readonly #options: PeerLinkOptions
   #state: LinkState = { kind: 'idle' }
-  /** Consecutive failures. A session that was shorter than the longest backoff counts as one. */
+  /** The number of consecutive failures. A session that was shorter than the longest backoff counts as a failure. */
   #failureCount = 0
   /** Earliest time of the next attempt. */
   #notBeforeMs = 0
@@ -127,13 +127,17 @@ export class PeerLink {
     this.#state = { kind: 'idle' }
   }
 
-  /** A node that is down is logged once as information. A rejection is an error that an operator must fix. */
+  /**
+   * Logs a failed attempt. A node that is down is logged once at info level. A rejection is logged as an error, because an
+   * operator must fix it.
+   */
   #logFailure(error: PeerError): void {
     const kind = isTlsFailure(error.message) ? 'TLS' : error.code
     const isLogged = this.#loggedCode === kind
     this.#loggedCode = kind
     const isTransient = ['PEER_UNREACHABLE', 'PEER_LOST', 'PEER_ADDRESS_UNKNOWN', 'PEER_BUSY'].includes(kind)
-    // A forwarding link serves one connection. The node's other links already log that it is down.
+    // Do not log a transient failure of a forwarding link again. There is one such link per connection, and the node's other
+    // links already log that it is down.
     const isNew = !isLogged && !(isTransient && this.purpose === 'forward')
     const level = !isNew ? 'debug' : isTransient ? 'info' : 'error'
     this.#ports.logger[level](error.message, {

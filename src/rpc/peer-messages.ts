@@ -42,10 +42,10 @@ export const PEER_VERSIONS = { first: 1, last: 1 } as const
 export const HANDSHAKE_BYTES_MAX = 512
 /** The size limit of a `Welcome` to a node that supports level 4. Only a dialler accepts one. */
 export const WELCOME_BYTES_MAX = 64 * 1024
-/** Keeps a rejection within `HANDSHAKE_BYTES_MAX` at 3 bytes per character. */
+/** The longest rejection reason. At 3 bytes per character, a rejection stays within `HANDSHAKE_BYTES_MAX`. */
 const REASON_CHARACTERS_MAX = 160
 
-/** No node that ignores `shortApis` knows an API with this key or a higher one. */
+/** The lowest API key that is sent in `shortApis`. Older nodes ignore that field, but know no API with this key or a higher one. */
 const SHORT_KEY_MIN = 1010
 
 const MAGIC = [0x4d, 0x50] as const
@@ -55,7 +55,7 @@ const VERSION = 0
 /** The feature levels that the sender supports. The first release omits the field. */
 const features = array(struct({ name: string(), min: int16(), max: int16() }), { tag: 0 })
 
-/** Tells a copy of a node from its restart (peer-sessions.ts). Releases up to 0.3.0 omit both fields. */
+/** The fields that distinguish a copy of a node from a restart of it (peer-sessions.ts). Releases up to 0.3.0 omit both. */
 const origin = { addressHash: int32({ tag: 1 }), uptimeMs: int64({ tag: 2 }) }
 
 const Hello = message('PeerHello', FIRST, {
@@ -67,7 +67,7 @@ const Hello = message('PeerHello', FIRST, {
   fromDirectoryId: uuid(),
   /** Identifies one run of the sender's process. */
   fromIncarnationId: uuid(),
-  /** The intended node, because its address may have been reassigned (docs/development/faults.md NW-2). */
+  /** The node that the dialler expects to reach, because its address may have been reassigned (docs/development/faults.md NW-2). */
   toNodeId: int32(),
   purpose: int8(),
   nonce: uuid(),
@@ -85,13 +85,16 @@ const Challenge = message('PeerChallenge', FIRST, {
   features,
   ...origin,
 })
-/** Empty if the sender has no secret. */
+/** The dialler's proof of the cluster secret. It is empty if the sender has no secret. */
 const Proof = message('PeerProof', FIRST, { proof: bytes() })
 const Welcome = message('PeerWelcome', FIRST, {
   proof: bytes(),
   /** The versions that the acceptor serves (peer-versions.ts), at 5 bytes each. Nodes before level 4 accept no more than `HANDSHAKE_BYTES_MAX`. */
   apis: array(struct({ key: int16(), first: int8(), last: int8() }), { tag: 0 }),
-  /** On the wire only: those of `apis` from `SHORT_KEY_MIN` on that have just version 0, at 2 bytes each. */
+  /**
+   * A shorter encoding, 2 bytes each, for the APIs with a key of at least `SHORT_KEY_MIN` that have only version 0. Decoding
+   * merges them into `apis`.
+   */
   shortApis: array(int16(), { tag: 1 }),
   /** The acceptor takes a `bulk-replica` connection too. Releases up to 0.4.0 omit the field. */
   hasBulkLane: bool({ tag: 2 }),
@@ -123,7 +126,7 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * - `control`: a broker's own requests to the controller.
  * - `admin`: client requests to the controller. Their responses can wait for heartbeats, which use `control`.
  * - `replica`: replica fetches.
- * - `bulk-replica`: those of topics with much data (replication/fetch-lanes.ts).
+ * - `bulk-replica`: replica fetches for topics with much data (replication/fetch-lanes.ts).
  * - `forward`: forwarded client requests, including long polls.
  * - `markers`: WriteTxnMarkers from a transaction coordinator.
  * - `verification`: AddPartitionsToTxn from a partition leader. It can wait for markers.
@@ -195,7 +198,7 @@ export type RejectionCode =
   | 'PEER_HANDSHAKE_TIMED_OUT'
   | 'PEER_BUSY'
 
-/** Indexed by wire number. */
+/** The rejection codes, indexed by wire number. */
 const REJECTIONS: readonly RejectionCode[] = [
   'PEER_REFUSED',
   'PEER_WRONG_VERSION',
@@ -230,7 +233,7 @@ export function encodePeerMessage(sent: PeerMessage): Uint8Array {
   const writer = new ByteWriter()
   for (const letter of MAGIC) writer.int8(letter)
   writer.int8(kind)
-  // `declared` is the declaration from which the type of `sent` was inferred.
+  // The widened type is safe: `declared` is the declaration from which the type of `sent` was inferred.
   encodeMessage<Shape>(declared, VERSION, sent.kind === 'PeerWelcome' ? shortened(sent) : sent, writer)
   return joinBytes(writer.finish())
 }

@@ -27,7 +27,7 @@ export function proofKey(secret: string): Uint8Array {
   return key
 }
 
-/** `hello` and `challenge` are the frames as sent. */
+/** Computes a proof. `hello` and `challenge` are the frames as sent. */
 export function makeProof(
   key: Uint8Array,
   role: ProverRole,

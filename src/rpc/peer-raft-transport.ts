@@ -14,7 +14,7 @@ import type { PeerSessions } from './peer-sessions.ts'
 export interface PeerTransport {
   /** Sends or drops a frame, given in chunks. Never throws, and never calls `onMessage` synchronously. */
   send(toId: number, message: readonly Uint8Array[], skipsBackoff?: boolean): void
-  /** Set by the receiver, which owns each frame. */
+  /** Receives each frame, and takes ownership of it. Set by the user of the transport. */
   onMessage: (fromId: number, message: Uint8Array) => void
 }
 
@@ -63,13 +63,13 @@ export class PeerRaftTransport implements PeerTransport {
     for (let frame = waiting?.shift(); frame !== undefined; frame = waiting?.shift()) connection.send(frame)
   }
 
-  /** An attempt to connect to the node failed. */
+  /** Drops the frames that are queued for a node, after an attempt to connect to it has failed. */
   failed(nodeId: number): void {
     this.#droppedCount += this.#waiting.get(nodeId)?.count ?? 0
     this.#waiting.delete(nodeId)
   }
 
-  /** Drops the oldest frame first, because later Raft messages supersede earlier ones. */
+  /** Queues a frame. A full queue drops its oldest frame, because later Raft messages supersede earlier ones. */
   #enqueue(toId: number, message: readonly Uint8Array[]): void {
     const waiting = this.#waiting.get(toId) ?? new Deque()
     this.#waiting.set(toId, waiting)

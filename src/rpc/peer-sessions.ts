@@ -43,7 +43,7 @@ export class PeerSessions {
     }
     for (const session of this.#byNode.get(nodeId) ?? []) {
       const { peer, purpose, connection } = session
-      // A forwarding connection can be paused for long, and its end is then not noticed.
+      // Ignore forwarding connections: they can be paused for a long time, during which their end is not noticed.
       if (peer.incarnationId === incarnationId || purpose === 'forward') continue
       const connectedUptimeMs = (peer.uptimeMs ?? 0) + this.#clock.monotonicMs() - this.#beganMs.get(session)!
       if (uptimeMs <= connectedUptimeMs && isElsewhere(session, claimed, inbound))
@@ -93,7 +93,10 @@ export class PeerSessions {
   }
 }
 
-/** Whether a process advertises other addresses than the session's, or connects from another host. */
+/**
+ * Whether the claiming process seems to run somewhere other than the session's peer: it advertises different addresses, or
+ * connects from another host.
+ */
 function isElsewhere(
   { peer, connection, isDialled }: PeerSession,
   claimed: PeerIdentity,

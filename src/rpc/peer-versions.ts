@@ -13,7 +13,7 @@ export interface ServedApi {
   readonly last: number
 }
 
-/** What this node lists in its handshakes. */
+/** The API versions that this node announces in its handshakes. */
 export const SERVED_APIS: readonly ServedApi[] = apiList.map(({ key, versions }) => ({
   key,
   first: versions.first,
@@ -30,7 +30,7 @@ export function acceptsLongWelcome(features: Features): boolean {
   return features.some(({ name, max }) => name === 'millrace.version' && max >= LARGE_WELCOME_LEVEL)
 }
 
-/** A dialler before level 4 rejects a long list, so it gets only the APIs that it can know. */
+/** The APIs to announce to a dialler. One that does not support level 4 rejects a long list, so it gets only the APIs that it can know. */
 export function apisFor(features: Features, served: readonly ServedApi[]): ServedApi[] {
   const takesAll = acceptsLongWelcome(features)
   return served.filter(
@@ -38,7 +38,7 @@ export function apisFor(features: Features, served: readonly ServedApi[]): Serve
   )
 }
 
-/** What the first release serves; it sends no list. Never change this table. */
+/** The API versions that the first release serves, because it sends no list. Never change this table. */
 const FIRST_RELEASE: Readonly<Partial<Record<ApiName, readonly [first: number, last: number]>>> = {
   Produce: [3, 13],
   Fetch: [4, 18],

@@ -48,7 +48,7 @@ const PROBE_MS = 2000
 export type RequestPurpose = Exclude<PeerPurpose, 'raft'>
 
 export interface PeersOptions {
-  /** Nodes of other clusters are rejected. */
+  /** This node's cluster ID. Nodes of other clusters are rejected. */
   readonly clusterId: string
   readonly nodeId: number
   /** The ID of this node's data directory. */
@@ -73,7 +73,7 @@ export interface PeersOptions {
   readonly limits?: Partial<PeerLimits>
 }
 
-/** For metrics and diagnostics. */
+/** Describes one peer connection, for metrics and diagnostics. */
 export interface PeerConnectionInfo {
   readonly nodeId: number
   readonly purpose: PeerPurpose
@@ -84,7 +84,7 @@ export interface PeerConnectionInfo {
 export class Peers {
   /**
    * Handles requests from other nodes. The broker sets it; until then, a request closes its connection.
-   * @param fromNodeId - Authenticated.
+   * @param fromNodeId - The authenticated sender.
    */
   onRequest: (exchange: Exchange, fromNodeId: number, purpose: RequestPurpose) => void = (exchange) => {
     exchange.channel.close('this node is not accepting requests yet')
@@ -97,18 +97,18 @@ export class Peers {
   readonly #addresses: PeerAddresses
   readonly #moved: MovedNodes
   readonly #sessions: PeerSessions
-  /** By node, what it announced in its most recent handshake. */
+  /** The identity that each node announced in its most recent handshake, by node ID. */
   readonly #identities = new Map<number, PeerIdentity>()
   readonly #raft: PeerRaftTransport
   readonly #raftLinks = new Map<number, PeerLink>()
   readonly #channels = new Map<string, { readonly link: PeerLink; readonly channel: LinkedChannel }>()
-  /** Ends a probe in progress. */
+  /** The functions that cancel the probes in progress. */
   readonly #probes = new Set<() => void>()
   readonly #serving = new Set<ServerChannel>()
   readonly #requestBudget: ByteBudget
   readonly #responseBudget: ByteBudget
   readonly #forwardRequestBudget: ByteBudget
-  /** Bytes of responses to forwarded requests that are unsent to slow nodes. */
+  /** The budget for responses to forwarded requests that are not yet sent to slow nodes. */
   readonly forwardResponseBudget: ByteBudget
   /** Channels for forwarding client requests. */
   readonly forwards: ForwardChannels
@@ -209,12 +209,12 @@ export class Peers {
     }))
   }
 
-  /** What the node announced in its most recent handshake; null if it has never connected. */
+  /** The features that the node announced in its most recent handshake; null if it has never connected. */
   featuresOf(nodeId: number): readonly PeerFeature[] | null {
     return this.#identities.get(nodeId)?.features ?? null
   }
 
-  /** As `featuresOf`; 0 if the node announced none. */
+  /** The address hash that the node announced in its most recent handshake: 0 if it announced none, null if it has never connected. */
   addressHashOf(nodeId: number): number | null {
     return this.#identities.get(nodeId)?.addressHash ?? null
   }

@@ -13,8 +13,9 @@
  * - Reading pauses while `inFlightMax` requests lack a response, while the shared request budget is exhausted, or while
  *   more than `sendHighWaterBytes` of responses are unsent (docs/development/faults.md X19, X20). Further requests from
  *   a chunk that was already received wait here, unstarted.
- * - A muted connection holds no large write in the shared budgets, where it would stall other clients until the mute ends.
- *   Further ones stay in the socket. Those that were already being received start, and lengthen the client's delay.
+ * - A muted connection keeps no large write waiting in the shared budgets, where it would stall other clients until the mute
+ *   ends. New large writes stay unread in the socket. Writes that were already being received are started, and lengthen the
+ *   client's delay.
  */
 import { BufferLease, type BufferPool } from '../base/buffer-pool.ts'
 import { Deque } from '../base/deque.ts'
@@ -29,11 +30,17 @@ import type { ByteBudget } from './byte-budget.ts'
 /** Requests of the same kind may be in progress at the same time. */
 export type OverlapKind = number
 
-/** Writes that start in one turn share their file writes, their sync and their replica fetch, so they get a longer slice. */
+/**
+ * The time slice for pipelined writes, in ms. It is longer than usual, because writes that start in one event-loop turn share
+ * their file writes, their sync and their replica fetch.
+ */
 const PIPELINED_SLICE_MS = 4
-/** A bulk producer sends small requests too. A connection counts as one until this many in a row. */
+/**
+ * A connection that has sent a large write counts as a bulk producer until it sends this many small writes in a row, because bulk
+ * producers send small requests too.
+ */
 const BULK_SMALL_WRITES = 16
-/** Logins that have begun must finish faster than TLS handshakes admit new ones. */
+/** The time slice for SASL logins, in ms. Logins in progress must finish faster than TLS handshakes admit new ones. */
 const LOGIN_SLICE_MS = 2
 const SASL_AUTHENTICATE = apis.SaslAuthenticate.key
 
@@ -42,11 +49,11 @@ export class Exchange {
   /** The request message, which the handler owns. */
   readonly frame: Uint8Array
   readonly channel: ServerChannel
-  /** Null if the request must run alone. */
+  /** The kind of requests that this one may run concurrently with. Null if it must run alone. */
   readonly overlap: OverlapKind | null
   /** Invariant: set once, by `respond`. */
   response: readonly Uint8Array[] | null | undefined = undefined
-  /** Released once the connection no longer refers to the response. See `Connection.whenSent`. */
+  /** The lease on the response's buffers. It is released once the connection no longer refers to the response. See `Connection.whenSent`. */
   lease: BufferLease | null = null
   /** What its frame counts against: the shared budgets, the channel's `WaitingAccount`, or an account of the channel's owner. */
   chargedTo: 'budgets' | 'account' | 'owner' | null = null
@@ -57,7 +64,7 @@ export class Exchange {
     this.overlap = overlap
   }
 
-  /** Its share of `writeBudget`. */
+  /** The bytes that this request takes from `writeBudget`: its size if it is a large pipelined request, or else 0. */
   get writeBytes(): number {
     return this.overlap !== null && this.frame.length > SHORT_MESSAGE_BYTES ? this.frame.length : 0
   }
@@ -75,7 +82,7 @@ export class Exchange {
   }
 }
 
-/** The memory of one user's requests that were received but cannot start yet. */
+/** Accounts for the memory of one user's requests that were received but cannot start yet. */
 export interface WaitingAccount {
   readonly user?: string
   /** @returns Why the connection must close instead, or null. */
@@ -84,23 +91,23 @@ export interface WaitingAccount {
 }
 
 export interface ServerChannelOptions {
-  /** Requests without a response before reading pauses. */
+  /** The number of requests without a response at which reading pauses. */
   readonly inFlightMax: number
   /** The next request waits while more response bytes than this are unsent. */
   readonly sendHighWaterBytes: number
-  /** Bytes of requests without a response, shared by all connections. */
+  /** The budget for the bytes of requests without a response, shared by all connections. */
   readonly requestBudget: ByteBudget
   /**
-   * The part of those bytes that is in large pipelined requests. The listener reads no further large request while this is
-   * full. Long polls are left out, because they could keep it full indefinitely.
+   * A second budget, for the large pipelined requests only. The listener reads no further large request while it is full. Long
+   * polls are left out, because they could keep it full indefinitely.
    */
   readonly writeBudget?: ByteBudget
-  /** Bytes of unsent responses on connections above their high-water mark, shared by all connections. */
+  /** The budget for unsent responses on connections above their high-water mark, shared by all connections. */
   readonly responseBudget: ByteBudget
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
-  /** For each waiting request, whether it starts, rather than being dropped, when the peer disconnects. */
+  /** Decides for each waiting request whether it is still started when the peer disconnects, instead of being dropped. */
   readonly outlivesConnection?: (frames: readonly Uint8Array[]) => readonly boolean[]
-  /** Absent for the requests of other nodes, which never wait for a turn. */
+  /** Schedules the start of client requests fairly. Absent for the requests of other nodes, which never wait for a turn. */
   readonly turns?: Turns | undefined
   readonly isReadOnly?: ((frame: Uint8Array) => boolean) | undefined
   readonly onRequest: (exchange: Exchange) => void
@@ -151,7 +158,7 @@ export class ServerChannel {
     connection.onClose = (reason) => this.#closed(reason)
   }
 
-  /** The connection is closed or closing, so delayed requests should complete now. */
+  /** Whether the connection is closed or closing, in which case delayed requests should complete now. */
   get isEnding(): boolean {
     return this.#isClosed || this.#isDraining
   }
@@ -165,7 +172,7 @@ export class ServerChannel {
     return this.#started.count + this.#waiting.count
   }
 
-  /** How long its requests have waited for their turns in all, which a deadline must not hold against the client. */
+  /** The total time that this connection's requests have waited for their turns. Deadlines must not count it against the client. */
   get turnWaitMs(): number {
     return (
       this.#turnWaitMs + (this.#turn === 'awaited' ? this.#options.turns!.nowMs - this.#awaitedSinceMs : 0)
@@ -200,8 +207,9 @@ export class ServerChannel {
   }
 
   /**
-   * Takes what the client could hold indefinitely out of the shared budgets, where it would stall all other clients: long
-   * polls, the requests behind them, and unread responses. The owner must account for the first and the last.
+   * Stops charging the shared budgets for memory that this client could hold indefinitely, and so stall all other clients: long
+   * polls, the requests queued behind them, and unread responses. `account` is charged for the queued requests. The channel's
+   * owner must account for the long polls and the responses.
    */
   restrict(account: WaitingAccount): void {
     this.#account = account
@@ -235,7 +243,10 @@ export class ServerChannel {
     return this.#muted !== null
   }
 
-  /** Without `deferLargeMessages`, only the waiting request keeps a client from sending more. */
+  /**
+   * Whether a waiting large write starts although the connection is muted. That needs `deferLargeMessages`: without it, only the
+   * waiting request keeps the client from sending more.
+   */
   get #startsDespiteMute(): boolean {
     return this.#waitingWriteBytes > 0 && this.connection.deferLargeMessages !== undefined
   }
@@ -285,7 +296,10 @@ export class ServerChannel {
     this.#regulate()
   }
 
-  /** Of a restricted channel's requests, only pipelined ones in progress use the shared budgets: they cannot wait for long. */
+  /**
+   * Moves a starting request of a restricted channel out of its `WaitingAccount`. Only a pipelined request is then charged to the
+   * shared budgets, because it cannot wait for long.
+   */
   #unpark(exchange: Exchange): void {
     if (exchange.chargedTo === 'account') {
       this.#accountBytes -= exchange.frame.length
@@ -301,7 +315,7 @@ export class ServerChannel {
     try {
       for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
         if (this.#isCongested() || (this.#isMuted && !this.#startsDespiteMute)) break
-        // All requests in progress have the same kind.
+        // Checking the first started request is enough, because all requests in progress have the same overlap kind.
         const first = this.#started.peek()
         if (first !== undefined && (next.overlap === null || next.overlap !== first.overlap)) break
         if (!this.#takeTurn(next)) break
@@ -312,7 +326,7 @@ export class ServerChannel {
         this.#options.onRequest(next)
       }
     } finally {
-      // Also if `onRequest` throws. The caller handles the exception, and later requests must not wait forever.
+      // Reset the flag even if `onRequest` throws. The caller handles the exception, and later requests must not wait forever.
       this.#isStarting = false
     }
     this.#regulate()
@@ -328,7 +342,7 @@ export class ServerChannel {
       return true
     }
     const apiKey = frame.length < 2 ? 0 : (frame[0]! << 8) | frame[1]!
-    // A small request does not wait behind those of another API or user, nor behind large ones.
+    // Queue by API, size and user, so that a small request does not wait behind large ones, or behind those of another API or user.
     const shared = 2 * apiKey + Number(frame.length > SHORT_MESSAGE_BYTES)
     const kind = this.#account === null ? shared : `${shared} ${this.#account.user ?? ''}`
     let sliceMs = apiKey === SASL_AUTHENTICATE ? LOGIN_SLICE_MS : SLICE_MS
@@ -356,7 +370,7 @@ export class ServerChannel {
     try {
       this.#startWaiting()
     } catch (error) {
-      // No read is in progress whose caller could handle it.
+      // Close the connection here, because no socket read is in progress whose caller could handle the error.
       this.close(`unexpected error: ${error instanceof Error ? error.message : String(error)}`)
     }
     this.#dropUnusedTurn()
@@ -366,10 +380,14 @@ export class ServerChannel {
     if (this.#turn === 'granted') this.#turn = 'none'
   }
 
-  /** Starts the pipelined requests that only the mute or the turn has delayed: a producer with acks=0 may close as soon as it has sent. */
+  /**
+   * When the connection closes, starts the pipelined requests that were only waiting for a mute to end or for their turn. A
+   * producer with acks=0 may close as soon as it has sent.
+   */
   #startHeldBack(): void {
     const overlap = (this.#started.peek() ?? this.#waiting.peek())?.overlap ?? null
-    // A single request that only the turn has delayed would have started on arrival. That matters unless it only reads.
+    // Also start a non-pipelined request that was only waiting for its turn, because it would otherwise have started on arrival.
+    // A read-only request can be dropped.
     const first = this.#waiting.peek()
     const isOwed = this.#muted === null && this.#account === null && first !== undefined
     if (overlap === null && isOwed && this.#options.isReadOnly?.(first.frame) !== true)
@@ -381,7 +399,10 @@ export class ServerChannel {
     }
   }
 
-  /** They do not wait for the requests in progress, whose responses can no longer be read. */
+  /**
+   * Starts the waiting requests that must run even though the connection has closed. They do not wait for the requests in
+   * progress, whose responses can no longer be read.
+   */
   #startOutliving(): void {
     const waiting = Array.from({ length: this.#waiting.count }, () => this.#waiting.shift()!)
     const outlives = this.#options.outlivesConnection?.(waiting.map(({ frame }) => frame))
@@ -402,7 +423,10 @@ export class ServerChannel {
     this.#congestedBytes = bytes
   }
 
-  /** A client that was muted before is not read ahead of a write that awaits its turn, because that write may mute it again. */
+  /**
+   * Defers reading large messages while the connection is muted. A client that was muted before is also deferred while one of its
+   * writes awaits its turn, because that write may mute it again.
+   */
   #regulateLargeMessages(): void {
     const isDeferring = this.#isMuted || (this.#wasMuted && this.#waitingWriteBytes > 0)
     if (isDeferring === this.#isDeferring) return
@@ -458,7 +482,7 @@ export class ServerChannel {
     this.#started.clear()
     this.#waiting.clear()
     this.#wakeEndWatchers()
-    // After the watchers, which may take over some of these bytes.
+    // Release the write bytes only after the watchers have run, because they may take over some of them.
     this.#release(0, this.#writeBytes)
     this.#options.onClose(reason)
   }

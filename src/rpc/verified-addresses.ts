@@ -1,11 +1,11 @@
 /**
- * The IP address at which this process last authenticated a node, for each host name. New connections use it while the resolver
- * does not answer, and pass the usual handshake. Control plane.
+ * Remembers the IP address at which this process last authenticated a node, for each host name. New connections use it while the
+ * DNS resolver does not respond, and must still pass the usual handshake. Control plane.
  *
  * Nothing is stored: a process that starts from a copied data directory must not learn where the original cluster is (M16).
  */
 
-/** Far more than a cluster has nodes and listeners. One more drops the oldest. */
+/** The most host names to remember, far more than a cluster has nodes and listeners. One more drops the oldest. */
 const HOSTS_MAX = 1000
 
 export class VerifiedAddresses {
@@ -31,7 +31,7 @@ export function ipAddressOf(remote: string): string | undefined {
   return /^\[?([\d.]+|[\da-f]*:[^\]]*)\]?:\d+$/.exec(remote)?.[1]
 }
 
-/** Null if the URL needs no resolver. */
+/** The URL's host name, or null if it is an IP address or `localhost` and so needs no resolver. */
 export function hostNameOf(url: string): string | null {
   const host = /^wss?:\/\/([^:/[]+)/.exec(url)?.[1]
   return host === undefined || host === 'localhost' || /^[\d.]+$/.test(host) ? null : host

@@ -120,13 +120,13 @@ function matchesPattern(
     : acl.resourceName === WILDCARD
 }
 
-/** Equal for equal ACLs. */
+/** Returns a string key that is the same for equal ACLs. */
 export function aclKey(acl: Acl): string {
   const { resourceType, resourceName, patternType, principal, host, operation, permissionType } = acl
   return JSON.stringify([resourceType, resourceName, patternType, principal, host, operation, permissionType])
 }
 
-/** Equal for ACLs on the same resource pattern. */
+/** Returns a string key that is the same for all ACLs on one resource pattern. */
 export function patternKey(resourceType: number, patternType: number, resourceName: string): string {
   return `${resourceType}:${patternType}:${resourceName}`
 }

@@ -19,13 +19,13 @@ export type AuditEvent = keyof typeof EVENTS
 /** Clients choose most of the text, so each field is truncated to this many characters. */
 const FIELD_LENGTH_MAX = 1024
 const WINDOW_MS = 1000
-/** Lines in a window for one event and source. */
+/** The most lines in one window for each event and source. */
 const SOURCE_LINES_MAX = 100
-/** For successful changes: all items of the largest request, so that noise cannot hide one. */
+/** The same limit for successful changes. It covers all items of the largest request, so that other lines cannot crowd out a change. */
 const SOURCE_CHANGES_MAX = 10_000
-/** Once a window has this many times the lines of one source, each further source gets only its first. */
+/** Once a window has this many times one source's allowance of lines, each source may log only its first line. */
 const BUSY_SOURCES = 10
-/** Further sources in a window share one count. */
+/** The most sources tracked in one window. Further sources share one count. */
 const SOURCES_MAX = 1000
 
 interface Source {
@@ -86,7 +86,7 @@ export class AuditLog {
   }
 
   #sourceOf(event: AuditEvent, isApplied: boolean, { principal, host }: LogFields): Source {
-    // A client that fails to log in can claim any name.
+    // Group failed logins by host, because such a client can claim any user name.
     const origin = truncated(event === 'login_failed' ? { host } : { principal })
     const ownKey = JSON.stringify([event, isApplied, origin])
     const isTracked = this.#sources.has(ownKey) || this.#sources.size < SOURCES_MAX

@@ -11,18 +11,18 @@ import {
   TOKEN_LIFETIME_MS_MAX,
 } from './token-format.ts'
 
-/** Lets a token of the maximum lifetime pass if the issuer's clock is ahead. */
+/** Added to the maximum token lifetime, so that a token of that lifetime is accepted even if the issuer's clock is ahead. */
 const LIFETIME_TOLERANCE_MS = 300_000
 
 export interface VerifiedToken {
   readonly principal: Principal
-  /** On the wall clock. */
+  /** When the token expires, on the wall clock. */
   readonly expiresAtMs: number
-  /** Without an `iat` claim: 24 hours before the token expires. */
+  /** When the token was issued. Without an `iat` claim, it is assumed to be 24 hours before the token expires. */
   readonly issuedAtMs: number
 }
 
-/** Public keys only: a key set never verifies `none` or a symmetric algorithm. */
+/** A set of public keys. It never verifies `none` or a symmetric algorithm. */
 export type KeySet = ReturnType<typeof createLocalJWKSet>
 
 export interface OAuthRules {
@@ -39,7 +39,7 @@ export function parseKeySet(text: string): KeySet {
   } catch {
     throw new Error('the document is not a JSON Web Key Set')
   }
-  // A provider that is starting or misconfigured serves a set without a public key.
+  // Reject a set without a public signing key, which a provider may serve while it starts or is misconfigured.
   if (
     !keys
       .jwks()
@@ -134,7 +134,10 @@ export async function verifyOAuthToken(
   }
 }
 
-/** A token without `kid` matches every key of its algorithm, as during a rotation. */
+/**
+ * Tries each key that matches the token. A token without `kid` matches every key of its algorithm, and there are several during a
+ * rotation.
+ */
 async function verifyWithAnyKey(
   token: string,
   keys: KeySet,
@@ -152,7 +155,10 @@ async function verifyWithAnyKey(
   }
 }
 
-/** `jose` requires the global `Uint8Array`, which under jsdom is not the one that `TextEncoder` returns. */
+/**
+ * Encodes text as UTF-8 and copies it, because `jose` requires the global `Uint8Array`. Under jsdom, `TextEncoder` returns a
+ * different one.
+ */
 function toBytes(text: string): Uint8Array {
   return new Uint8Array(new TextEncoder().encode(text))
 }

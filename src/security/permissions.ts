@@ -19,7 +19,7 @@ export const EVERY_OPERATION = -1
 /** A client as ACLs name it. */
 export interface Subject {
   readonly principal: string
-  /** The spellings of its address. */
+  /** The textual forms of the client's address. See `hostSpellings`. */
   readonly hosts: readonly string[]
 }
 
@@ -30,7 +30,7 @@ export function operationBit(operation: OperationName): number {
 const IMPLY_DESCRIBE =
   operationBit('READ') | operationBit('WRITE') | operationBit('DELETE') | operationBit('ALTER')
 
-/** Completes a prefix to a name that no longer pattern matches. */
+/** A suffix that turns a prefix into a sample name, one that no longer prefix and no literal pattern matches. */
 export const UNNAMED = '\0'
 
 /**
@@ -62,7 +62,7 @@ export function namedOperations(acls: AclIndex, subject: Subject, name: string):
   return patterns.length === 0 ? null : grantsOf(patterns, subject).allowed
 }
 
-/** One name for each topic pattern that has an ACL, for any principal. */
+/** Yields a sample name for each topic pattern that has an ACL, for any principal. */
 export function* namedTopics(acls: AclIndex): IterableIterator<string> {
   for (const pattern of acls.byPattern.values()) {
     const [[acl] = []] = pattern.values()
@@ -71,7 +71,7 @@ export function* namedTopics(acls: AclIndex): IterableIterator<string> {
   }
 }
 
-/** One name for each topic pattern with an ACL for the subject, and one that only the wildcard matches. */
+/** Yields a sample name for each topic pattern that has an ACL for the subject, and one that only the wildcard matches. */
 export function* representativeTopics(acls: AclIndex, subject: Subject): IterableIterator<string> {
   yield UNNAMED
   for (const pattern of acls.byPattern.values()) {
@@ -135,7 +135,7 @@ function maskOf(operation: number): number {
   return operation === Operation.ALL ? EVERY_OPERATION : 1 << operation
 }
 
-/** Only allowed operations imply others; denying READ does not deny DESCRIBE. */
+/** Adds the implied operations to a mask of allowed ones. Denials imply nothing: denying READ does not deny DESCRIBE. */
 function withImplied(allowed: number): number {
   const describe = (allowed & IMPLY_DESCRIBE) === 0 ? 0 : operationBit('DESCRIBE')
   const describeConfigs =

@@ -13,9 +13,9 @@ export interface PrincipalScope {
   readonly topics: readonly string[]
   readonly groups: readonly string[]
   readonly transactionalIds?: readonly string[]
-  /** They apply to every listed resource. As in ACLs, READ, WRITE, DELETE and ALTER imply DESCRIBE. */
+  /** The allowed operations, which apply to every listed resource. As in ACLs, READ, WRITE, DELETE and ALTER imply DESCRIBE. */
   readonly operations: readonly OperationName[]
-  /** Only records with exactly these keys. Only event streams can enforce that, so no other login accepts it. */
+  /** Limits reading to records with exactly these keys. Only event streams can enforce that, so every other login rejects such a token. */
   readonly keys?: readonly string[]
 }
 

@@ -25,17 +25,17 @@ export function sortEntity(entity: QuotaEntityParts): QuotaEntityParts {
   return [...entity].sort((a, b) => (a.entityType < b.entityType ? -1 : 1))
 }
 
-/** Equal for equal entities, in any order of their parts. */
+/** Returns a string key that is the same for equal entities, in any order of their parts. */
 export function entityKey(entity: QuotaEntityParts): string {
   return JSON.stringify(sortEntity(entity).map(({ entityType, entityName }) => [entityType, entityName]))
 }
 
-/** Client ids that agree in this many characters share an account, which bounds its size. */
+/** Client IDs that have this many leading characters in common share an account, which limits the length of account names. */
 const ACCOUNT_ID_LENGTH_MAX = 255
 
 export interface AppliedQuota {
   readonly limit: number
-  /** Clients with the same value share the limit. */
+  /** The name of the account. Clients with the same account share the limit. */
   readonly account: string
 }
 
@@ -46,7 +46,7 @@ export function findQuota(
   user: string,
   clientId: string,
 ): AppliedQuota | null {
-  // A name precedes the default (null), which precedes an entity without that part (undefined).
+  // Try the entities in order of precedence: a specific name, then the default (null), then an entity without that part (undefined).
   for (const userName of [user, null, undefined]) {
     for (const clientName of [clientId, null, undefined]) {
       const limit = quotas.get(entityKey(entityOf(userName, clientName)))?.values.get(key)

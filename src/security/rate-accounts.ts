@@ -4,12 +4,12 @@ import type { Clock } from '../env/index.ts'
 /** Clients choose their ids, so the number of accounts needs a bound (docs/development/faults.md X25). */
 export const ACCOUNTS_MAX = 50_000
 const SWEEP_INTERVAL_MS = 10_000
-/** `throttle_time_ms` is an int32. */
+/** The longest throttle time, because `throttle_time_ms` is an int32. */
 const THROTTLE_MS_MAX = 2 ** 31 - 1
 
 export interface Rate {
   readonly account: string
-  /** Used instead of a new account while the table is full. Evicting an account would forgive its debt. */
+  /** The shared account to use while the table is too full for a new one. Accounts are not evicted, because that would forgive their debt. */
   readonly overflowAccount: string
   readonly perSecond: number
 }

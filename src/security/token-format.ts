@@ -5,16 +5,16 @@ export const TOKEN_ALGORITHM = 'HS256'
 export const TOKEN_AUDIENCE = 'millrace'
 export const SCOPE_CLAIM = 'millrace'
 
-/** RFC 7518 requires a key as long as the hash. */
+/** The shortest signing secret. RFC 7518 requires a key at least as long as the hash. */
 export const TOKEN_SECRET_LENGTH_MIN = 32
 
-/** A token cannot be revoked on its own, so its lifetime is limited. */
+/** The longest lifetime of a token. It is limited because a single token cannot be revoked. */
 export const TOKEN_LIFETIME_MS_MAX = 24 * 3_600_000
 
-/** As the mechanism of a deletion in AlterUserScramCredentials: revokes the user's tokens. Kafka has no such code. */
+/** The mechanism code that makes a deletion in AlterUserScramCredentials revoke the user's tokens. Kafka has no such code. */
 export const TOKENS_MECHANISM = 120
 
-/** Of a token, and of an event stream. */
+/** The most record keys in a token's scope, and in one event stream. */
 export const STREAM_KEYS_MAX = 100
 
 /** An operation that a scoped token can allow. */
@@ -43,7 +43,7 @@ export function findScopeProblem(scope: unknown): string | null {
     keys,
     ...unknown
   } = scope as Record<string, unknown>
-  // An unknown field could be a restriction that this version would not enforce.
+  // Reject unknown fields, because one could be a restriction that this version would not enforce.
   if (Object.keys(unknown).length > 0) return 'the scope has an unknown field'
   for (const [field, names] of Object.entries({ topics, groups, transactionalIds }))
     if (!isNames(names)) return `${field} must be an array of names`

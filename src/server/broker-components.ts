@@ -64,7 +64,7 @@ import { controllerAddresses } from '../broker/network/controller-listener.ts'
 /** Timeout of this broker's own requests to the controller, in ms. */
 const CONTROLLER_MS = 5000
 
-/** What a node has opened before its components are constructed. */
+/** The resources that a node opens before its components are constructed. */
 export interface BrokerResources {
   readonly logs: LogManager
   readonly disk: DiskWatchdog
@@ -88,7 +88,7 @@ export class BrokerComponents {
   readonly upkeep: PartitionUpkeep
   readonly scrapeSampler: ScrapeSampler
   readonly services: readonly Service<object>[]
-  /** The parts of all services. The node itself uses only the ports among them. */
+  /** The components that all services provide. The node itself uses only those in `ServicePorts`. */
   readonly parts: ServicePorts
   /** Null until `createDispatcher`. */
   limits: ClientLimits | null = null
@@ -254,7 +254,8 @@ export class BrokerComponents {
       findHighWatermarks: (places) => listOffsets(calls, SAMPLE_OFFSETS, places, { timestamp: LATEST }),
       diskSpace: () => logs.space(),
     })
-    // There is one data directory, and it also holds the metadata log: nothing can be served without it.
+    // Stop the broker if its data directory fails. There is only one, and it also holds the metadata log, so nothing can be
+    // served without it.
     logs.onDirectoryFailed = fail
     disk.onChanged = () => this.membership.beatNow()
     disk.onOverdue = () => {
@@ -269,8 +270,8 @@ export class BrokerComponents {
   }
 
   /**
-   * Whether other brokers have taken over because the disk has stalled. This broker cannot store the metadata that says so, and
-   * would send clients to itself, so it closes their connections.
+   * Whether other brokers have taken over because this broker's disk has stalled. It cannot store the metadata with the new
+   * leaders, and would keep naming itself as leader, so it closes its client connections.
    */
   get isWithdrawn(): boolean {
     const { disk, peers } = this.#resources
@@ -286,7 +287,7 @@ export class BrokerComponents {
     if (this.isWithdrawn) this.#resources.listeners.cut('The disk has stalled')
   }
 
-  /** Applies a committed change in this turn. @returns The disk work that remains. */
+  /** Applies a committed metadata change synchronously. @returns The disk work that remains. */
   #apply(delta: ImageDelta): (() => Promise<void>) | null {
     const { nodeId, given } = this.#config
     const { listeners, counters, quorum } = this.#resources
@@ -302,14 +303,14 @@ export class BrokerComponents {
     listeners.revokeTokens(after.tokenRevocations)
     counters.isr.record(delta, nodeId)
     for (const service of this.services) service.apply?.(delta)
-    // A new controller has none of the earlier reports.
+    // Repeat the replica reports for a new controller, which has none of the earlier ones.
     if (after.epoch !== before.epoch) this.upkeep.reportSoon()
     if (after.brokers.get(nodeId)?.isDiskSlow === true && before.brokers.get(nodeId)?.isDiskSlow !== true)
       quorum.resign()
     return work
   }
 
-  /** What both the services and the request handlers use. */
+  /** The components that both the services and the request handlers use. */
   #shared(): Pick<BrokerServices, keyof BrokerServices & keyof NodeParts> {
     return {
       config: this.#config,

@@ -2,16 +2,16 @@
  * The lifecycle of one node: a broker and controller, or a dedicated controller. It starts the components in an order that serves
  * nothing before it is safe, and stops them in reverse order. A standalone broker is a cluster of one.
  *
- *   start: lock and logs ─► listeners bound ─► metadata quorum ─► registered ─► image in effect ─► unfenced ─► serving
- *   close: others lead ─► begun requests answered ─► partitions stopped ─► quorum ─► peers ─► logs, clean mark, lock
+ *   start: lock and logs ─► listeners bound ─► metadata quorum ─► registered ─► metadata applied ─► unfenced ─► serving
+ *   close: leaderships moved ─► requests drained ─► partitions stopped ─► quorum ─► peers ─► logs, clean shutdown marker, lock
  *
  * Invariants:
- * - A request is handled only while the broker is registered and its image is in effect.
- * - Every incarnation leads in epochs of its own: registration takes it out of the leaderships of the one before
- *   (controller/brokers.ts), so nothing that one promised and lost can be mistaken for this one's.
- * - A failed part stops the broker once and for all, with the reason in `stopped`; it never keeps running in
- *   part. A failed data directory is such a part (docs/development/faults.md D4): there is one, as in Kafka,
- *   where the last one to fail ends the broker.
+ * - A request is handled only while the broker is registered and has applied its metadata.
+ * - Each incarnation leads only in its own leader epochs, because registration removes the previous incarnation's leaderships
+ *   (controller/brokers.ts). So records that the previous incarnation acknowledged and then lost cannot be confused with this
+ *   one's.
+ * - A failed component stops the whole broker permanently, with the reason in `stopped`. That includes a failed data directory
+ *   (docs/development/faults.md D4). There is only one, and Kafka also stops a broker when its last directory fails.
  */
 import type { Env, FileSystem } from '../env/index.ts'
 import { LogManager } from '../log/manager/log-manager.ts'
@@ -65,14 +65,14 @@ export interface BrokerOptions {
   readonly config: BrokerConfig
   /** Absolute path of the data directory, in `env.files`. */
   readonly directory: string
-  /** Where topics with durability `memory` live. */
+  /** The file system for topics with `durability=memory`. */
   readonly memoryFiles: FileSystem
   /**
-   * Where a node listens, as a URL, if the settings do not have it yet. Brokers of one process know each
-   * other's ports only once they are bound.
+   * Returns the URL at which a node listens, if the settings do not have it yet. Brokers in one process learn each other's ports
+   * only after binding them.
    */
   readonly addressOf?: ((nodeId: number) => string | null) | undefined
-  /** Called once the listeners are bound, long before the broker serves: others may be waiting to know. */
+  /** Called once the listeners are bound, long before the broker serves, because other brokers may be waiting for its ports. */
   readonly onListening?: ((listeners: readonly BoundListener[]) => void) | undefined
   /** Aborts a start that waits for the rest of the cluster. */
   readonly signal?: AbortSignal | undefined
@@ -82,7 +82,7 @@ export interface BrokerOptions {
   readonly observer?: BrokerObserver | undefined
 }
 
-/** How long a stopping broker waits for requests that it has begun, in ms. */
+/** How long a stopping broker waits for its requests in progress, in ms. */
 const DRAIN_MS = 5000
 
 export class Broker {
@@ -91,24 +91,24 @@ export class Broker {
   readonly #resources: BrokerResources
   readonly #components: BrokerComponents
   readonly #voteRenewal: VoteRenewal
-  /** What the start waits for. */
+  /** Describes what the start is waiting for. */
   #obstacles: () => readonly string[] = () => []
-  /** Why it stops by itself. */
+  /** The error that makes the broker stop by itself, if any. */
   #failure: Error | null = null
   #isServing = false
   #closing: Promise<void> | null = null
   #resolveStopped: (reason: Error | null) => void = () => undefined
 
   /**
-   * Resolves when the broker has stopped: null after `close`, the reason if it had to stop by itself. A broker that
-   * stopped by itself has left no clean mark; the next start checks its logs.
+   * Resolves when the broker has stopped: to null after `close`, or to the error if it had to stop by itself. In that case it
+   * leaves no clean shutdown marker, so the next start checks its logs.
    */
   readonly stopped: Promise<Error | null>
   /** @deprecated It exposes internal classes, which get no new members. Use `metrics()` or an admin client. */
   readonly view: BrokerView
 
   /**
-   * Starts a broker; resolves when it serves. One of several waits until a majority of the voters is up.
+   * Starts a broker, and resolves when it serves requests. A broker of a multi-node cluster waits until a majority of the voters is up.
    *
    * @throws {LogError | FileError} if the data directory cannot be used: in use, of another cluster or node, damaged.
    * @throws {QuorumError | MetadataError} if the metadata log is corrupt or unsupported.
@@ -152,7 +152,7 @@ export class Broker {
     let copyGuard: CopyGuard | null = null
     const isInProcess = options.addressOf !== undefined
     const voterIds = config.quorumVoters.map(({ nodeId }) => nodeId)
-    // By the newest metadata: whom this broker needs to be registered is known from it before any is in effect here.
+    // Look up addresses in the controller's newest image. The broker needs them to register, which is before it has applied any metadata.
     const newest = (): ClusterImage => (broker === null ? EMPTY_IMAGE : broker.#components.controller.image)
     const addressesOf = (nodeId: number): readonly string[] => {
       const given = options.addressOf?.(nodeId) ?? null
@@ -284,7 +284,7 @@ export class Broker {
       await admission
         .until(Promise.race([started.#start(), started.#failed()]), view)
         .catch(async (error: unknown) => {
-          // The original may have been out of reach when this node started.
+          // Check again whether this node is a copy of a running node, which may have been unreachable when this one started.
           if (error instanceof BrokerError && error.code === 'BROKER_REFUSED')
             await copyGuard?.checkOriginal()
           throw error
@@ -293,7 +293,7 @@ export class Broker {
         await imageUsers.decide(logs.withReserve(files), logger, started.image.scramCredentials.size > 0)
       return started
     } catch (error) {
-      if (broker !== null && broker.#failure !== null) await broker.#failed() // it stops by itself
+      if (broker !== null && broker.#failure !== null) await broker.#failed() // the broker is already stopping by itself
       // Only the first error is reported, because the cleanup steps may fail for the same reason.
       const faults = new Faults()
       logs.noteFailure(error)
@@ -302,7 +302,7 @@ export class Broker {
       if (broker !== null) await broker.#components.stop(faults)
       await faults.during(async () => quorum?.close())
       await faults.during(async () => peers?.close())
-      // One that never registered has done nothing: the mark of the stop before stays what it was.
+      // If the broker never registered, it has changed nothing, so keep the broker epoch of the previous clean shutdown.
       const brokerEpoch = Math.max(broker?.brokerEpoch ?? -1, logs.cleanBrokerEpoch)
       await faults.during(() => logs.close(brokerEpoch))
       throw error
@@ -333,7 +333,7 @@ export class Broker {
   }
 
   /**
-   * The cluster as it is in effect on this broker.
+   * The cluster metadata that this broker has applied.
    *
    * @deprecated It exposes internal classes, which get no new members. Use an admin client.
    */
@@ -341,7 +341,7 @@ export class Broker {
     return this.#components.follower.image
   }
 
-  /** Resolves when all metadata below `endOffset` is in effect on this broker. */
+  /** Resolves when this broker has applied all metadata below `endOffset`. */
   inEffect(endOffset: number): Promise<void> {
     return this.#components.follower.inEffect(endOffset)
   }
@@ -351,7 +351,7 @@ export class Broker {
     return this.#components.membership.brokerEpoch
   }
 
-  /** Where it listens, with the ports it really has. */
+  /** The broker's listeners, with the ports that they are actually bound to. */
   get listeners(): readonly BoundListener[] {
     return this.#resources.listeners.bound
   }
@@ -376,19 +376,19 @@ export class Broker {
     return [...offline, ...replication.unreadiness()]
   }
 
-  /** Which of its replicas are outside the ISR, or null. @internal */
+  /** Describes this broker's replicas that are outside the ISR. Null if there are none. @internal */
   replicasBehind(): string | null {
     return describeReplicasBehind(this.image, this.nodeId)
   }
 
-  /** Why the vote of this node is still to be renewed, or null. @internal */
+  /** Explains why this node's quorum vote still awaits renewal. Null if it does not. @internal */
   awaitedVote(): string | null {
     const { quorum, logs, listeners } = this.#resources
     const self = { id: this.nodeId, directoryId: logs.directoryId, endpoints: endpointsOf(listeners.bound) }
     return describeAwaitedVote(quorum.describe(), this.#components.controller.image, self)
   }
 
-  /** The metrics that need no I/O: all but disk space and the lag of partitions that other brokers lead. */
+  /** The metrics that need no I/O: all except disk space and the lag of partitions that other brokers lead. */
   metrics(): string {
     return this.#renderMetrics(null)
   }
@@ -453,7 +453,7 @@ export class Broker {
     const { logs, peers, quorum } = this.#resources
     const { controller, membership, follower, upkeep } = this.#components
     const dispatcher = this.#components.createDispatcher()
-    // Others may find the active controller here long before this broker itself serves.
+    // Handle peer requests from now on, because this node may become the active controller long before it serves clients.
     if (peers !== null)
       peers.onRequest = (exchange, fromNodeId, purpose) => {
         if (purpose === 'forward' && (!this.#isServing || this.#components.isWithdrawn))
@@ -473,9 +473,10 @@ export class Broker {
     follower
       .between(() => removeDeletedLogs(this.#env.logger, logs, controller.deletedTopicIds))
       .catch((error: unknown) => this.#fail(error as Error))
-    // The first delta holds everything, the registration included: partitions open in no epoch of an earlier incarnation.
+    // The first delta holds all metadata, including this registration, so no partition opens in a leader epoch of an earlier incarnation.
     controller.follow((delta) => {
-      // After a quorum recovery the metadata may lack topics, and applying it would delete their logs.
+      // Stop if the metadata no longer has this registration, as after a quorum recovery. It may then lack topics too, and
+      // applying it would delete their logs.
       if (delta.after.brokers.get(this.nodeId)?.epoch !== membership.brokerEpoch)
         membership.replaced('STALE_BROKER_EPOCH')
       else follower.follow(delta).catch((error: unknown) => this.#fail(error as Error))
@@ -485,7 +486,7 @@ export class Broker {
     await upkeep.reportAtStartup()
     membership.start()
     await membership.live()
-    // In the metadata that clients are given here, too.
+    // Also wait until the metadata that this broker gives to clients shows it as unfenced.
     await follower.until((image) => image.brokers.get(this.nodeId)?.isFenced === false)
     const { voters, strangers, leaderId } = quorum.describe()
     const voterIds = voters.map(({ id }) => id)
@@ -498,10 +499,11 @@ export class Broker {
     this.#serve(dispatcher)
   }
 
-  /** A dedicated controller follows the metadata like a broker without replicas. Clients can bootstrap from it. */
+  /** Starts a dedicated controller. It follows the metadata like a broker without replicas, and clients can bootstrap from it. */
   async #startDedicated(dispatcher: RequestDispatcher): Promise<void> {
     const { controller, follower } = this.#components
-    // Older metadata may assign replicas to this node, and applying it would create their logs.
+    // Wait until the metadata lists this node as a dedicated controller. Older metadata may assign replicas to it, and applying
+    // that would create their logs.
     while (!controller.image.dedicatedControllers.includes(this.nodeId))
       await controller.reached(controller.image.endOffset + 1)
     controller.follow((delta) => {
@@ -570,7 +572,7 @@ export class Broker {
     await this.#components.stop(faults)
     await faults.during(() => quorum.close())
     await faults.during(async () => peers?.close())
-    // A broker that failed leaves no clean mark, so that the next start checks its logs.
+    // A broker that failed leaves no clean shutdown marker, so that the next start checks its logs.
     const { brokerEpoch } = this.#components.membership
     await faults.during(() =>
       reason === null ? whileNotServing(this.#env, () => logs.close(brokerEpoch)) : logs.abandon(),

@@ -1,4 +1,7 @@
-/** Combines service definitions, and lets the compiler check that each finds what it needs and that every API has a declaration. */
+/**
+ * Combines service definitions, and lets the compiler check that each service's dependencies are present and that every API has a
+ * declaration.
+ */
 import type { DeclaredCall } from '../broker/calls/peer-call.ts'
 import { nodeCalls, nodePeerApis } from '../broker/dispatch/peer-apis.ts'
 import type { ApiDeclarations } from '../broker/handlers/api-declaration.ts'
@@ -10,14 +13,14 @@ import { countRecoveries } from '../controller/recovered-image.ts'
 import type { Env } from '../env/index.ts'
 import type { ClientApiName } from '../protocol/apis.ts'
 
-/** A definition among all the others, whose parts it can rely on. */
+/** The type of any definition in the complete list, where all dependencies are available. */
 type Listed = ServiceDefinition<ServicePorts, unknown, never>
 
 export interface ServiceSet {
   readonly definitions: readonly Listed[]
   readonly apis: ApiTable
   readonly calls: readonly DeclaredCall<never>[]
-  /** @returns The services in the order of the list, and the parts of all. */
+  /** @returns The services in list order, and the combined parts that they provide. */
   create(
     env: Env,
     node: NodeParts,
@@ -25,7 +28,7 @@ export interface ServiceSet {
 }
 
 export interface ServiceList<Parts, Apis> {
-  /** A service can use the parts of those before it. */
+  /** Adds a service to the list. It can use the parts of the services before it. */
   with<Own, OwnApis extends ClientApiName = never>(
     definition: ServiceDefinition<Own, Parts, OwnApis>,
   ): ServiceList<Parts & Own, Apis | OwnApis>

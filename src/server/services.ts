@@ -1,4 +1,4 @@
-/** The services of every node. They start in this order, and close in the reverse one. */
+/** The services of every node. They start in this order, and close in reverse order. */
 import { cutService } from '../services/cuts/service.ts'
 import { gatewayService } from '../services/gateway/service.ts'
 import { groupService } from '../services/groups/service.ts'

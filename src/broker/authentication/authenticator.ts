@@ -29,7 +29,7 @@ export interface SharedAuthentication extends Pick<
   'queue' | 'findStored' | 'allowsBootstrapUsers'
 > {
   readonly audit: AuditLog
-  /** The time up to which a user's tokens are revoked, on the wall clock. */
+  /** Returns the wall-clock time up to which a user's tokens are revoked. */
   readonly findRevocation: (user: string) => number | undefined
 }
 
@@ -122,7 +122,7 @@ export class Authenticator {
   /** @throws {SaslError | SaslUnavailableError} */
   async verifyPassword(user: string, password: string, client: LoginClient): Promise<Principal> {
     const plainUsers = this.mechanisms.get('PLAIN')?.saslPlainUsers
-    // A listener with a JAAS user list admits stored users only if SCRAM would admit them too.
+    // If the listener has a JAAS user list, a stored credential counts only when its SCRAM mechanism is enabled too.
     const variants = SCRAM_VARIANTS.filter(({ name }) => plainUsers?.size === 0 || this.mechanisms.has(name))
     if (await this.#credentials.isPasswordValid(user, password, variants, client, plainUsers?.get(user)))
       return { name: user }
@@ -154,7 +154,10 @@ export class Authenticator {
     this.audit.write('login_failed', { principal, host, mechanism, reason })
   }
 
-  /** How long to withhold a failure. The delay includes the time of the check, which hides how long that took. */
+  /**
+   * Returns how long to delay the response to a failed login. The delay counts from the start of the check, so the client cannot
+   * measure how long the check took.
+   */
   failureDelayMs(startedAtMs: number): number {
     return Math.max(0, startedAtMs + this.settings.saslFailureDelayMs - this.ports.clock.monotonicMs())
   }

@@ -1,4 +1,7 @@
-/** The names to which a broker's settings give all rights or a login. A copy of another cluster must not set their passwords. */
+/**
+ * The super users and bootstrap users that the broker's settings name. Credentials copied from another cluster must not overwrite
+ * their passwords.
+ */
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { listenerSettings } from '../config/listener-settings.ts'
 import { saslSettingsShape } from '../config/sasl-settings.ts'

@@ -12,10 +12,10 @@ import { deriveKeys, formatSalt, ITERATIONS_MIN, SCRAM, SCRAM_VARIANTS } from '.
 import type { ScramVariant } from '../../security/sasl/scram.ts'
 import type { PasswordQueue } from './password-queue.ts'
 
-/** Remembered logins. When it is full, the table starts again. */
+/** The maximum number of cached successful logins. A full cache is cleared. */
 const VERIFIED_MAX = 10_000
 
-/** By mechanism code. */
+/** A user's SCRAM credentials, by mechanism code. */
 export type UserCredentials = ReadonlyMap<number, ScramCredentialImage>
 
 export interface LoginClient {
@@ -28,11 +28,11 @@ export interface LoginClient {
 
 export interface CredentialStoreOptions {
   readonly cryptography: Cryptography
-  /** Shared by all listeners. */
+  /** The queue that schedules password hashes. All listeners share it. */
   readonly queue: PasswordQueue
   readonly findStored: (user: string) => UserCredentials | undefined
   readonly bootstrapUsers: ReadonlyMap<string, string>
-  /** Absent: always. */
+  /** Whether bootstrap users may currently log in. If omitted, they always may. */
   readonly allowsBootstrapUsers?: (() => boolean) | undefined
   /** Determines the salts of decoys and bootstrap users. */
   readonly saltSecret: string
@@ -42,7 +42,10 @@ export class CredentialStore {
   readonly #options: CredentialStoreOptions
   readonly #saltKey: Uint8Array
   readonly #bootstrap = new Map<string, UserCredentials>()
-  /** By address and user: an HMAC of the password that last matched. Scrapes and re-authentications then need no hash. */
+  /**
+   * Caches an HMAC of the last valid password, by client address and user. Repeated logins, such as metrics scrapes and
+   * re-authentications, then skip the slow hash.
+   */
   readonly #verified = new Map<
     string,
     { readonly credential: ScramCredentialImage; readonly proof: Uint8Array }
@@ -83,8 +86,9 @@ export class CredentialStore {
   /**
    * Checks a password against the first of `variants` for which the user has a credential.
    *
-   * Each user has a lane for each client address, so guesses at other names cannot delay a valid login. Every failure then
-   * passes through the address's own lane, so that under load, too, an unknown user takes as long as a wrong password.
+   * Each user has a lane (a queue in `PasswordQueue`) for each client address, so guesses at other names cannot delay a valid
+   * login. Every failure then passes through the address's own lane, so that under load, too, an unknown user takes as long as a
+   * wrong password.
    * Re-authentications have a lane of their own, which only a client that has logged in can enter.
    *
    * @param listedPassword - The user's password in `sasl.jaas.config`, which is valid too.
@@ -143,7 +147,7 @@ export class CredentialStore {
       this.#saltKey,
       toBytes(`${name} ${user}`),
     )
-    // A match would need a preimage of the all-zero hash.
+    // No password matches an all-zero key: that would need a preimage of the all-zero hash.
     const zeros = new Uint8Array(HASH_BYTES[hash])
     return { salt: formatSalt(entropy), iterations: ITERATIONS_MIN, storedKey: zeros, serverKey: zeros }
   }

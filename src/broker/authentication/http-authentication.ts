@@ -7,7 +7,7 @@ import type { Authenticator } from './authenticator.ts'
 /**
  * @param authorization - The Authorization header.
  * @param enforcesKeys - As for `Authenticator.verifyToken`.
- * @returns Null if the credentials are missing or invalid. The times of a password are infinite.
+ * @returns Null if the credentials are missing or invalid. For a password, `issuedAtMs` and `expiresAtMs` are Infinity.
  */
 export async function authenticateHttp(
   authenticator: Authenticator,

@@ -1,7 +1,7 @@
 /**
- * Decides whether the users of a Kafka image's JAAS file or variables may log in. Earlier releases ignore them, so they must not
- * gain access to a cluster that has its own users. An empty file records that a node has accepted them: otherwise the first
- * stored user would lock them out.
+ * Decides whether the users defined in a Kafka container image's JAAS file or environment variables may log in. Earlier releases
+ * ignored these users, so an upgrade must not give them access to a cluster that already stores its own users. A node that
+ * accepts them writes an empty marker file, so that storing the first user later does not lock them out.
  */
 import type { FileSystem, Logger } from '../../env/index.ts'
 import { writeAtomically } from '../../log/fs/atomic-file.ts'
@@ -14,7 +14,7 @@ export class ImageUsers {
 
   /** Call this before the data directory is opened: a new node accepts the users. */
   static async read(files: FileSystem, directory: string): Promise<ImageUsers> {
-    // Opening the directory reports its errors.
+    // Errors are ignored here, because opening the data directory reports them later.
     const has = async (name: string): Promise<boolean> =>
       (await files.stat(`${directory}/${name}`).catch(() => null)) !== null
     return new ImageUsers(directory, await has(IMAGE_USERS_MARKER), !(await has(META_PROPERTIES)))

@@ -1,4 +1,7 @@
-/** A SASL listener without users is ready, but rejects every login. Kafka gets its first SCRAM user from a tool that does not run here. */
+/**
+ * Reports each SASL listener that has no users, because it starts normally but rejects every login. Kafka gets its first SCRAM
+ * user from its storage tool, which is not run here.
+ */
 import type { Logger } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'

@@ -1,9 +1,9 @@
 /**
  * Schedules the password hashes of a broker. One runs at a time, which leaves the rest of the thread pool to the disk.
  *
- * Checks wait in lanes, and the lanes take turns: a flood in one lane delays another by one hash. A lane pauses after a wrong
- * password, which limits both the guesses and the CPU that they take. A check that needs no hash waits too: otherwise a quick
- * success would identify the right guess among any number of waiting ones.
+ * Checks wait in lanes (one queue for each key, such as address and user), and the lanes take turns: a flood in one lane delays
+ * another by one hash. A lane pauses after a wrong password, which limits both the guesses and the CPU that they take. A check
+ * that needs no hash waits too: otherwise a quick success would identify the right guess among any number of waiting ones.
  */
 import { Deque } from '../../base/deque.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -11,16 +11,19 @@ import { sleep } from '../../base/wait.ts'
 import type { Clock } from '../../env/index.ts'
 import { SaslUnavailableError } from '../../security/sasl/mechanism.ts'
 
-/** Enough for the clients behind one address to reconnect at once. */
+/** The maximum number of checks waiting in one lane: enough for all clients behind one address to reconnect at once. */
 const LANE_CHECKS_MAX = 1024
-/** From this many waiting checks on, only an empty lane accepts one. */
+/** Once this many checks are waiting in total, a new check is accepted only if its lane is empty. */
 const CHECKS_MAX = 4096
 const LANES_MAX = 4096
 
 export interface PasswordCheck {
-  /** Equal for checks of the same user and password. These fail together, so clients that repeat an old password cause one pause. */
+  /**
+   * Identifies the user and password being tried. Waiting checks with the same value fail together, so many clients that repeat
+   * an old password cause only one pause.
+   */
   readonly guess: string
-  /** Another listener may accept the same guess. */
+  /** The listener of the login. Checks fail together only within one listener, because another may accept the same password. */
   readonly listener: object
   /** True if the client has gone, so that the check can be skipped. */
   readonly isAbandoned: () => boolean
@@ -43,7 +46,7 @@ export class PasswordQueue {
   readonly #lanes = new Map<string, Deque<Waiting>>()
   #waitingCount = 0
 
-  /** @param failuresPerSecond - Of one lane. */
+  /** @param failuresPerSecond - The maximum rate of failed checks in one lane. */
   constructor(clock: Clock, failuresPerSecond: number) {
     this.#clock = clock
     this.#pauseMs = 1000 / failuresPerSecond
@@ -75,7 +78,7 @@ export class PasswordQueue {
       }
       const result = check.isKnown().then((isKnown) => isKnown || this.#hashing.run(check.verify))
       resolve(result)
-      // The caller gets the error.
+      // Ignore a rejection here: the caller receives it through `resolve`.
       const isValid = await result.catch(() => null)
       if (isValid === true) continue
       if (isValid === false)

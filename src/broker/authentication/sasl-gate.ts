@@ -24,16 +24,19 @@ import type { Authenticator } from './authenticator.ts'
 import { EMPTY_REPLY } from './server-mechanism.ts'
 import type { SaslStep, SaslSuccess } from './server-mechanism.ts'
 
-/** Enough for a client to negotiate the version of ApiVersions itself. */
+/** The maximum number of ApiVersions requests before authentication: enough to negotiate the version of ApiVersions itself. */
 const API_VERSIONS_REQUESTS_MAX = 4
 
-/** One more than a login needs, so that the socket is still read and a disconnect is noticed. */
+/**
+ * The limit on requests in flight before authentication. It is one more than a login needs, so that the socket is still read and
+ * a disconnect is noticed.
+ */
 const IN_FLIGHT_MAX = 2
 
 /** A connection that re-authenticates sooner than this is delayed. */
 const RENEWAL_INTERVAL_MS_MIN = 50
 
-/** 24 days. Clients convert the lifetime to nanoseconds or pass it to a 32-bit timer. */
+/** The longest session lifetime, 24 days. A longer one would overflow in clients that convert it to nanoseconds or use a 32-bit timer. */
 const LIFETIME_MS_MAX = 2 ** 31 - 1
 
 interface Challenged {
@@ -64,10 +67,10 @@ export class SaslGate {
   #state: State = { kind: 'initial' }
   #mechanism: SaslMechanism | null = null
   #principal: Principal | null = null
-  /** On the monotonic clock. */
+  /** When the session expires, on the monotonic clock. */
   #expiresAtMs = Infinity
   #loggedInAtMs = -Infinity
-  /** Of the session's token, on the wall clock. */
+  /** When the session's token was issued, on the wall clock. */
   #issuedAtMs = Infinity
   #apiVersionsCount = 0
   #cancelTimer: Cancel = () => undefined
@@ -186,7 +189,7 @@ export class SaslGate {
           this.#authenticator.failureDelayMs(startedAtMs),
         )
       } else if (error instanceof SaslUnavailableError) {
-        // Clients treat every error response as final, but retry after a disconnect.
+        // Disconnect instead of responding: clients treat every error response as final, but retry after a disconnect.
         this.#abort(error.message)
       } else {
         this.#authenticator.ports.logger.error('Cannot authenticate a client: unexpected error', {
@@ -225,7 +228,8 @@ export class SaslGate {
     this.#loggedInAtMs = clock.monotonicMs()
     this.#expiresAtMs = lifetimeMs === 0 ? Infinity : clock.monotonicMs() + lifetimeMs
     this.#cancelTimer()
-    // Kafka checks only when a request arrives. A long poll must not outlive a scoped token.
+    // End the session of a scoped token with a timer, so that a long poll cannot outlive the token. Kafka checks expiry only when
+    // a request arrives.
     if (principal.scope !== undefined) this.#setTimer(lifetimeMs, () => this.#expire())
     this.#channel.connection.setBounds({ messageBytesMax: this.#options.messageBytesMax })
     this.#channel.limitInFlight(Infinity)
@@ -286,7 +290,10 @@ export class SaslGate {
     this.#startDeadline()
   }
 
-  /** The time for which the connection's requests wait for their turns is added. */
+  /**
+   * Starts the authentication timeout. It is extended by the time that the connection's requests spend waiting for the broker to
+   * schedule them.
+   */
   #startDeadline(delayMs = this.#authenticator.settings.saslTimeoutMs): void {
     const waitedMs = this.#channel.turnWaitMs
     this.#setTimer(delayMs, () => {
@@ -332,7 +339,7 @@ function successResponse(
   })
 }
 
-/** A bare exchange has no error response. */
+/** Encodes the response to a failed login. Returns null after SaslHandshake v0, whose headerless messages cannot carry an error. */
 function failureResponse(header: RequestHeader | null, error: SaslError): readonly Uint8Array[] | null {
   if (header === null) return null
   return encodeResponse('SaslAuthenticate', header.apiVersion, header.correlationId, {

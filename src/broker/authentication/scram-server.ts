@@ -23,7 +23,7 @@ export function scramServer(
 
     const next: SaslStep = async (finalMessage) => {
       const final = parseClientFinal(finalMessage)
-      // Older versions of librdkafka repeat their own nonce in front.
+      // Older versions of librdkafka put their own nonce in front of the combined nonce, so accept that form too.
       if (final.nonce !== nonce && final.nonce !== first.nonce + nonce)
         throw new SaslError('the SCRAM nonce does not match', user)
       if (final.header !== first.header) throw new SaslError('the SCRAM channel binding does not match', user)

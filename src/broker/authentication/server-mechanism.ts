@@ -14,7 +14,7 @@ export interface SaslSuccess {
   readonly principal: Principal
   /** When the credential expires, on the wall clock. */
   readonly expiresAtMs?: number
-  /** Of a token, on the wall clock. */
+  /** When the token was issued, on the wall clock. */
   readonly issuedAtMs?: number
 }
 

@@ -5,7 +5,7 @@ import type { KeySet, VerifiedToken } from '../../security/jwt.ts'
 import { SaslError, SaslUnavailableError } from '../../security/sasl/mechanism.ts'
 import type { SaslSettings } from '../config/sasl-settings.ts'
 
-/** Tokens with unknown keys cannot make the broker query the provider more often than this. */
+/** The minimum time between two loads of the provider's keys, so that tokens with unknown key IDs cannot flood the provider. */
 const RELOAD_INTERVAL_MS_MIN = 1000
 
 type Ports = Pick<Env, 'clock' | 'logger' | 'readUrl'>

@@ -31,7 +31,7 @@ const DESCRIBE = operationBit('DESCRIBE')
 
 export interface Requester {
   readonly principal: Principal
-  /** A slash and the address. */
+  /** The client's address with a leading slash, as Kafka formats it. */
   readonly clientHost: string
   readonly clientId: string | null
 }
@@ -44,7 +44,7 @@ interface AuthorizerPorts {
 export class Authorizer {
   /** Whether ACLs are enforced. Token scopes always are. */
   readonly isEnabled: boolean
-  /** For denials and changes. */
+  /** The audit log, which records denials and changes. */
   readonly audit: AuditLog
   readonly #config: BrokerConfig
   readonly #image: () => ClusterImage
@@ -86,9 +86,9 @@ export class Authorizer {
 
 interface AccessOptions {
   readonly acls: AclIndex
-  /** Whether the topics of the key store and the registry are the broker's own. */
+  /** Whether the topics of the key store and the schema registry are internal topics, and not user topics of the same name. */
   readonly hasStores: boolean
-  /** Only the scope applies. */
+  /** True if ACLs do not apply to this client, so that only its token's scope restricts it. */
   readonly isExempt: boolean
   /** The operations allowed on a resource that has no ACL. */
   readonly withoutAcl: number
@@ -101,16 +101,16 @@ interface AccessOptions {
 /** The permissions of one client at one moment. */
 export class Access {
   readonly #options: AccessOptions
-  /** A fetch checks the same topic for each of its partitions. */
+  /** Caches the last result, because a fetch checks the same topic for each of its partitions. */
   #last: { readonly type: ResourceTypeName; readonly name: string; readonly mask: number } | null = null
-  /** By internal topic. */
+  /** Caches whether the client may read all of the key store's or the schema registry's topic, by topic name. */
   #mayReadStore: Map<string, boolean> | null = null
 
   constructor(options: AccessOptions) {
     this.#options = options
   }
 
-  /** Its identity changes whenever an ACL changes. */
+  /** An object that is replaced whenever an ACL changes, so that callers can invalidate cached decisions. */
   get version(): object {
     return this.#options.acls
   }
@@ -120,7 +120,7 @@ export class Access {
     return this.#options.findNewer() ?? this
   }
 
-  /** For a resource that the client named: a denial goes to the audit log. */
+  /** Like `allows`, but writes a denial to the audit log. Use it for a resource that the client named. */
   check(operation: OperationName, type: ResourceTypeName, name: string = CLUSTER_NAME): boolean {
     if (this.allows(operation, type, name)) return true
     this.auditDenial(operation, type, name)
@@ -137,7 +137,7 @@ export class Access {
     return (this.#inherited(name, findTopicOfSubject(subject) ?? name) & operationBit(operation)) !== 0
   }
 
-  /** For filtering a list, or trying one of several sufficient permissions: nothing is logged. */
+  /** Whether the operation is allowed. It logs nothing, so use it to filter a list or to try one of several sufficient permissions. */
   allows(operation: OperationName, type: ResourceTypeName, name: string = CLUSTER_NAME): boolean {
     return (this.operations(type, name) & operationBit(operation)) !== 0
   }
@@ -191,7 +191,10 @@ export class Access {
     return this.#mayReadStore.get(name) !== true
   }
 
-  /** Such a client can learn the names of all keys anyway. */
+  /**
+   * Whether the client may read the mirror salt. That needs ALTER on the cluster or READ on all other keys: such a client can
+   * learn every key name anyway.
+   */
   #mayReadSalt(): boolean {
     return this.allows('ALTER', 'CLUSTER') || this.#mayReadAllKeys(SALT_RESOURCE)
   }
@@ -216,8 +219,9 @@ export class Access {
   }
 
   /**
-   * The operations on a topic resource that has the ACLs of `parent` unless one names it. Even then the parent's denials hold,
-   * except where such an ACL allows this client. A token may list either name.
+   * Returns the operations allowed on the topic resource `name`, which inherits the ACLs of `parent`. If an ACL names the
+   * resource itself, its own ACLs apply instead, but the parent's denials still hold unless such an ACL allows this client. A
+   * token's scope may list either name.
    */
   #inherited(name: string, parent: string): number {
     const { acls, isExempt, scope, subject } = this.#options

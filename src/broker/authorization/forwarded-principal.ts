@@ -1,4 +1,4 @@
-/** A principal in the fields of a Forward request, and back. */
+/** Converts a principal to and from the fields of a Forward request. */
 import type { RequestInputOf, RequestOf } from '../../protocol/apis.ts'
 import { nameOfCode, Operation } from '../../security/acl.ts'
 import type { Principal } from '../../security/principal.ts'

@@ -1,4 +1,4 @@
-/** Decides to whom the per-user limits apply. */
+/** Decides which users are subject to the per-user limits. */
 import { principalText } from '../../security/principal.ts'
 import type { Principal } from '../../security/principal.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
@@ -14,7 +14,7 @@ export function restrictedUser(
   return isRestricted ? principal.name : null
 }
 
-/** One user's part of a fixed number of slots, such as connections. */
+/** Returns how many of a fixed number of slots, such as connections, one user may take: 90%. */
 export function slotsPerUser(slotCount: number): number {
   return Math.max(1, Math.floor(slotCount * 0.9))
 }

@@ -1,6 +1,7 @@
 /**
- * Sends declared calls to a node, to the leaders of partitions or to a coordinator. A call to this node runs the same handler, without
- * a connection, and waits for it: there is no peer that could have died, and a slow disk must not make a standalone broker fail.
+ * Sends requests between brokers, as declared in `peer-call.ts`, to a node, to the leaders of partitions or to a coordinator. A
+ * call to this node runs the same handler, without a connection, and waits for it: there is no peer that could have died, and a
+ * slow disk must not make a standalone broker fail.
  *
  * Invariants:
  * - A call is sent at most once. Only the caller knows whether a retry is safe.
@@ -25,13 +26,13 @@ import type { ApiTable, PeerContext } from '../handlers/api-table.ts'
 import type { BrokerServices } from '../services.ts'
 import type { DeclaredCall, PeerCall } from './peer-call.ts'
 
-/** Limits the calls' share of the `forward` connections, as for a restricted user. */
+/** The user name under which calls take `forward` connections, so that the per-user limit on those connections applies. */
 const FORWARDING_USER = '(gateway)'
 
 /** `not sent`: the request had no effect. `unknown`: it has no response, and may have taken effect or may still. */
 export type CallOutcome<A extends ApiName> = ResponseOf<A> | 'not sent' | 'unknown'
 
-/** They apply to a call to another node. */
+/** Options that apply only to a call to another node. */
 export interface CallOptions {
   /** A shorter timeout than the one in the call's declaration. */
   readonly timeoutMs?: number
@@ -54,9 +55,9 @@ export interface CallsParts {
 export class Calls {
   readonly #parts: CallsParts
   readonly #timeoutsMs = new Map<DeclaredCall<never>, number>()
-  /** By connection. */
+  /** How long a response may be missing before a shared connection is closed, by connection name. */
   readonly #closeAfterMs = new Map<string, number>()
-  /** The local handlers that wait, and must end when the node stops. */
+  /** Callbacks that end the waiting local handlers when the node stops. */
   readonly #watchers = new Set<() => void>()
   /** The prototype of a local call's connection. */
   readonly #local = {
@@ -84,7 +85,7 @@ export class Calls {
   }
 
   /**
-   * Rejects only for a defect. A local handler starts before this returns.
+   * Sends a call to one node. The promise rejects only on a bug. For a call to this node, the handler starts before this method returns.
    *
    * @param nodeId - Null if no node is responsible at the moment.
    */
@@ -172,7 +173,7 @@ export class Calls {
     const handling = call.handle(services as never, decoded, {
       nodeId: config.nodeId,
       apiVersion: call.version ?? api.versions.last,
-      // Each call has its own, because the appends of one connection wait for each other.
+      // Each local call gets its own connection object, because appends on the same connection wait for each other.
       connection: Object.create(this.#local) as PeerContext['connection'],
       forwardedServices: services,
       apis: this.#parts.apis,

@@ -15,7 +15,7 @@ export const DESCRIBE_LOG_DIRS: PeerCall<'DescribeLogDirs'> = {
   connection: 'offsets',
   level: VersionLevel.BALANCER,
   timeoutMs: TIMEOUT_MS,
-  // A disk that hangs must not hold up the probes on this connection.
+  // Respond with a timeout if the disk hangs, so that the reachability probes on the same connection are not delayed.
   handle: async (services, request) =>
     (await within(services.clock, TIMEOUT_MS, handleDescribeLogDirs(services, request))) ?? {
       errorCode: errorCode('REQUEST_TIMED_OUT'),

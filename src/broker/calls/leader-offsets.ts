@@ -13,7 +13,10 @@ export const LATEST = -1
 export const EARLIEST = -2
 const CONSUMER_REPLICA_ID = -1
 
-/** It needs no finalized level, but a broker of the first release rejects its connection, so callers check that. */
+/**
+ * The ListOffsets call between brokers. It needs no feature level, but brokers of the first release reject its connection, so
+ * callers must check for such brokers.
+ */
 export const LIST_OFFSETS: PeerCall<'ListOffsets'> = {
   api: 'ListOffsets',
   connection: 'offsets',
@@ -22,14 +25,14 @@ export const LIST_OFFSETS: PeerCall<'ListOffsets'> = {
   handle: handleListOffsets,
 }
 
-/** A request without partitions, which shows whether a broker can be reached. It ends before the next one starts. */
+/** A request without partitions, which shows whether a broker can be reached. It times out before the next probe starts. */
 export const PROBE: PeerCall<'ListOffsets'> = {
   ...LIST_OFFSETS,
   level: VersionLevel.LOG_COMPARISON,
   timeoutMs: (config) => probeIntervalMs(config.brokerSessionTimeoutMs) - 1,
 }
 
-/** For the lag in the metrics. */
+/** The ListOffsets call that samples offsets for the consumer lag metrics. */
 export const SAMPLE_OFFSETS: PeerCall<'ListOffsets'> = { ...LIST_OFFSETS, timeoutMs: SAMPLE_TIMEOUT_MS }
 
 interface Place {
@@ -47,7 +50,7 @@ export async function listOffsets(
   const outcomes = await calls.toLeaders(partitions, call, (led) => ({
     ...fields,
     replicaId: CONSUMER_REPLICA_ID,
-    // A leader refuses a partition that a request names twice.
+    // Remove duplicates, because a leader rejects a partition that a request names twice.
     topics: Array.from(
       groupBy(led, ({ topic }) => topic),
       ([name, ofTopic]) => ({

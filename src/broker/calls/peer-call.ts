@@ -14,7 +14,10 @@ import type { BrokerServices, RequestContext } from '../services.ts'
 /** A declaration of any API. @typeParam S - The services that its handler needs. */
 export interface DeclaredCall<S = BrokerServices> {
   readonly api: ApiName
-  /** Responses on a connection are ordered, so a slow call delays those behind it. On `forward`, each call has its own. */
+  /**
+   * The connection that carries the call. Responses are ordered, so a slow call delays the calls behind it. With `forward`, each
+   * call gets its own connection.
+   */
   readonly connection: Exclude<RequestPurpose, 'control' | 'admin' | 'replica' | 'bulk-replica'>
   /** The call is not sent to another node until this feature level is finalized. */
   readonly level: VersionLevel
@@ -31,7 +34,7 @@ export interface PeerCall<A extends ApiName, S = BrokerServices> extends Declare
   readonly waitMs?: (request: RequestInputOf<A>) => number
   /** Applies the timeout to a local call too. Set it if the handler has no deadline of its own. */
   readonly timesOutLocally?: true
-  /** It runs without authorization: the sender is a broker, and has checked the rights of any user that it acts for. */
+  /** The handler. It runs without authorization: the sender is a broker, and has already authorized any user that it acts for. */
   readonly handle: PeerHandler<A, S>
 }
 
@@ -56,7 +59,7 @@ export function internalContext(
     isInternal: true,
     requestBytes: 0,
     answerBytesMax: Infinity,
-    // Only quotas and the admission of a client's request mute a connection, and neither applies.
+    // The cast is safe: only quotas and the admission control of client requests call `mute`, and neither applies here.
     connection: connection as RequestContext['connection'],
     channel: connection,
   }

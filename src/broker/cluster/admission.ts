@@ -29,12 +29,12 @@ import { BrokerError } from '../broker-error.ts'
 
 export interface AdmissionOptions {
   readonly nodeId: number
-  /** Of the settings; none for a node that is alone. */
+  /** The voter IDs from the settings. Empty for a standalone node. */
   readonly voterIds: readonly number[]
   readonly addressesOf: (nodeId: number) => readonly string[]
 }
 
-/** What is known here of the start that waits. */
+/** The state of a starting node, from which `Admission` works out what the start is waiting for. */
 export interface AdmissionView {
   readonly quorum: () => Pick<
     QuorumDescription,
@@ -43,10 +43,10 @@ export interface AdmissionView {
     Partial<Pick<QuorumDescription, 'refusals' | 'historyHolderIds'>>
   /** Why the controller, once found, does not register the broker yet. */
   readonly obstacle: () => string | null
-  /** Why the node dials no stored address, if so. */
+  /** Explains why the node does not connect to its stored peer addresses. Null if it does. */
   readonly isolation?: () => string | null
   readonly isRegistered: () => boolean
-  /** Gives the start up. */
+  /** Aborts the start. */
   readonly signal: AbortSignal | undefined
 }
 
@@ -63,20 +63,20 @@ const ADVICE: ReadonlyMap<PeerErrorCode, string> = new Map([
 ])
 
 /**
- * A refusal that was never anything else for this long, in ms, will not pass by itself. Above what it takes to notice that a
- * node is dead (twice `PeerLimits.idleMs` and a sweep, 5 s), so that who comes back on a new disk is not taken for its twin.
+ * A rejection that stays the same for this long, in ms, counts as permanent. This exceeds the time to detect a dead node (twice
+ * `PeerLimits.idleMs` plus a sweep, 5 s), so a node that restarts on a new disk is not mistaken for a duplicate.
  */
 const REFUSED_MS = 8000
 /** After this many ms, a start reports what it is waiting for. It repeats the report later. */
 const FIRST_TOLD_MS = 3000
 const TOLD_AGAIN_MS = 10_000
-/** How often it is looked, in ms. */
+/** How often a waiting start checks for a permanent rejection or a due report, in ms. */
 const LOOK_MS = 500
 
 interface Attempt {
-  /** Null: it came about. */
+  /** Null if the connection succeeded. */
   readonly error: PeerError | null
-  /** Since when all attempts have ended in the same way. */
+  /** The time since which all attempts have had the same outcome. */
   readonly sinceMs: number
 }
 
@@ -92,7 +92,7 @@ export class Admission {
     this.#options = options
   }
 
-  /** Takes note of what became of an attempt to connect to a node, or of that node to connect here. */
+  /** Records the outcome of a connection attempt between this node and `nodeId`, in either direction. */
   onAttempt(nodeId: number, error: PeerError | null): void {
     const last = this.#attempts.get(nodeId)
     const isSame = last !== undefined && last.error?.code === error?.code
@@ -141,7 +141,7 @@ export class Admission {
     }
   }
 
-  /** What the start waits for, a sentence each, the first with what it is all about. */
+  /** Describes what the start is waiting for. The first sentence is the summary, and the others give details. */
   obstacles(view: AdmissionView): readonly string[] {
     const { nodeId, voterIds, addressesOf } = this.#options
     if (view.isRegistered())
@@ -182,13 +182,13 @@ export class Admission {
       : `Waiting for a majority of the voters ${own}`
     const isolation = view.isolation?.() ?? null
     if (isolation !== null) found.push(isolation)
-    // Every voter responds and none is elected: too many of them may have new disks.
+    // Every voter responds but no leader is elected, which can mean that too many voters have lost their disks.
     if (!isFounder && found.length === 0)
       found.push('if a majority has lost its data, see "millrace cluster quorum recover --help"')
     return [what, ...found]
   }
 
-  /** Why there is nothing to wait for, or null. */
+  /** Returns the error that fails the start if the cluster rejects this node permanently, or else null. */
   #refusal(nowMs: number, view: AdmissionView): BrokerError | null {
     const { nodeId, voterIds } = this.#options
     const { leaderId, namedLeaderId } = view.quorum()

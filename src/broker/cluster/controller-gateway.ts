@@ -22,7 +22,7 @@ import { ChannelError } from '../../rpc/client-channel.ts'
 import type { PeerChannel } from '../../rpc/peer-channel.ts'
 import { UnsupportedByPeerError } from '../../rpc/peer-versions.ts'
 
-/** What is decided by the active controller. */
+/** The APIs that the active controller handles. */
 export type ControllerApi =
   | 'AddRaftVoter'
   | 'AllocateProducerIds'
@@ -69,7 +69,7 @@ export interface LocalController {
 
 export interface ControllerGatewayOptions {
   readonly nodeId: number
-  /** The node that leads the metadata quorum, as far as this one knows. */
+  /** The ID of the metadata quorum's leader, as far as this node knows. */
   readonly leaderId: () => number | null
   readonly local: LocalController
   /** The channel to another node for this broker's own requests. */
@@ -119,7 +119,7 @@ const FORWARDED_VERSION_MIN: Readonly<Partial<Record<ControllerApi, number>>> = 
   ElectLeaders: 1,
 }
 
-/** Between two tries, in ms: an election takes some hundred. */
+/** The delay between two attempts, in ms. An election takes a few hundred ms. */
 const RETRY_MS = 25
 
 const NOT_CONTROLLER = errorCode('NOT_CONTROLLER')
@@ -134,7 +134,7 @@ export class ControllerGateway {
     this.#options = options
   }
 
-  /** The node of the active controller, or of the one that is about to be; null while there is none. */
+  /** The ID of the node that is, or is about to become, the active controller. Null if there is none. */
   get leaderId(): number | null {
     return this.#options.leaderId()
   }
@@ -209,7 +209,7 @@ export class ControllerGateway {
     return this.#options.local.refuse(api, request, error, message) as unknown as ResponseInputOf<A>
   }
 
-  /** Calls that wait for a controller are refused at once: this broker stops. */
+  /** Rejects the calls that are waiting for a controller. Called when the broker stops. */
   close(): void {
     this.#isClosed = true
   }
@@ -225,7 +225,7 @@ export class ControllerGateway {
     const leader = leaderId()
     if (leader === null) return null
     if (leader === nodeId) return local.decide(api, request)
-    // What was decoded can be encoded: both forms hold the same fields.
+    // The cast is safe: the decoded and the encodable form of a request have the same fields.
     const channel = OWN_REQUESTS.has(api) ? control(leader) : admin(leader)
     return channel.call(api, request as unknown as RequestInputOf<A>, { timeoutMs, version })
   }

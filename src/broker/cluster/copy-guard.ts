@@ -1,5 +1,5 @@
 /**
- * Keeps a node that started from a copied data directory away from the original's cluster (M16). Control plane.
+ * Keeps a node that started from a copied data directory away from the original's cluster (rule M16). Control plane.
  *
  * A copy looks like a node whose address has changed. Before such a node takes part in the quorum:
  *
@@ -31,7 +31,7 @@ import type { StoredNode } from './stored-addresses.ts'
 
 const FORMER_ADDRESSES = 'former-addresses'
 const COPY_MARKER = 'copied-node'
-/** Each move adds a line per node; the oldest are dropped. */
+/** The maximum number of lines in `former-addresses`. Each address change adds a line per node, and the oldest lines are dropped. */
 const FORMER_LINES_MAX = 1000
 const FORMER_LINE = /^\d+( \S+:\d+)+$/
 /** A controller has fenced every broker that sends it no heartbeats within this many session timeouts. */
@@ -47,7 +47,7 @@ export interface CopyGuardOptions {
   readonly config: BrokerConfig
   readonly directory: string
   readonly peers: Pick<Peers, 'addressHashOf' | 'isRunningAt'>
-  /** As advertised. */
+  /** This node's advertised addresses. */
   readonly ownAddresses: readonly Address[]
   readonly boundAddresses: readonly Address[]
   /** The committed image, or null while this node knows no controller. */
@@ -65,7 +65,7 @@ export class CopyGuard {
   readonly #directory: string
   #former: readonly FormerNode[] = []
   #storedOwn: readonly Endpoint[] = []
-  /** Since when this node has seen the controller of an epoch. */
+  /** The current controller epoch, and when this node first saw it. */
   #controller = { epoch: -1, sinceMs: 0 }
 
   constructor(ports: CopyGuardPorts, options: CopyGuardOptions) {
@@ -74,7 +74,7 @@ export class CopyGuard {
     this.#directory = `${options.directory}/${METADATA_DIRECTORY}`
   }
 
-  /** Why this node dials no stored address; null if it does. */
+  /** Explains why this node does not connect to its stored peer addresses. Null if it does. */
   get explanation(): string | null {
     if (this.#barred().length === 0) return null
     return 'This data directory is a copy, or its cluster has moved: the address of this node has changed, and controller.quorum.voters shared no address with its metadata. It dials none of the former addresses. Start the other nodes at their new addresses'
@@ -92,7 +92,7 @@ export class CopyGuard {
     const own = ownAddresses.map(addressText)
     const formerOwn = identifyingAddresses(this.#storedOwn)
     if (formerOwn.every((address) => own.includes(address))) {
-      // An advertised address leads to this process for certain only if a listener is bound to it.
+      // If no listener is bound to an advertised address, that address may lead to the original, so check it.
       const bound = this.#options.boundAddresses.map(addressText)
       if (!formerOwn.every((address) => bound.includes(address))) await this.checkOriginal(1)
       return
@@ -122,7 +122,8 @@ export class CopyGuard {
     const urls = peerAddresses(config.nodeId, { ...config, quorumVoters: [] }, { quorum, registered: [] })
     if (!(await Promise.all(urls.slice(0, urlsMax).map((url) => peers.isRunningAt(url)))).includes(true))
       return
-    // Otherwise a supervisor would start the copy again until it met a restart of the original.
+    // Write the marker so that later starts fail too. A supervisor would otherwise keep restarting the copy until the original
+    // happened to be down.
     await this.#write(COPY_MARKER, this.#settingsText())
     throw this.#copyError()
   }
@@ -131,21 +132,24 @@ export class CopyGuard {
   allowed<E extends Address>(nodeId: number, endpoints: readonly E[]): readonly E[] {
     const barred = this.#barred()
     if (barred.length === 0) return endpoints
-    // Only the addresses of its registration: the voters record may still have the original's.
+    // Trust only the addresses in the broker's registration: the voters record may still hold those of the original cluster.
     const live = this.#isLiveHere(nodeId) ? this.#options.currentImage()?.brokers.get(nodeId) : undefined
     const registered = live?.listeners.map(addressText) ?? []
-    // The node has announced exactly these to this process, so it has kept some of its former addresses.
+    // Allow all endpoints if the node has announced exactly these to this process: it has kept some of its former addresses.
     if (this.#options.peers.addressHashOf(nodeId) === addressHash(endpoints)) return endpoints
     return endpoints.filter(
       (endpoint) => registered.includes(addressText(endpoint)) || !includes(barred, nodeId, endpoint),
     )
   }
 
-  /** Nothing is barred once a node that has not moved has connected: this is then the original cluster. */
+  /**
+   * The former addresses that must not be dialled. The list is cleared once a node connects whose address has not changed, which
+   * proves that this is the original cluster.
+   */
   #barred(): readonly FormerNode[] {
     const isOriginal = this.#former.some(({ id, endpoints }) => {
       const hash = this.#options.peers.addressHashOf(id)
-      // An earlier release announces 0, and has no such guard itself.
+      // A node of an earlier release announces the hash 0 and has no copy guard, so it counts as unchanged.
       return hash === 0 || hash === addressHash(endpoints)
     })
     if (isOriginal) this.#former = []

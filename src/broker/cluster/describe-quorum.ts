@@ -1,7 +1,7 @@
 /**
  * Builds the response to DescribeQuorum (KIP-595, KIP-836): the progress of each replica of the metadata log.
- * Its one partition is `__cluster_metadata-0`; only the active controller knows. Times are wall-clock ms of
- * its machine.
+ * Its one partition is `__cluster_metadata-0`; only the active controller can describe it. Times are wall-clock ms on the
+ * controller's machine.
  */
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -12,7 +12,7 @@ import { listedVoters } from './voter-changes.ts'
 
 const METADATA_TOPIC = '__cluster_metadata'
 const NONE = -1
-/** A refusal is reported for this long. The node repeats it after each fetch timeout. */
+/** How long a node that refuses this leader is reported in `refusingIds`. The node repeats its refusal after each fetch timeout. */
 const REFUSAL_MS = 10_000
 
 type Request = RequestOf<'DescribeQuorum'>
@@ -54,7 +54,7 @@ export function describeQuorum(
     })),
     nodes: nodes.map(({ id, listeners }) => ({
       nodeId: id,
-      // Kafka's tools take no other names than those in capitals.
+      // Kafka's tools accept only upper-case listener names.
       listeners: listeners.map(({ name, host, port }) => ({ name: name.toUpperCase(), host, port })),
     })),
   }
@@ -71,7 +71,8 @@ function described(quorum: QuorumDescription, clock: Clock): Partition {
         replicaDirectoryId: replica.directoryId,
         logEndOffset: replica.logEndOffset,
         lastFetchTimestamp: wallOf(replica.lastFetchMs),
-        // The leader records that time only when a fetch ends, and one at the end of the log may still be waiting.
+        // The leader updates `lastCaughtUpMs` only when a fetch completes. A caught-up replica's fetch may still be waiting, so
+        // count its fetch time too.
         lastCaughtUpTimestamp: wallOf(
           replica.logEndOffset >= quorum.durableEndOffset
             ? Math.max(replica.lastCaughtUpMs, replica.lastFetchMs)

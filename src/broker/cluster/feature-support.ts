@@ -22,7 +22,7 @@ import type { Peers } from '../../rpc/peers.ts'
 
 export interface FeatureSupportOptions {
   readonly nodeId: number
-  /** Default: those of this release. */
+  /** The feature ranges that this node supports. Default: those of this release. */
   readonly features: ReadonlyMap<string, FeatureRange> | undefined
   /** Null for a standalone broker. */
   readonly peers: () => Pick<Peers, 'describe' | 'featuresOf'> | null
@@ -33,7 +33,7 @@ export interface FeatureSupportOptions {
 }
 
 export class FeatureSupport {
-  /** What this node supports. */
+  /** The features that this node supports. */
   readonly own: readonly SupportedFeature[]
   readonly #options: FeatureSupportOptions
 
@@ -56,8 +56,8 @@ export class FeatureSupport {
   }
 
   /**
-   * Whether voters records may use Kafka's layout. A new cluster writes its first one before its feature levels, so
-   * the level that it is about to start at decides.
+   * Whether voters records may use Kafka's layout. A new cluster writes its first voters record before its feature levels, so its
+   * initial level is used instead.
    *
    * @param isNewLog - Whether the metadata log was empty when this process started.
    */

@@ -1,6 +1,5 @@
 /**
- * The controller of this node behind the protocol: each request that the active controller decides, as a call of it, and the
- * response that rejects it. Control plane.
+ * Maps each controller API to a method of this node's controller, and to the response that rejects the request. Control plane.
  *
  * The response to a change that clients depend on waits until every live broker has applied it. A client
  * therefore finds a new topic on whichever broker it contacts next.
@@ -60,7 +59,7 @@ interface Served<A extends ControllerApi> {
   reject(request: RequestOf<A>, error: ErrorName, message: string): ResponseOf<A>
 }
 
-/** How long a change may take to reach every live broker, in ms; one that takes longer is fenced before. */
+/** How long a response waits for a change to reach every live broker, in ms. A slower broker is fenced before this time ends. */
 const SPREAD_MS = 30_000
 
 /** The requests whose response waits until every live broker has applied the change. */
@@ -329,7 +328,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   },
 }
 
-/** What the active controller decides, as its name on the wire. */
+/** The names of the APIs that the active controller handles. */
 export const CONTROLLER_APIS = Object.keys(served) as readonly ControllerApi[]
 
 export function localController(parts: LocalControllerParts): LocalController {
@@ -350,7 +349,7 @@ export function localController(parts: LocalControllerParts): LocalController {
   }
 }
 
-/** The refusal of a concern, without its `this`. */
+/** Wraps the `reject` method of a controller component, so that it can be called without its `this`. */
 function refusal<Q, R>(concern: {
   reject(request: Q, error: ErrorName, message: string): R
 }): {

@@ -1,9 +1,9 @@
 /**
- * This broker's place in the cluster: registration, heartbeats, and leaving (KIP-631).
+ * Manages this broker's membership in the cluster: registration, heartbeats and controlled shutdown (KIP-631).
  *
  *   join ─► registered (fenced) ── heartbeats, metadata in effect ──► live ── leave: leaderships move ──► gone
  *
- * Control plane. Requests go to the active controller wherever that is; while there is none they are retried.
+ * Control plane. Requests go to the active controller, and are retried while there is none.
  *
  * Invariants:
  * - One heartbeat is in flight at a time. It reports the metadata offset that this broker has applied, never
@@ -37,7 +37,7 @@ export interface MembershipOptions {
   >
   /** What startup has found in the data directory. @internal */
   readonly logs?: Pick<RequestOf<'BrokerRegistration'>, 'areLogsVerified' | 'missingLogs'>
-  /** Broker epoch of the last incarnation, if that one stopped cleanly; else -1: what it had in memory may be lost. */
+  /** The broker epoch of the previous incarnation if it stopped cleanly. Otherwise -1, because its unsynced data may be lost. */
   readonly previousBrokerEpoch: number
   /**
    * Whether the controller is in this process and there is no other broker. No periodic heartbeats are needed
@@ -48,36 +48,45 @@ export interface MembershipOptions {
   readonly sessionMs: number
   /** The quorum's leader epoch, as far as this node knows it. */
   readonly controllerEpoch: () => number
-  /** Offset after the last metadata record that is in effect here. */
+  /** The offset after the last metadata record that this broker has applied. */
   readonly metadataEndOffset: () => number
-  /** Offset below which the logs that the metadata asks for are created and removed too. Default: the same. */
+  /** The metadata offset below which this broker has also created and removed the partition logs. Default: `metadataEndOffset`. */
   readonly openedEndOffset?: () => number
   readonly disk?: () => DiskCondition
   readonly reach?: () => Reach
-  /** Whether some other broker could take over what this one leads, as far as it is known here. */
+  /** Whether another broker could take over this broker's leaderships, as far as this broker knows. */
   readonly hasHeirs: () => boolean
-  /** Whether a partition that stops committing without this broker has no commit point yet. @internal */
+  /**
+   * Whether a partition that cannot commit without this broker still has no commit point (a recorded position that covers every
+   * committed record). @internal
+   */
   readonly awaitsCommitPoints?: () => boolean
-  /** The controller knows this process no more. */
+  /** Called when the controller no longer recognizes this process's broker epoch. */
   readonly onReplaced: (error: BrokerError) => void
   readonly onFenced?: () => void
 }
 
-/** First and longest pause between two tries to register, in ms. */
+/** The first and the longest backoff between two registration attempts, in ms. */
 const RETRY_MIN_MS = 50
 const RETRY_MAX_MS = 1000
-/** How long a broker that stops waits until others lead what it led, in ms; and without any controller at all. */
+/** How long a stopping broker waits for its leaderships to move, in ms. The second limit applies while no controller responds. */
 const LEAVE_MS = 10_000
 const LEAVE_WITHOUT_CONTROLLER_MS = 1000
-/** The controller's response follows up to two commits, so that wait grows by this many syncs and round trips, up to a limit. */
+/**
+ * The wait for a controller is extended by this many syncs and round trips, up to `LEAVE_EXTRA_MS_MAX`, because its response
+ * follows up to two commits.
+ */
 const LEAVE_STEPS = 6
 const LEAVE_EXTRA_MS_MAX = 4000
 /**
- * The same limit when no other broker can take over. Leaving then only saves the next incarnation the wait
- * for the session to expire.
+ * How long a stopping broker waits for a controller when no other broker can take over. A controlled shutdown then only saves the
+ * next incarnation from waiting for the session to expire.
  */
 const LEAVE_WITHOUT_HEIRS_MS = 200
-/** How long a stopping broker keeps its voter running for commit points, in ms. Their leader may be dead. */
+/**
+ * How long a stopping broker keeps its voter running so that the partitions' commit points can be recorded, in ms. The wait is
+ * limited because a partition's leader may be dead.
+ */
 const COMMIT_POINTS_MS = 3000
 
 const ADVICE: ReadonlyMap<string, string> = new Map([
@@ -104,11 +113,14 @@ const OBSTACLES: ReadonlyMap<string, string> = new Map([
   ['KAFKA_STORAGE_ERROR', 'the controller’s disk is full: free disk space on that node'],
 ])
 
-/** An acknowledged heartbeat. It grants a lease once this broker has applied the metadata that was committed by then. */
+/**
+ * An acknowledged heartbeat. It grants a lease once this broker has applied the metadata up to `metadataEndOffset`, which was
+ * committed at the time.
+ */
 interface Lease {
   readonly sentMs: number
   readonly metadataEndOffset: number
-  /** The count of revocations when it was sent. */
+  /** The value of `#revocationCount` when the heartbeat was sent. */
   readonly revocationCount: number
   readonly isFromItself: boolean
 }
@@ -121,7 +133,7 @@ export class Membership {
   #brokerEpoch = -1
   #cancelBeat: Cancel = () => undefined
   #beating: Promise<void> | null = null
-  /** Something changed while a heartbeat was in flight. */
+  /** True if another heartbeat must follow at once, because something changed while one was in flight. */
   #isBeatDue = false
   #hasStarted = false
   #isStopped = false
@@ -138,7 +150,7 @@ export class Membership {
   /** Counts calls of `revokeLease`. */
   #revocationCount = 0
   #newestLease: Lease = { sentMs: 0, metadataEndOffset: 0, revocationCount: 0, isFromItself: false }
-  /** Applies until the metadata of `#newestLease` is applied. */
+  /** The lease that applies until the broker has applied the metadata of `#newestLease`. */
   #earlierLease = this.#newestLease
   #obstacle: string | null = null
   #pausing: AbortController | null = null
@@ -165,7 +177,10 @@ export class Membership {
     return this.#obstacle
   }
 
-  /** Whether the session has certainly not expired. After it, the controller fences this broker and others lead. */
+  /**
+   * Whether the session with the controller has certainly not expired. Once it expires, the controller fences this broker and
+   * elects other leaders.
+   */
   get isHeard(): boolean {
     return this.#isWithinSession(this.#heardAtMs)
   }
@@ -175,19 +190,19 @@ export class Membership {
     return this.#isLive
   }
 
-  /** Whether the controller's last response asked this broker to probe the others. */
+  /** Whether the controller's last response asked this broker to probe the other brokers. */
   get shouldProbe(): boolean {
     return this.#shouldProbe
   }
 
   /**
-   * Whether the controller cannot have replaced this broker unnoticed, because it seemed unresponsive, dead
-   * or stalled on metadata.
+   * Whether this broker holds a lease: the controller cannot yet have moved its leaderships because the broker seemed
+   * unresponsive, dead or stalled on metadata.
    */
   get hasLease(): boolean {
     const { sentMs, revocationCount, isFromItself } = this.#lease
-    // An isolated controller renews its own session until it resigns, which can be after its successor began
-    // to count.
+    // A lease that this node granted itself ends when it stops being the controller. An isolated controller renews its own
+    // session until it resigns, which can be after its successor has started the session timeout.
     if (isFromItself && !this.#isController) return false
     return this.#isWithinSession(sentMs) && revocationCount === this.#revocationCount
   }
@@ -203,7 +218,7 @@ export class Membership {
 
   #recordResponse(lease: Omit<Lease, 'isFromItself'>): void {
     this.#heardAtMs = lease.sentMs
-    // Keep a pending lease, or a broker that is always slightly behind would never reach one.
+    // Do not replace a lease that still waits for its metadata, or a broker that is always slightly behind would never get a lease.
     if (this.#lease !== this.#newestLease && this.#isWithinSession(this.#newestLease.sentMs)) return
     this.#earlierLease = this.#lease
     this.#newestLease = { ...lease, isFromItself: this.#isController }
@@ -213,7 +228,10 @@ export class Membership {
     return this.#gateway.leaderId === this.#options.registration.brokerId
   }
 
-  /** All connections to a node were lost, so that node may take this one for exited. The next heartbeat renews the lease. */
+  /**
+   * Revokes the lease after all connections to a node were lost, because that node may conclude that this broker has exited. The
+   * next heartbeat renews the lease.
+   */
   revokeLease(): void {
     this.#revocationCount++
     this.beatNow()
@@ -256,7 +274,8 @@ export class Membership {
           this.#recordResponse({ sentMs, metadataEndOffset: 0, revocationCount: 0 })
           return
         }
-        // The session of a dead process with this ID must expire first, by the controller's setting. Every new controller restarts it.
+        // The session of a dead process with this ID must expire first, which takes the controller's session timeout. Each new
+        // controller restarts that timeout.
         const isTaken = name === 'DUPLICATE_BROKER_REGISTRATION'
         const controllerEpoch = this.#options.controllerEpoch()
         if (isTaken && controllerEpoch !== taken.controllerEpoch) taken = { controllerEpoch, sinceMs: nowMs }
@@ -277,7 +296,7 @@ export class Membership {
     this.#beat()
   }
 
-  /** Sends a heartbeat now: something that the controller waits for has come about. */
+  /** Sends a heartbeat at once, to report a change that the controller is waiting for. */
   beatNow(): void {
     if (this.#isStopped || !this.#hasStarted) return
     this.#isBeatDue = true
@@ -286,15 +305,15 @@ export class Membership {
     this.#beat()
   }
 
-  /** Resolves when the controller has let this broker lead. */
+  /** Resolves when the controller has unfenced this broker. */
   live(): Promise<void> {
     if (this.#isLive) return Promise.resolve()
     return new Promise((resolve) => this.#whenLive.push(resolve))
   }
 
   /**
-   * Leaves: the controller moves the leaderships of this broker to others. Resolves when it has, or when that takes too
-   * long; the broker may stop in either case, only that others then find out by waiting.
+   * Performs a controlled shutdown, in which the controller moves this broker's leaderships to other brokers. Resolves when that
+   * is done or has timed out. After a timeout, new leaders are elected only when the session expires.
    */
   async leave(): Promise<void> {
     if (this.#brokerEpoch < 0) return
@@ -315,7 +334,7 @@ export class Membership {
       if (typeof found !== 'string' && found.shouldShutDown) return this.#awaitCommitPoints(patienceMs)
       if (name !== 'NOT_CONTROLLER') heardMs = nowMs
       if (nowMs - startedMs >= LEAVE_MS || nowMs - heardMs >= patienceMs) {
-        // When all stop, the last ones have no controller, and need none.
+        // Warn only if another broker could take over. When the whole cluster stops, the last brokers have no controller and need none.
         if (this.#options.hasHeirs())
           this.#logger.warn(
             'Cannot complete the controlled shutdown: the controller did not confirm it; new leaders are elected when the session expires',
@@ -327,7 +346,10 @@ export class Membership {
     }
   }
 
-  /** The quorum may need this node's vote to record them. The heartbeats only show whether there still is a controller. */
+  /**
+   * Waits until the commit points of the stopped partitions are recorded, because the quorum may need this node's vote for that.
+   * The heartbeats only check that there still is a controller.
+   */
   async #awaitCommitPoints(patienceMs: number): Promise<void> {
     const { awaitsCommitPoints = (): boolean => false, registration } = this.#options
     const deadlineMs = this.#clock.monotonicMs() + COMMIT_POINTS_MS
@@ -345,7 +367,7 @@ export class Membership {
     }
   }
 
-  /** The cluster no longer knows this process by its broker epoch, so the broker must stop. */
+  /** Stops the membership and reports `BROKER_REPLACED`. Called when the cluster no longer recognizes this process's broker epoch. */
   replaced(errorName: string): void {
     if (this.#isStopped) return
     this.stop()
@@ -443,7 +465,10 @@ export class Membership {
     }
   }
 
-  /** A controller in this process that has lost its majority responds only once it has noticed, so the wait has its own limit. */
+  /**
+   * Sends a shutdown heartbeat under a timeout of its own, because a controller in this process that has lost its majority
+   * responds only once it notices the loss.
+   */
   async #heartbeatToLeave(timeoutMs: number): Promise<ResponseOf<'BrokerHeartbeat'> | string> {
     return (await within(this.#clock, timeoutMs, this.#heartbeat(true, timeoutMs))) ?? 'The request timed out'
   }

@@ -3,9 +3,9 @@
  * creates or removes follow in the background, so that a large topic delays no election.
  *
  * Invariants:
- * - `image` shows a change in the turn in which partitions take their new roles: a client that gets an error
- *   from a former leader and requests metadata on the same connection must not be sent back to the old.
- *   (librdkafka 2.0 then wrote to neither.)
+ * - `image` shows a change in the same event-loop turn in which partitions take their new roles: a client that gets an error
+ *   from a former leader and requests metadata on the same connection must not be sent back to that leader.
+ *   (librdkafka 2.0 then wrote to neither the old nor the new leader.)
  * - Changes are applied in the order of the metadata log, each once, and their disk work runs in the same order.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -13,12 +13,15 @@ import { EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 
-/** Changes whose disk work may wait. Each was synced to the same disk first, so reaching this is a defect. */
+/**
+ * The maximum number of changes whose disk work is queued. Each change was first synced to the same disk, so reaching this limit
+ * is a bug.
+ */
 const WORK_WAITING_MAX = 100_000
 
-/** What a change does on this broker. Nothing of it may throw. */
+/** The callbacks that apply a metadata change on this broker. They must not throw. */
 export interface MetadataEffects {
-  /** Applies the change in this turn. @returns The disk work that remains, if any. */
+  /** Applies the change synchronously. @returns The disk work that remains, if any. */
   readonly apply: (delta: ImageDelta) => (() => Promise<void>) | null
   /** Called when `image` or `endOffset` has advanced. */
   readonly advanced?: () => void
@@ -41,14 +44,14 @@ export class MetadataFollower {
     return this.#image
   }
 
-  /** All metadata below it is in effect here, including its disk work. */
+  /** The offset below which all metadata is applied on this broker, including its disk work. */
   get endOffset(): number {
     return this.#unfinishedOffsets[0] ?? this.#image.endOffset
   }
 
-  /** Takes the next change; resolves when it is in effect. */
+  /** Applies the next change. Resolves when its disk work has ended too. */
   async follow(delta: ImageDelta): Promise<void> {
-    // The caller is the quorum, in the middle of a commit, and applying a change can send it requests.
+    // Yield first: the quorum calls this in the middle of a commit, and applying a change can send requests to the quorum.
     await Promise.resolve()
     const startOffset = this.#image.endOffset
     this.#image = delta.after

@@ -11,7 +11,10 @@ export function addressText({ host, port }: Address): string {
   return `${host.toLowerCase()}:${port}`
 }
 
-/** Sorted. Every machine has the loopback addresses, so they count only for a node that has no others. */
+/**
+ * Returns the addresses that identify a node, sorted. Every machine has the loopback addresses, so they count only if the node
+ * has no others.
+ */
 export function identifyingAddresses(addresses: readonly Address[]): string[] {
   const routable = addresses.filter(({ host }) => !isLoopbackHost(host))
   return [...new Set((routable.length > 0 ? routable : addresses).map(addressText))].sort()
@@ -22,7 +25,7 @@ export function shareAddress(a: readonly Address[], b: readonly Address[]): bool
   return identifyingAddresses(a).some((address) => others.includes(address))
 }
 
-/** Stands for a node's addresses in the peer handshake, which is too small for host names. Never 0. */
+/** A hash of a node's addresses for the peer handshake, which is too small to hold host names. Never 0. */
 export function addressHash(addresses: readonly Address[]): number {
   return crc32c(new TextEncoder().encode(identifyingAddresses(addresses).join())) | 0 || 1
 }

@@ -1,6 +1,6 @@
 /**
- * Hands out producer ids from a block that the controller reserved for this broker. An id is given once, ever: the
- * block is committed before its first id is used, and what is left of it at a stop is never used (faults.md P4).
+ * Assigns producer IDs from a block that the controller reserved for this broker. No ID is ever assigned twice: the block is
+ * committed before its first ID is used, and its unused IDs are discarded when the broker stops (faults.md P4).
  */
 
 export interface ProducerIdBlock {

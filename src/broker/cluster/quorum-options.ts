@@ -1,4 +1,4 @@
-/** What one of several nodes brings into the metadata quorum: its disk, where it listens, its way to the others. */
+/** Builds the metadata quorum's options for a node of a multi-node cluster: its directory ID, endpoints, transport and timeouts. */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -13,14 +13,20 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import type { BoundListener } from '../config/listener-spec.ts'
 import { endpointsOf } from './registration.ts'
 
-/** Above the longest reconnect backoff of a peer link, so that every running broker has reached a voter by then. */
+/**
+ * How long a dedicated controller waits before it bootstraps a new quorum. This exceeds the longest reconnect backoff of a peer
+ * link, so every running broker has reached a voter by then.
+ */
 const FOUNDING_DELAY_MS = 2000
-/** Voters that are brokers listen only for a recovered leader, which announces itself every 100 ms. */
+/** The same delay for a voter that is also a broker. It only has to hear from a recovered leader, which announces itself every 100 ms. */
 const BROKER_FOUNDING_DELAY_MS = 500
-/** Bounds the delay of a start with one voter down. */
+/** The maximum for `unanimousStartMs`. It limits how long a start is delayed when one voter is down. */
 const UNANIMOUS_START_MS_MAX = 3000
 
-/** What a cluster records without any client, beside its `min.insync.replicas`. */
+/**
+ * The kinds of metadata records that a cluster writes without any client request. Its initial `min.insync.replicas` is one more
+ * such record.
+ */
 const UNUSED_KINDS: ReadonlySet<MetadataRecordKind> = new Set([
   'featureLevel',
   'registerBroker',
@@ -30,8 +36,8 @@ const UNUSED_KINDS: ReadonlySet<MetadataRecordKind> = new Set([
 ])
 
 /**
- * An idle leader must respond to a fetch before the follower's fetch timeout. Brokers in one process delay
- * each other, so they also need time for a repeated fetch.
+ * Returns how long a metadata fetch may wait at the leader. An idle leader must respond to a fetch before the follower's fetch
+ * timeout. Brokers in one process delay each other, so they also need time for a repeated fetch.
  */
 function fetchWaitMs(fetchTimeoutMs: number, isInProcess: boolean): number {
   const { fetchWaitMs: defaultMs, retryMs } = RAFT_SETTINGS
@@ -57,7 +63,7 @@ export function quorumOptions(
       unanimousStartMs: Math.min(3 * config.quorumElectionTimeoutMs, UNANIMOUS_START_MS_MAX),
       fetchTimeoutMs: config.quorumFetchTimeoutMs,
       fetchWaitMs: fetchWaitMs(config.quorumFetchTimeoutMs, isInProcess),
-      // The brokers of dedicated controllers are always other nodes.
+      // Dedicated controllers always use the full delay, because their brokers are separate nodes.
       foundingDelayMs:
         config.isDedicatedController === true
           ? FOUNDING_DELAY_MS
@@ -78,7 +84,8 @@ export function clusterFacts(
   const isUnlisted = listedIds.length > 0 && !listedIds.includes(nodeId)
   return {
     allowsFoundingId: () => isVersionFinalized(image(), VersionLevel.FOUNDING_IDENTITY),
-    // A node looks for the leader among the voters of its log or its settings, and a recovery may have chosen neither.
+    // The nodes that may not find this leader by themselves. A node looks only among the voters in its log or its settings, and a
+    // recovery may have chosen a node that is in neither.
     unawareNodeIds: (isRecovered) =>
       isRecovered || isUnlisted ? [...listedIds, ...image().brokers.keys()] : [],
     isUnused: (endOffset) => image().endOffset === endOffset && isUnused(image()),

@@ -41,15 +41,18 @@ export interface QuorumRecoveryPlan {
   readonly nodeId: number
   /** The other voters. They lose their votes. */
   readonly formerVoterIds: readonly number[]
-  /** Of the last metadata record here. Among several survivors, recover from the highest epoch, then the highest offset. */
+  /**
+   * The epoch of this node's last metadata record. Among several survivors, recover from the one with the highest epoch, then the
+   * highest offset.
+   */
   readonly metadataEpoch: number
   readonly metadataEndOffset: number
   /** When that record was written, in ms since the Unix epoch; null if only a snapshot remains. Later changes are lost. */
   readonly metadataTimestampMs: number | null
-  /** The node's own metadata was damaged, so it may end earlier than it did. */
+  /** True if this node's metadata log was damaged, so its last records may be missing. */
   readonly isMetadataDamaged: boolean
   readonly partitionCount: number
-  /** Partitions of which this node is not known to hold every committed record. */
+  /** The partitions for which this node may lack committed records. */
   readonly partitionsAtRisk: readonly PartitionAtRisk[]
 }
 
@@ -212,7 +215,7 @@ function* findAtRisk(image: ClusterImage, survivor: QuorumSurvivor): IterableIte
   }
 }
 
-/** A refusal of the recovery itself, as opposed to damage that it found. */
+/** An error that rejects the recovery itself, as opposed to one that reports damaged metadata. */
 class RecoveryRefused extends QuorumError {}
 
 function cannotRecover(directory: string, cause: string): QuorumError {

@@ -1,4 +1,4 @@
-/** The start of a broker that is the only voter of a cluster with other brokers. See raft/stale-voter.ts. Control plane. */
+/** Delays the start of a cluster's only voter until another broker has confirmed its metadata log. See raft/stale-voter.ts. Control plane. */
 import { sleep } from '../../base/wait.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'

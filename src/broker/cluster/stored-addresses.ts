@@ -1,4 +1,7 @@
-/** Reads the nodes' addresses from a stopped metadata log, committed or not. The image has them only once a leader is found. */
+/**
+ * Reads the nodes' addresses from the metadata log on disk, including uncommitted records. The metadata image has the addresses
+ * only after a leader is found.
+ */
 import { ByteReader } from '../../bytes/byte-reader.ts'
 import { decodeMetadataRecord } from '../../metadata/records.ts'
 import { committedBatches } from '../../raft/log-reader.ts'
@@ -6,10 +9,10 @@ import type { OpenedMetadataLog } from '../../raft/metadata-log.ts'
 import type { Endpoint, Voter } from '../../raft/voter-set.ts'
 
 const READ_BYTES = 1024 * 1024
-/** Kafka's RegisterBrokerRecord. Other records are not decoded, which would double the cost of the replay. */
+/** The record type of Kafka's RegisterBrokerRecord. Other records are not decoded, which would double the cost of the replay. */
 const REGISTRATION_TYPE = 0
 
-/** A node can have two entries: as a voter, and after it as a broker. */
+/** A node's stored endpoints. A node can have two entries: first as a voter, then as a broker. */
 export interface StoredNode {
   readonly id: number
   readonly endpoints: readonly Endpoint[]

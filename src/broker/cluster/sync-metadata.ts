@@ -1,7 +1,7 @@
 /**
- * Brings this broker's metadata up to date, for a decision that an old image could get wrong. Control plane.
+ * Brings this broker's metadata up to date before a decision that a stale image could get wrong. Control plane.
  *
- * A heartbeat does not show that: it renews the session of a broker that has yet to apply what happened while it was away.
+ * A successful heartbeat does not prove that the image is current: it also renews the session of a broker that is still catching up.
  */
 import { CLUSTER_METADATA_TOPIC } from '../../metadata/topic-name.ts'
 import { errorCode } from '../../protocol/errors.ts'
@@ -11,7 +11,10 @@ import type { MetadataFollower } from './metadata-follower.ts'
 const TIMEOUT_MS = 1000
 const REQUEST = { topics: [{ topicName: CLUSTER_METADATA_TOPIC, partitions: [{ partitionIndex: 0 }] }] }
 
-/** Resolves to true when all that the controller had committed before the call is applied, and to false if it does not respond. */
+/**
+ * Resolves to true once this broker has applied all metadata that was committed before the call, or to false if the controller
+ * does not respond.
+ */
 export async function syncMetadata(
   gateway: Pick<ControllerGateway, 'call'>,
   follower: Pick<MetadataFollower, 'until'>,

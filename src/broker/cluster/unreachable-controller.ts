@@ -11,10 +11,16 @@ import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { RaftQuorum } from '../../raft/raft-quorum.ts'
 import type { Peers } from '../../rpc/peers.ts'
 
-/** Session timeouts between two resignations that prevent fencing. If brokers can reach no voter, one must still fence them in the end. */
+/**
+ * The minimum time between two resignations that replace fencing, in session timeouts. If brokers can reach no voter, some
+ * controller must still fence them eventually.
+ */
 const SESSIONS_BETWEEN = 10
 
-/** Session timeouts that nodes get to connect. A request to the previous controller can take one. */
+/**
+ * How long nodes get to connect to a new controller, in session timeouts. A pending request to the previous controller can take
+ * one of them.
+ */
 const SESSIONS_TO_CONNECT = 2
 
 interface Options {
@@ -25,8 +31,9 @@ interface Options {
 }
 
 /**
- * It resigns instead of fencing when most of the other live brokers send no heartbeats, although one of them fetches. It also resigns
- * when most of the nodes that fetch have only connections that it has opened itself.
+ * Makes the controller resign instead of fencing when most other live brokers send no heartbeats, although one of them still
+ * fetches metadata. The controller also resigns when most fetching nodes are connected only through connections that it opened
+ * itself.
  */
 export function resignWhenUnreachable(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
@@ -35,7 +42,7 @@ export function resignWhenUnreachable(
   let resignedMs = -Infinity
   let lockout: { readonly epoch: number; readonly sinceMs: number } | null = null
 
-  /** Empty for a sole voter, which has no successor. */
+  /** The nodes that fetched metadata recently. Empty for a sole voter, which has no successor and so must not resign. */
   const fetchingIds = (): number[] => {
     const { voters, replicas } = quorum.describe()
     const recent = replicas.filter(
@@ -83,7 +90,10 @@ export function resignWhenUnreachable(
   }
 }
 
-/** A dedicated controller sends no heartbeats, so it connects to the active one only to show that it can. */
+/**
+ * Keeps a dedicated controller connected to the active one. It sends no heartbeats, so this connection is its only proof that the
+ * active controller is reachable.
+ */
 export function keepConnectedToLeader(clock: Clock, { quorum, peers, sessionMs }: Options): Cancel {
   let cancel: Cancel
   const connect = (): void => {

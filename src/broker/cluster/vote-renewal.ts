@@ -18,7 +18,7 @@ import { identifyingAddresses, shareAddress } from './node-address.ts'
 import { isHeard } from './voter-changes.ts'
 import type { ChangingQuorum } from './voter-changes.ts'
 
-/** With fewer, the other voters are no majority. */
+/** The minimum number of voters for a renewal. With fewer, the remaining voters are not a majority. */
 const VOTERS_MIN = 3
 const CHECK_INTERVAL_MS = 500
 /** How long this controller must have had no fetch from the old directory. A running node fetches twice a second. */
@@ -41,7 +41,7 @@ export class VoteRenewal {
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #quorum: ChangingQuorum
   readonly #controller: ControllerState
-  /** When this controller was first seen active in its epoch. It knows of no earlier fetch. */
+  /** When this controller was first seen active in its epoch. It has no record of fetches before that time. */
   #active = { epoch: -1, sinceMs: 0 }
   #cancel: Cancel = () => undefined
 
@@ -55,12 +55,12 @@ export class VoteRenewal {
     this.#controller = controller
   }
 
-  /** Checks may overlap: the quorum rejects a change while another is uncommitted. */
+  /** Starts the periodic checks. They may overlap, because the quorum rejects a change while another is uncommitted. */
   start(onDefect: (error: Error) => void): void {
     this.#cancel = this.#ports.clock.after(CHECK_INTERVAL_MS, () => {
       this.start(onDefect)
       this.#advance().catch((error: unknown) => {
-        // After a lost leadership or a full disk, the next check continues from what the log holds.
+        // Ignore quorum errors such as a lost leadership or a full disk: the next check resumes from the state in the log.
         if (!(error instanceof QuorumError)) onDefect(error as Error)
       })
     })
@@ -88,7 +88,7 @@ export class VoteRenewal {
   }
 }
 
-/** @param described - By the leader, which has been active since `activeSinceMs`. */
+/** @param described - The quorum as its leader sees it. That leader has been active since `activeSinceMs`. */
 export function findRenewalStep(
   described: QuorumDescription,
   nowMs: number,
@@ -100,7 +100,7 @@ export function findRenewalStep(
   const hasQuorum = (set: readonly Voter[]): boolean =>
     set.filter((voter) => hasFetched(voter, RECENT_MS)).length >= new VoterSet(set).majority
   if (renewal !== null) {
-    // A node that has stopped again is added anyway, so that it holds up no other renewal.
+    // Add the node even if it has stopped again, so that it does not block other renewals.
     const directoryId = findCaughtUpDirectory(described, renewal, nowMs) ?? renewal.directoryId
     const renewed = [...voters, { ...renewal, directoryId }]
     return hasQuorum(renewed) ? { voters: renewed, renewal: null } : null
@@ -149,7 +149,10 @@ function findCaughtUpDirectory({ replicas }: QuorumDescription, voter: Voter, no
   return found?.directoryId ?? null
 }
 
-/** A node that listens on every interface and advertises nothing reports no endpoints, before and after. */
+/**
+ * Whether a node's endpoints match those recorded for the voter. Two empty lists match: a node that listens on every interface
+ * and advertises nothing reports no endpoints.
+ */
 function isAtRecordedAddress(
   { endpoints: recorded = [] }: Voter,
   endpoints: readonly Endpoint[] = [],

@@ -1,16 +1,15 @@
 /**
- * AddRaftVoter and RemoveRaftVoter (KIP-853) at the active controller: the voters of the metadata quorum
- * change one at a time, and never so that the new set lacks a live majority.
+ * Handles AddRaftVoter and RemoveRaftVoter (KIP-853) at the active controller. The voters of the metadata quorum change one at a
+ * time, and the new set must have a live majority.
  *
- *   add      it fetches the metadata log and has all of it ──► voter
- *   remove   the voters that fetched recently are a majority without it ──► no voter; one that leads steps down when that
- *            is committed
+ * - Add: the node must be fetching the metadata log and be fully caught up.
+ * - Remove: a majority of the remaining voters must have fetched recently. A removed leader steps down once the change is committed.
  *
- * The new set is in force once it is in the log, committed or not (Raft dissertation section 4.1): a change that could not
- * be committed by the new set would end the metadata quorum, and no command could take it back. So it is refused.
+ * The new set takes effect once it is in the log, committed or not (Raft dissertation section 4.1). A change that the new set
+ * cannot commit would stop the metadata quorum, and no command could undo it, so it is rejected.
  *
- * A voter reports its own endpoints in every fetch (raft/leader.ts). The listeners in a request are ignored,
- * because they can only be older.
+ * A voter reports its own endpoints in every fetch (raft/leader.ts). The listeners in a request are ignored, because they can
+ * only be older.
  */
 import { sleep } from '../../base/wait.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
@@ -22,11 +21,11 @@ import type { QuorumDescription } from '../../raft/raft-options.ts'
 import type { Voter } from '../../raft/voter-set.ts'
 import { VOTERS_MAX, VoterSet } from '../../raft/voter-set.ts'
 
-/** What of the quorum a change needs: `RaftQuorum`. */
+/** The part of `RaftQuorum` that a voter change needs. */
 export interface ChangingQuorum {
   readonly nodeId: number
   describe(): QuorumDescription
-  /** @returns Once it is committed; or why nothing was changed. */
+  /** @returns Null once the change is committed, or the reason why nothing was changed. */
   changeVoters(voters: readonly Voter[], renewal?: Voter | null): Promise<string | null>
 }
 
@@ -41,7 +40,7 @@ type Answer = ResponseOf<'AddRaftVoter'>
 
 interface Attempt {
   readonly answer: Answer
-  /** What stands against it passes by itself. */
+  /** True if the attempt failed for a transient reason and should be retried. */
   readonly isEarly: boolean
 }
 
@@ -50,7 +49,7 @@ interface Attempt {
  * half second.
  */
 const HEARD_MS_MAX = 3000
-/** Time between two tries, in ms, and for how long one that is to be added may catch up at most. */
+/** The delay between two attempts, and the longest time that a new voter gets to catch up, in ms. */
 const LOOK_MS = 50
 const CATCH_UP_MS_MAX = 30_000
 /**
@@ -144,7 +143,8 @@ function findProblemOfRemoving(
 ): Answer | null {
   const voter = listedVoters(described).find((each) => each.id === id)
   if (voter === undefined) return answer('VOTER_NOT_FOUND', `Node ${id} is not a voter`)
-  // A script that removes the old directory and adds the new one must also work after the controller has done so.
+  // Also accept the former directory ID, so that a script that removes the old directory and adds the new one still works after
+  // the controller has renewed the vote itself.
   if (![ZERO_UUID, voter.directoryId, voter.formerDirectoryId].includes(directoryId))
     return answer('VOTER_NOT_FOUND', `Node ${id} is a voter with data directory ${voter.directoryId}`)
   if (rest.voters.length === 0) return answer('INVALID_REQUEST', `Node ${id} is the only voter`)
@@ -205,7 +205,7 @@ async function change(
     case 'not-leader':
       return final(answer('NOT_CONTROLLER', NOT_HERE))
     default: {
-      // An earlier change is not committed yet, or the leader is new: a matter of milliseconds.
+      // An earlier change is not committed yet, or the leader is new. Either passes within milliseconds, so retry.
       const problem = `Another voter change is in progress (${refusal}): try again`
       return { answer: answer('REQUEST_TIMED_OUT', problem), isEarly: true }
     }

@@ -1,5 +1,5 @@
 /**
- * A broker's configuration: where each setting comes from, and the typed object that comes of it.
+ * Loads a broker's configuration from its sources into a typed object.
  *
  * Sources, highest precedence first: flags, `MILLRACE_*` variables, `KAFKA_*` variables if enabled, the properties file,
  * defaults. Every source is checked against one table, and all errors are reported together.
@@ -42,7 +42,7 @@ export const brokerTable: ConfigTable = brokerConfigTable(staticConfigShape)
 
 export interface BrokerConfig
   extends ConfigOf<typeof staticConfigShape>, ClusterConfig, Topology, ListenerEntries {
-  /** The settings that were given, by any source: the static defaults of topics are among them. */
+  /** The settings that any source set explicitly, including the static defaults for topics. */
   readonly given: ConfigEntries
   /** Whether a listener on 127.0.0.1 also serves `::1`. */
   readonly addsIpv6Loopback: boolean
@@ -50,7 +50,7 @@ export interface BrokerConfig
   readonly warnings: readonly string[]
   /** `log.dir` as written, if quotes, escapes, a comment or `~` make it differ from `dataDirectory`; otherwise null. */
   readonly literalDataDirectory: string | null
-  /** The bootstrap users come from an image's conventions, not from a setting. @internal */
+  /** True if the bootstrap users come from a container image's JAAS file or variables, and not from a setting. @internal */
   readonly hasImageUsers?: boolean
 }
 
@@ -65,11 +65,11 @@ export interface ConfigSources {
   readonly hostName?: string | undefined
   /** Use `log.dir` exactly as written. `startBroker` does so by itself if that directory exists. Default false. */
   readonly literalLogDir?: boolean | undefined
-  /** Absent: volumes and files that variables name are not looked at. @internal */
+  /** Access to local files. If omitted, the volumes and files that variables name are not checked. @internal */
   readonly localFiles?: LocalFiles
-  /** Also fail if several later steps of the start would. @internal */
+  /** Also check the later steps of the start, and fail at once if more than one of them would fail. @internal */
   readonly isStarting?: boolean
-  /** Warn of each later step of a start that would fail. @internal */
+  /** Add a warning for each later step of a start that would fail. @internal */
   readonly warnsOfStart?: boolean
   /** Also fail if the data directory is Apache Kafka's. @internal */
   readonly refusesKafkaDirectory?: boolean
@@ -101,7 +101,10 @@ export function loadBrokerConfig(sources: ConfigSources = {}): BrokerConfig {
   return load(sources).config
 }
 
-/** Every setting with its value and source, then the Kafka-only keys that were given. @throws {ConfigError} as above. */
+/**
+ * Lists every setting with its value and source, then the Kafka-only keys that were given. @throws {ConfigError} As
+ * `loadBrokerConfig` does.
+ */
 export function explainBrokerConfig(sources: ConfigSources = {}): readonly ExplainedSetting[] {
   const { given } = load(sources)
   const rows = brokerTable.definitions.map(({ name, fallback, documentation, isSensitive }) => {
@@ -113,7 +116,7 @@ export function explainBrokerConfig(sources: ConfigSources = {}): readonly Expla
     if (brokerTable.find(name) !== undefined) continue
     const overridden = brokerTable.find(baseKey(name))
     const documentation = overridden?.documentation ?? TOPOLOGY_KEYS.get(name)
-    // The value of an inert key is not shown: it may be a password.
+    // Hide the value of an ignored key, because it may be a password.
     if (documentation === undefined)
       rows.push({ name, value: '(ignored)', source, documentation: 'No effect.' })
     else
@@ -158,7 +161,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   checkRemoteSettings(config, given, report)
   if (sources.localFiles !== undefined && (report.hasErrors || sources.isStarting === true)) {
     const problems = findStartProblems(config, sources.localFiles)
-    // A single problem is left to its step, which has its own error code.
+    // If there is only one problem, let the later start step report it with its own error code.
     if (report.hasErrors || problems.length > 1)
       for (const problem of problems) report.add(new ConfigError('CONFIG_INVALID', '', problem))
   }
@@ -273,7 +276,10 @@ function directoryOf(
   return paths[0] ?? ''
 }
 
-/** Runs after the merge, so that a flag can turn off what the file requests. */
+/**
+ * Rejects unsupported Kafka settings and warns of those without effect. It runs after the merge, so that a flag can turn off what
+ * the file requests.
+ */
 function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
   const inert: string[] = []
   for (const [name, setting] of given) {
@@ -281,7 +287,7 @@ function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
     if (TOPOLOGY_KEYS.has(name) || (definition !== undefined && definition.isInert !== true)) continue
     const cause = findUnsupported(name, setting.value)
     if (cause === null) inert.push(name)
-    // Earlier releases start with such a variable, unless ZooKeeper is configured.
+    // Only warn about a vendor's environment variable, because earlier releases start with it unless ZooKeeper is configured.
     else if (
       isVendorKey(name) &&
       (given.get('zookeeper.connect')?.value ?? '') === '' &&
@@ -294,7 +300,7 @@ function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
     report.warnings.push(`Ignoring Kafka settings that have no effect in Millrace: ${inert.join(', ')}`)
 }
 
-/** A default in hours or minutes must be in the range of the topic setting that it provides. */
+/** Checks that each broker default given in hours or minutes is, once converted, within the range of its topic setting. */
 function checkScaledDefaults(given: GivenSettings, report: ConfigReport): void {
   for (const definition of topicConfigs.definitions) {
     const synonym = definition.synonyms.find(({ name }) => given.has(name))

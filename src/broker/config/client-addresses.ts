@@ -26,7 +26,7 @@ export interface Asker {
   readonly transport: Transport
 }
 
-/** @returns Null when the broker has no listener of the name by which the client came: it cannot be shown to it. */
+/** @returns Null if the broker has no listener with the name of the one that the client used, so it cannot be advertised to that client. */
 export function findClientAddress(
   config: { readonly webSocketAddress: ClientAddress | null },
   { listenerName, subprotocol, transport }: Asker,
@@ -39,7 +39,7 @@ export function findClientAddress(
   return shared ?? { host: listener.host, port: listener.port }
 }
 
-/** How the protocol shows others where a client is: as Java prints an address. @param remote - `host:port`, or a name. */
+/** Formats a client's address as Java prints it, with a leading slash. @param remote - `host:port`, or a name. */
 export function clientHostOf(remote: string): string {
   return `/${remote.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')}`
 }
@@ -47,7 +47,7 @@ export function clientHostOf(remote: string): string {
 const ADDRESS = /^(\[[0-9a-fA-F:.]+\]|[^[\]:/=\s,]{1,253}):(\d{1,5})$/
 const PORT_MAX = 65_535
 
-/** @returns The address, null for an empty text, undefined when `text` is none. */
+/** @returns The address, null for an empty text, or undefined if `text` is not a valid address. */
 export function parseClientAddress(text: string): ClientAddress | null | undefined {
   if (text === '') return null
   const [, host, digits] = ADDRESS.exec(text) ?? []

@@ -15,11 +15,11 @@ import { lacksClusterSecret } from './security-checks.ts'
 import { KAFKA_META_PROPERTIES, kafkaDirectoryProblem } from './kafka-directory.ts'
 import { readWhole } from '../../log/fs/atomic-file.ts'
 
-/** Listeners without a socket take nodes of the same process whatever they speak. */
+/** Matches the host of an in-process listener. It has no socket, and accepts nodes of the same process whatever its protocol. */
 const IN_PROCESS = /\.in-process$/
 
 /**
- * Refuses settings with which a node of a cluster would start and never find the others.
+ * Rejects settings with which a node would start but never find the other nodes of its cluster.
  *
  * @throws {BrokerError} `BROKER_CLUSTER_UNCLEAR`; the message says what to set.
  */
@@ -72,8 +72,8 @@ export function findClusterProblems(config: BrokerConfig, isNew: boolean): strin
 }
 
 /**
- * The log.dirs of a reused server.properties still points at Kafka's data. Its file names are the same as ours, but its
- * metadata is not, so opening it could damage it.
+ * Rejects a data directory of Apache Kafka, which a reused server.properties still points at. Kafka uses the same file names but
+ * different metadata, so opening the directory could damage it.
  *
  * @throws {ConfigError} `CONFIG_INVALID`.
  */
@@ -97,10 +97,10 @@ export async function isUnusedDirectory(files: FileSystem, directory: string): P
 }
 
 /**
- * What is wrong with the list of voters in the settings, or null. The cluster goes by its own; but the settings of one node
- * may have made it, and then a slip in them is part of the cluster: it must not pass unseen.
+ * Returns a warning if `controller.quorum.voters` differs from the cluster's actual voters, or else null. The cluster uses its
+ * own list, but that list may have come from a mistake in one node's settings, which must not go unnoticed.
  *
- * @param voterIds - Of the cluster, as it is in effect.
+ * @param voterIds - The cluster's actual voters.
  */
 export function votersProblem({ quorumVoters }: BrokerConfig, voterIds: readonly number[]): string | null {
   const own = quorumVoters.map(({ nodeId }) => nodeId).sort((a, b) => a - b)
@@ -131,8 +131,8 @@ export function notVotingProblem(
 }
 
 /**
- * The URLs at which another node may listen, each once: as `controller.quorum.voters` has it and as the metadata quorum knows
- * it; if neither does, as the node has registered.
+ * Returns the distinct URLs at which another node may listen, from `controller.quorum.voters` and from the metadata quorum. If
+ * neither has any, the URLs come from the node's registration.
  */
 export function peerAddresses(
   nodeId: number,
@@ -149,13 +149,13 @@ export function peerAddresses(
 ): readonly string[] {
   // Never fall back from TLS to plaintext.
   const isTls = usesTls(config.peerListener)
-  // Listeners of one name are alike on all brokers: that is how clients find their way, too.
+  // Assume, as clients do, that listeners with the same name use the same protocol on all brokers.
   const names = new Set(
     config.listeners.flatMap((spec) =>
       spec.protocol === 'kafka' || usesTls(spec) !== isTls ? [] : [spec.name],
     ),
   )
-  // A dedicated controller has none of the brokers' listeners.
+  // A dedicated controller does not have the brokers' listeners in its own settings, so take their names from the registration.
   for (const { name, securityProtocol = 0 } of config.isDedicatedController === true ? known.registered : [])
     if (SECURITY_PROTOCOLS[securityProtocol]?.endsWith('SSL') === isTls) names.add(name)
   const rank = ({ name }: Endpoint): number => (name === config.interBrokerListener ? 0 : 1)
@@ -168,7 +168,7 @@ export function peerAddresses(
   const urls = [...new Set([...given, ...urlsOf(known.quorum)])]
   const plain = urls.length > 0 ? urls : [...new Set(urlsOf(known.registered))]
   const roots = isTls ? plain.map((url) => url.replace('ws:', 'wss:')) : plain
-  // Nodes normally share one websocket.path; the root remains for those that have not changed it yet.
+  // Try this node's websocket.path first, because nodes normally share it. Then try the root, for nodes that have not set the path yet.
   const path = config.webSocketPath?.slice(1) ?? ''
   return path === '' ? roots : [...roots.map((url) => url + path), ...roots]
 }

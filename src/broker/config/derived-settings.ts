@@ -11,7 +11,7 @@ const DERIVED: readonly (readonly [
   valueOf: (config: BrokerConfig) => string,
 ])[] = [
   ['broker.id', 'int', ({ nodeId }) => String(nodeId)],
-  // The release of Kafka whose protocol the broker follows. Consoles enable features by it.
+  // The Kafka release whose protocol the broker follows. Web consoles use it to enable features.
   ['inter.broker.protocol.version', 'string', () => '4.3'],
   ['log.dirs', 'list', ({ dataDirectory }) => dataDirectory],
   [
@@ -32,7 +32,7 @@ const DERIVED: readonly (readonly [
   ],
 ]
 
-/** Kafka has its defaults on the keys in hours, and tools parse them as numbers. */
+/** Defaults for the keys in hours. Kafka reports its defaults on these keys, and tools parse them as numbers. */
 const DEFAULTS_IN_HOURS = topicConfigs.definitions.flatMap(({ synonyms, fallback }) =>
   synonyms
     .filter(({ name }) => name.endsWith('.hours'))

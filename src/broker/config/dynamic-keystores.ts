@@ -1,5 +1,5 @@
 /**
- * Which dynamic keystore configs a node accepts. It checks them when they are set and again when it applies them, so no request
+ * Validates dynamic keystore configs. A node checks them when they are set and again when it applies them, so no request
  * can make it open a path outside `dynamic.keystore.directories`.
  */
 import { BROKER_RESOURCE, configsOf } from '../../metadata/cluster-image.ts'
@@ -43,7 +43,8 @@ export function dynamicTlsSettings(
   const spec = config.listeners.find(({ name }) => name === listener.name)
   if (own.size === 0) return tlsSettingsOf(config, listener)
   checkDirectories(config, own)
-  // A node needs these stores to read the metadata, so it could not learn of a change or its correction.
+  // Reject changes to a listener that connects the nodes. A node needs its keystores to read the metadata, so it could not learn
+  // of a change or of its correction.
   const isForNodes = [config.peerListener?.name, config.interBrokerListener].includes(listener.name)
   if (spec === undefined || (isForNodes && config.quorumVoters.length > 0))
     throw new Error(`listener ${listener.name} connects the nodes. Replace its files instead`)

@@ -13,7 +13,7 @@ import { baseKey } from './listener-settings.ts'
 
 type Environment = ReadonlyMap<string, string>
 
-/** Kubernetes injects these for every Service whose name starts with the prefix. */
+/** Matches the variables that Kubernetes injects for every Service whose name starts with `MILLRACE` or `KAFKA`. */
 const SERVICE_LINK = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)$/
 const CLI_VARIABLE = /^MILLRACE_(BOOTSTRAP|CONFIG|PARENT|PROFILE)$/
 const JVM_VARIABLE = /^KAFKA_(\w*OPTS|\w*LOG4J\w*|JMX_\w+|HOME|VERSION|DEBUG)$/
@@ -36,7 +36,7 @@ export function readMillraceVariables(
   return settings
 }
 
-/** @param isEnabled - False only warns if there are variables that would apply. */
+/** @param isEnabled - If false, no variable is applied, and a warning reports any that would be. */
 export function readKafkaVariables(
   environment: Environment,
   isEnabled: boolean,
@@ -75,7 +75,7 @@ export function isKnownKey(table: ConfigTable, name: string): boolean {
   return table.find(name) !== undefined || isKafkaKey(name)
 }
 
-/** One underscore is a dot, two are an underscore, and three are a dash. */
+/** Converts a variable name to a setting key: one underscore becomes a dot, two an underscore, and three a dash. */
 function keyOf(variable: string): string {
   return variable
     .replace(/^(MILLRACE|KAFKA_CFG|KAFKA)_/, '')
@@ -83,14 +83,20 @@ function keyOf(variable: string): string {
     .replace(/_{1,3}/g, ({ length }) => '._-'.charAt(length - 1))
 }
 
-/** Bitnami's image has no rule for underscores, but restores those of two listener names. */
+/**
+ * Like `keyOf`, but restores the underscore in the listener names SASL_SSL and SASL_PLAINTEXT, as Bitnami's container image does.
+ * That image has no escape for underscores.
+ */
 function imageKeyOf(variable: string): string {
   const key = keyOf(variable)
   const restored = key.replace(/^(listener\.name\.sasl)\.(ssl|plaintext)\./, '$1_$2.')
   return variable.startsWith('KAFKA_CFG_') && baseKey(restored) !== restored ? restored : key
 }
 
-/** The value must fit too: MILLRACE_NODE_IP=10.0.0.1 is not a misspelled node.id. */
+/**
+ * Whether the name looks like a misspelled setting and the value is valid for that setting. MILLRACE_NODE_IP=10.0.0.1, for
+ * example, is not a misspelled node.id.
+ */
 function isTypo(table: ConfigTable, { name, value }: GivenSetting): boolean {
   return table.definitions.some(
     (definition) =>

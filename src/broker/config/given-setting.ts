@@ -1,4 +1,4 @@
-/** What the readers of the broker configuration produce, and where they report problems. */
+/** The types that the readers of the broker configuration return, and the report that collects their problems. */
 import { ConfigError } from '../../metadata/config-table.ts'
 
 export interface GivenSetting {
@@ -34,7 +34,7 @@ export class ConfigReport {
   readonly #advice: string[] = []
   readonly #errors: ConfigError[] = []
 
-  /** A warning that asks for an edit, so a failed start shows it too. @internal */
+  /** Adds a warning that asks the operator to edit a setting. The error of a failed start includes it too. @internal */
   advise(message: string): void {
     this.warnings.push(message)
     this.#advice.push(message)

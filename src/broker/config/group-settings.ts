@@ -1,6 +1,6 @@
 /**
- * Settings about groups and committed offsets, as a broker reads them when it starts. Names and defaults are Kafka's, but for
- * the sizes of groups, which Kafka does not bound.
+ * Settings about groups and committed offsets, as a broker reads them when it starts. Names and defaults are Kafka's, except for
+ * the group sizes, which Kafka does not bound.
  */
 import { DEFAULT_GROUP_CONFIG, MIGRATION_POLICIES } from '../../coordinator/group-config.ts'
 import type { GroupConfig } from '../../coordinator/group-config.ts'
@@ -10,7 +10,7 @@ import { PARTITIONS_PER_TOPIC_MAX } from '../../metadata/limits.ts'
 
 const MINUTE_MS = 60_000
 const DEFAULTS = DEFAULT_GROUP_CONFIG
-/** 66 years: as ms far below what numbers hold. */
+/** The upper limit for settings in minutes: 66 years, which in ms is still far below the largest safe integer. */
 const MINUTES_MAX = 35_000_000
 
 export const groupSettingsShape = {
@@ -201,7 +201,7 @@ export const groupSettingsShape = {
 
 export type GroupSettings = ConfigOf<typeof groupSettingsShape>
 
-/** What the state machines of groups read of it. */
+/** Extracts the settings that the group state machines use. */
 export function toGroupConfig(settings: GroupSettings): GroupConfig {
   return {
     sessionTimeoutMsMin: Math.max(1, settings.sessionTimeoutMsMin),

@@ -1,6 +1,6 @@
 /**
- * What the start scripts of Kafka's container images (Apache, Confluent, Bitnami, wurstmeister) derive from variables and
- * volumes. A convention only fills a gap: an explicit setting takes precedence.
+ * Derives settings from environment variables and volumes, as the start scripts of Kafka's container images (Apache, Confluent,
+ * Bitnami, wurstmeister) do. An explicit setting takes precedence over a derived one.
  */
 import { shellWord } from '../../base/shell-command.ts'
 import { parseJaasFile } from '../../base/jaas.ts'
@@ -14,11 +14,11 @@ import { saslSettingsShape } from './sasl-settings.ts'
 import { staticConfigShape } from './static-config.ts'
 import { tlsSettingsShape } from './tls-settings.ts'
 
-/** The variables that are read here, and name no setting. */
+/** Matches the variables that this file reads and that do not correspond to a setting. */
 export const IMAGE_VARIABLE =
   /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|(CFG_)?TLS_(\w+_)?CLIENT_AUTH|CLIENT_(USERS|PASSWORDS))$/
 
-/** In the order in which they reach the JVM, where the last value of a property applies. */
+/** The variables that hold JVM options, in the order in which they reach the JVM. The last value of a property applies. */
 const JVM_OPTIONS = [
   'JAVA_TOOL_OPTIONS',
   'KAFKA_HEAP_OPTS',
@@ -59,7 +59,7 @@ export function imageSettings(given: Container): GivenSetting[] {
 
 /** Removes the quotes that an env file puts around values. A password keeps them, unless the user names have them too. */
 function unquoted({ environment, report }: Container): Map<string, string> {
-  // The outer quotes of `"a","b"` are no pair.
+  // A list such as `"a","b"` does not count as quoted: its outer quotes do not belong together.
   const isQuoted = (value = ''): boolean => withoutQuotes(value) !== value && !/["'],\s*["']/.test(value)
   const variables = new Map(environment)
   for (const [source, value] of environment) {
@@ -74,7 +74,10 @@ function unquoted({ environment, report }: Container): Map<string, string> {
   return variables
 }
 
-/** They are not read unasked: earlier releases ignore them, and one could change the identity or retention of a broker with data. */
+/**
+ * Warns about mounted server.properties files, which are read only with `--config`. Earlier releases ignore them, and reading one
+ * could change the identity or retention of a broker that has data.
+ */
 export function reportMountedSettings(
   files: LocalFiles | undefined,
   usedPath: string | undefined,
@@ -95,7 +98,7 @@ function* listeners({ given }: Container): Generator<GivenSetting> {
     !hasDefaultListeners(given)
   )
     return
-  // Bitnami's image keeps Kafka's default port, whichever is advertised.
+  // Derive no listener here: Bitnami's container image listens on Kafka's default port, whatever port is advertised.
   if (advertised.source.startsWith('KAFKA_CFG_') && specs.length === 1 && specs[0]!.name === 'PLAINTEXT')
     return
   yield {
@@ -105,7 +108,7 @@ function* listeners({ given }: Container): Generator<GivenSetting> {
   }
 }
 
-/** The file in Millrace's own image counts as a default. */
+/** Whether `listeners` is unset. The value in the properties file of Millrace's own container image counts as unset. */
 export function hasDefaultListeners(given: GivenSettings): boolean {
   const setting = given.get('listeners')
   return setting === undefined || setting.javaValue === 'any://0.0.0.0:9092'
@@ -135,7 +138,10 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
   else report.advise(`Keeping the data in ${current}, not on the volume ${volume}: ${cause}`)
 }
 
-/** Earlier releases start with an explicit keystore and no ZooKeeper, so a convention must not change whom that node trusts. */
+/**
+ * Whether the node sets a keystore explicitly and has no ZooKeeper setting. Earlier releases start with such settings, so a
+ * derived setting must not change which certificates the node trusts.
+ */
 function hasOwnTls(given: GivenSettings): boolean {
   return (
     (given.get('zookeeper.connect')?.value ?? '') === '' &&
@@ -143,7 +149,7 @@ function hasOwnTls(given: GivenSettings): boolean {
   )
 }
 
-/** Bitnami's image requires client certificates by default. */
+/** Derives `ssl.client.auth`. Bitnami's container image requires client certificates by default. */
 function* clientCertificates({ environment, given, files, report }: Container): Generator<GivenSetting> {
   const { name: key, parse } = tlsSettingsShape.sslClientAuth
   const found = new Map<string, GivenSetting>()
@@ -204,7 +210,7 @@ function* keystores({ environment, given, files, report }: Container): Generator
   }
 }
 
-/** They become initial users, which neither replace nor lock out a user that the cluster stores. */
+/** Derives bootstrap users from the JAAS file or the user variables. They neither replace nor lock out a user that the cluster stores. */
 function* users({ environment, given, files, report }: Container): Generator<GivenSetting> {
   const { saslPlainUsers, saslBootstrapUsers, saslMechanisms } = saslSettingsShape
   let definedBy = [...given].find(([key, { value }]) =>
@@ -269,7 +275,7 @@ function* users({ environment, given, files, report }: Container): Generator<Giv
     }
 }
 
-/** An empty password never authenticates. */
+/** Formats users as the value of `sasl.bootstrap.users`. It omits users with an empty password, which never authenticates. */
 function formatUsers(pairs: readonly (readonly [string, string])[]): string {
   return pairs
     .filter(([, password]) => password !== '')

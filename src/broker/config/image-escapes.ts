@@ -1,6 +1,7 @@
 /**
- * Kafka's images copy a variable into a properties file, where Java resolves its backslashes. Earlier releases of Millrace took them
- * literally, so a value that can work as written keeps that meaning, with a warning.
+ * Resolves backslash escapes in `KAFKA_*` variables. Kafka's container images copy a variable into a properties file, where Java
+ * resolves the escapes. Earlier Millrace releases took backslashes literally, so a value that can work as written keeps that
+ * meaning, with a warning.
  */
 import { Properties } from 'properties-file/parser'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
@@ -8,24 +9,30 @@ import { baseKey } from './listener-settings.ts'
 import { parseMappingRules } from './principal-mapping.ts'
 import { hasOnlyPlainEscapes } from './setting-value.ts'
 
-/** Other nodes, or stored data, depend on the text that earlier releases read. */
+/** The keys whose backslashes always stay literal, because other nodes or stored data depend on the text that earlier releases read. */
 const LITERAL_KEY = /^(log\.dirs?|broker\.rack|cluster\.secret.*)$/
 const PASSWORD_KEY = /(password|secret|secrets|bootstrap\.users|access\.key)$/
 const PEM_KEY = /^ssl\.(keystore\.key|keystore\.certificate\.chain|truststore\.certificates)$/
 const JAAS_STRING = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/g
 const RULE_PATTERN = /RULE\\?:((?:\\.|[^\\/])*)\//g
-/** `\\w` or `\\.com` in a pattern. As written, they need a lone backslash before those characters, which no subject has. */
+/**
+ * Detects Java escaping in a mapping rule's pattern, such as `\\w` or `\\.com`. Taken literally, these would match a backslash,
+ * which no certificate subject has there.
+ */
 const JAVA_IN_PATTERN = /(?<!\\)\\\\([wWdDsS]|\.\w)/
-/** What no principal has: an escaped separator after its type or an attribute's, a Unicode escape, or `\\,` within a value. */
+/**
+ * Detects Java escaping in a principal: an escaped separator after the principal's type or an attribute's type, a Unicode escape,
+ * or `\\,` within a value.
+ */
 const JAVA_IN_PRINCIPAL = /User\\:|(?<!\\)[:,+]\w+\\=|(?<!\\)\\u[\da-f]{4}|(?<!\\)\\\\,(?![\w.]+=)/i
-/** In other values, such as paths and listeners. */
+/** Detects Java escaping in other values, such as paths and listeners. */
 const JAVA_IN_TEXT = /(?<!\\)\\[:=]/
 
 /** The value of a `KAFKA_*` variable. */
 export function readImageValue({ name, value, source }: GivenSetting, report: ConfigReport): string {
   const key = baseKey(name)
   const joined = value.replace(/\\\r?\n\s*/g, '').trim()
-  // No JAAS entry starts with a quote.
+  // Remove quotes around a JAAS entry: a valid entry never starts with a quote.
   const literal = key === 'sasl.jaas.config' ? withoutQuotes(joined) : joined
   if (!literal.includes('\\') || LITERAL_KEY.test(key)) return literal
   const resolved = resolveEscapes(literal)
@@ -42,7 +49,7 @@ export function withoutQuotes(text: string): string {
   return /^(["'])([^]*)\1$/.exec(text.trim())?.[2] ?? text
 }
 
-/** Whether the value can only be meant for Java. */
+/** Whether the value makes sense only with its Java escapes resolved. */
 function needsResolving(key: string, literal: string, resolved: string): boolean {
   if (PEM_KEY.test(key)) return true
   if (key === 'sasl.jaas.config') return literal.replace(JAAS_STRING, '').includes('\\')

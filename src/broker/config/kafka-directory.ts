@@ -2,7 +2,10 @@
 import { readText } from './given-setting.ts'
 import type { LocalFiles } from './given-setting.ts'
 
-/** The version of a broker with ZooKeeper, or the date that Java writes into every properties file. */
+/**
+ * Matches Kafka's meta.properties, by the `version=0` of a ZooKeeper broker or by the date comment that Java writes into every
+ * properties file.
+ */
 export const KAFKA_META_PROPERTIES = /^(version=0\s*$|#\w{3} \w{3} \d\d \d\d:\d\d:\d\d )/m
 
 export function isKafkaDirectory(files: LocalFiles, directory: string): boolean {

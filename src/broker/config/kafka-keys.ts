@@ -8,7 +8,7 @@ export const KEY_ALIASES: ReadonlyMap<string, string> = new Map([
   ['log.dirs', 'log.dir'],
 ])
 
-/** Their descriptions, by key. */
+/** The description of each key that describes the topology. */
 export const TOPOLOGY_KEYS: ReadonlyMap<string, string> = new Map([
   [
     'process.roles',
@@ -71,7 +71,7 @@ export const UNSUPPORTED_KEYS: ReadonlyMap<string, UnsupportedKey> = new Map([
   ],
 ])
 
-/** Kafka's values for "unlimited" where Millrace always has a limit. Millrace's default applies instead. */
+/** The values that mean "unlimited" in Kafka, for settings where Millrace always has a limit. Millrace's default applies instead. */
 export const UNLIMITED_VALUES: ReadonlyMap<string, string> = new Map([
   ['queued.max.request.bytes', '-1'],
   ['connections.max.idle.ms', '-1'],
@@ -79,7 +79,7 @@ export const UNLIMITED_VALUES: ReadonlyMap<string, string> = new Map([
   ['group.consumer.max.size', '2147483647'],
 ])
 
-/** Families of keys that tune the JVM broker, or a feature that is off. */
+/** The prefixes of ignored keys, which tune the JVM broker or a feature that is off. */
 export const INERT_PREFIXES: readonly string[] = [
   'add.partitions.to.txn.',
   'alter.log.dirs.',
@@ -203,5 +203,5 @@ export function findUnsupported(name: string, value: string): string | null {
     : unsupported.cause
 }
 
-/** Earlier releases started with any value of these, so an invalid one causes only a warning. */
+/** Keys that earlier releases ignored. Those releases started with any value, so an invalid value causes only a warning. */
 export const ONCE_INERT_KEYS: ReadonlySet<string> = new Set(['producer.id.expiration.check.interval.ms'])

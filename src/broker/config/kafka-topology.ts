@@ -54,7 +54,7 @@ export function resolveTopology(
     report.reject(given.get('controller.listener.names')!, 'no listener is left for clients')
   const listeners = node.quorumVoters.length === 0 ? forClients : [...forClients, ...forNodes]
   const advertised = node.advertisedListeners.filter(
-    // A dedicated controller may share the brokers' file.
+    // Skip advertised listeners that a dedicated controller does not have, because it may share its settings file with the brokers.
     (spec) =>
       isController(spec)
         ? node.quorumVoters.length > 0

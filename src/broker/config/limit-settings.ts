@@ -1,8 +1,8 @@
-/** Settings that bound what clients can make a broker hold (docs/reference/limits.md). */
+/** Settings that limit the memory and other resources that clients can use on a broker (docs/reference/limits.md). */
 import { intConfig, longConfig } from '../../metadata/config-table.ts'
 import type { ConfigDefinition } from '../../metadata/config-table.ts'
 
-/** As a value: the broker derives the limit. */
+/** The setting value that makes the broker derive the limit itself. */
 export const DERIVED = -1
 
 function memoryConfig(name: string, subject: string): ConfigDefinition<number> {

@@ -6,14 +6,14 @@
  *   protocol  := 'any'      Kafka over TCP, WebSocket and HTTP on one port; the first byte decides
  *              | 'kafka'    Kafka over TCP only
  *              | 'http'     WebSocket and HTTP only
- *   host      := name or address; an IPv6 address stands in brackets
+ *   host      := name or address; an IPv6 address is written in brackets
  *
  * The name ties an advertised address to its listener; without one the protocol is the name.
  */
 
 import type { PortProtocol } from '../../env/index.ts'
 
-/** The index is Kafka's ID of the protocol. */
+/** The security protocols, indexed by Kafka's protocol ID. */
 export const SECURITY_PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const
 export type SecurityProtocol = (typeof SECURITY_PROTOCOLS)[number]
 
@@ -44,7 +44,7 @@ export interface ListenerSpec extends ListenerSecurity {
 
 export type ListenerProtocol = 'any' | 'kafka' | 'http'
 
-/** What each protocol lets a port speak. */
+/** The wire protocols that a port accepts, for each listener protocol. */
 export const portProtocols: Readonly<Record<ListenerProtocol, readonly PortProtocol[]>> = {
   any: ['kafka', 'websocket', 'http'],
   kafka: ['kafka'],
@@ -58,7 +58,7 @@ const KAFKA_SPEC = /^([\w-]{1,64}):\/\/(\[[0-9a-fA-F:.]+\]|[^[\]:/=\s]{0,253}):(
 const URL_SCHEME = /^(any|kafka|https?|wss?|tcp|tls)$/
 const PORT_MAX = 65_535
 
-/** @returns The listener, or undefined when `text` is none. */
+/** @returns The listener, or undefined if `text` is not a valid listener. */
 export function parseListenerSpec(text: string): ListenerSpec | undefined {
   const [, name, protocol, host, digits] = SPEC.exec(text.trim()) ?? []
   const port = Number(digits)
@@ -81,7 +81,7 @@ export function isLoopbackHost(host: string): boolean {
   return /^(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])$|\.in-process$/.test(canonical)
 }
 
-/** @returns The listeners of a comma-separated list, or undefined when one is none or two have one name. */
+/** @returns The listeners of a comma-separated list, or undefined if an entry is invalid or two entries have the same name. */
 export function parseListenerSpecs(text: string): readonly ListenerSpec[] | undefined {
   const parts = text.split(',').filter((part) => part.trim() !== '')
   const specs = parts.map(parseListenerSpec)
@@ -99,15 +99,15 @@ function unbracketed(host: string): string {
   return host.startsWith('[') ? host.slice(1, -1) : host
 }
 
-/** A listener with the addresses that it really has. */
+/** A listener with the address that it is actually bound to, and the address that it advertises. */
 export interface BoundListener extends ListenerSecurity {
-  /** Where it listens. */
+  /** The host that the listener is bound to. */
   readonly host: string
   readonly port: number
   /** The host name that is advertised to clients. */
   readonly advertisedHost: string
   readonly advertisedPort: number
-  /** `localhost` may lead to another program, which has the port on `::1`. @internal */
+  /** Set if another program holds the same port on `::1`, so `localhost` may reach that program instead. @internal */
   readonly isIpv6LoopbackTaken?: true
 }
 

@@ -1,6 +1,4 @@
-/**
- * What the settings of a topic, and of the broker it is on, mean for its logs.
- */
+/** Converts topic and broker settings into the options of logs. */
 import { DEFAULT_LOG_CONFIG, SEGMENT_BYTES_MAX } from '../../log/log-config.ts'
 import type { LogConfig } from '../../log/log-config.ts'
 import type { JournalOptions } from '../../log/journal/journal.ts'
@@ -29,12 +27,13 @@ export function toLogConfig(
 ): LogConfig {
   const isTiered = topic.remoteStorageEnable === 'true'
   const localLimit = (local: number, total: number): number => {
-    // Without uploads the disk has the only copy. A cluster default can set a local limit after the topic was validated.
+    // Use a local limit only while uploads are enabled, because the disk otherwise has the only copy. Validation is not enough: a
+    // cluster default can set a local limit after the topic was validated.
     if (isTiered && !topic.remoteLogCopyDisable && local !== -2) return local
     return isTiered && !topic.cleanupPolicy.includes('delete') ? -1 : total
   }
-  // No spread of the defaults: V8 would give each result a shape of its own, and with 512 partitions the lookups in those shapes took
-  // a seventh of the instructions of a write (bench/counts).
+  // Do not spread the defaults here: V8 would give each result its own hidden class. With 512 partitions, the slower property
+  // lookups took a seventh of the instructions of a write (bench/counts).
   return {
     tailCacheBytes: DEFAULT_LOG_CONFIG.tailCacheBytes,
     producerCountMax: DEFAULT_LOG_CONFIG.producerCountMax,
@@ -50,7 +49,7 @@ export function toLogConfig(
     keepsUncopied: isTiered && !topic.remoteLogCopyDisable,
     indexIntervalBytes: topic.indexIntervalBytes,
     deletesOldSegments: isTiered || topic.cleanupPolicy.includes('delete'),
-    // The cluster's default policy can change after the topic was validated.
+    // Never compact a tiered topic. Validation is not enough: the cluster's default policy can change after the topic was validated.
     isCompacted: !isTiered && topic.cleanupPolicy.includes('compact'),
     deleteRetentionMs: topic.deleteRetentionMs,
     minCleanableDirtyRatio: topic.minCleanableDirtyRatio,
@@ -61,7 +60,7 @@ export function toLogConfig(
   }
 }
 
-/** What of a broker's settings all its logs share: their cache, and what is done for them now and then. */
+/** Extracts the broker settings that all logs share: the cache and the periodic maintenance tasks. */
 export function toUpkeep(broker: BrokerConfig): Pick<LogManagerOptions, Upkeep> {
   const { tailCacheBytes, retentionCheckMs, checkpointMs } = broker
   const { cleanerIntervalMs, cleanerMapBytes, cleanerBytesPerSecond } = broker
@@ -93,8 +92,9 @@ export function toJournalOptions(broker: BrokerConfig, image: () => ClusterImage
 }
 
 /**
- * See `LogManagerOptions`. Once the level is finalized, every leader validates timestamps, and an in-sync replica already
- * has the batches from before.
+ * Whether the batches that this replica receives have validated timestamps (see `LogManagerOptions`). That holds for an in-sync
+ * replica once the feature level is finalized: every leader then validates timestamps, and the replica already has all older
+ * batches.
  */
 export function receivesValidatedBatches(image: ClusterImage, nodeId: number, log: PartitionLog): boolean {
   const isr = image.topicsById.get(log.topicId)?.partitions[log.partition]?.isr ?? []

@@ -1,6 +1,6 @@
 /**
  * Reads a Java properties file. Files with unescaped Windows paths are accepted too, so two kinds of backslash stay
- * literal: one that ends a free-text value which nothing continues (`C:\data\`), and a malformed Unicode escape
+ * literal: a trailing backslash of a free-text value that has no continuation line (`C:\data\`), and a malformed Unicode escape
  * (`C:\users`). setting-value.ts decides about the other escapes.
  */
 import { Properties } from 'properties-file/parser'
@@ -15,7 +15,7 @@ const MULTILINE_SECRET = /(jaas\.config|\.key)$/
 
 const SECRET = /(secrets?|secret\.accepted|password|bootstrap\.users)$/
 const LIKE_A_KEY = /^[a-z]+(\.[\w-]+)+$/
-/** No part of a key is this long. */
+/** Matches a word too long to be part of a key, which is therefore probably part of a secret. */
 const LIKE_A_SECRET = /[^\s.]{24}/
 
 export function readProperties(
@@ -44,7 +44,7 @@ export function readProperties(
       report.add(new ConfigError('CONFIG_INVALID', previous, `Cannot read ${source}: ${cause}`))
       continue
     }
-    // Java reads a lone key as an empty value, but that would silently disable settings such as log.cleanup.policy.
+    // Reject a key without a value. Java reads it as an empty value, but that would silently disable settings such as log.cleanup.policy.
     if (name === '' || isLone) {
       const found = quote(unmask(node.rawLines[0]!))
       report.add(

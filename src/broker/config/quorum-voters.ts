@@ -1,8 +1,8 @@
 /**
- * The text form of who votes in the metadata quorum, in the setting `controller.quorum.voters`:
+ * Parses the voters of the metadata quorum in the setting `controller.quorum.voters`:
  *
  *   voters := '' | voter *( ',' voter )
- *   voter  := node id '@' host ':' port        an IPv6 address stands in brackets
+ *   voter  := node id '@' host ':' port        an IPv6 address is written in brackets
  *
  * The setting lists the initial voters of a new cluster, and their addresses. Later changes of the voters are
  * in the metadata log.
@@ -12,7 +12,7 @@ import { VOTERS_MAX } from '../../raft/voter-set.ts'
 export interface QuorumVoter {
   readonly nodeId: number
   readonly host: string
-  /** Of a listener that takes WebSockets; 1 to 65,535. */
+  /** The port of a listener that accepts WebSocket connections: 1 to 65,535. */
   readonly port: number
 }
 
@@ -21,8 +21,8 @@ const NODE_ID_MAX = 0x7fff_ffff
 const PORT_MAX = 65_535
 
 /**
- * @returns The voters in the order given, none for an empty text; undefined when the text is no list of voters, names
- *   one node or one address twice, or more than `VOTERS_MAX`.
+ * @returns The voters in the given order, or an empty list for an empty text. Undefined if the text is invalid, repeats a node or
+ * an address, or has more than `VOTERS_MAX` voters.
  */
 export function parseQuorumVoters(text: string): readonly QuorumVoter[] | undefined {
   if (text.trim() === '') return []

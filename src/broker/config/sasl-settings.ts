@@ -152,7 +152,10 @@ function textConfig(name: string, fallback: string, documentation: string): Conf
   )
 }
 
-/** Keys that cross a network unencrypted could be replaced on the way. */
+/**
+ * Whether signing keys may be loaded from the URL: HTTPS, a file, or HTTP on loopback. Keys that cross a network unencrypted
+ * could be replaced in transit.
+ */
 function isTrustedUrl(text: string): boolean {
   if (!URL.canParse(text)) return false
   const { protocol, hostname, username, password } = new URL(text)

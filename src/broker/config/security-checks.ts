@@ -79,7 +79,8 @@ export function findTlsProblem(config: BrokerConfig, spec: ListenerSpec): string
   if (keystore === null) return 'it has no certificate. Set ssl.keystore.location'
   if (clientAuth === 'none') return null
   if (truststore === null) return 'ssl.client.auth needs the CAs of the clients. Set ssl.truststore.location'
-  // A browser presents its certificate on behalf of any page, like a cookie (docs/development/faults.md X16).
+  // Reject client certificates if any origin is allowed: a browser presents its certificate on behalf of any page, like a cookie
+  // (docs/development/faults.md X16).
   const acceptsAnyPage =
     config.origins.includes('*') && spec.protocol !== 'kafka' && spec.isController !== true
   return acceptsAnyPage && !usesSasl(spec)

@@ -32,7 +32,7 @@ export class SecurityProtocols {
     const name = listener.name.toUpperCase()
     const isKafkaStyle = listener.isKafkaStyle === true
     const securityProtocol = this.#mapped.get(name) ?? (isKafkaStyle ? findProtocol(name) : undefined)
-    // Once the map secures a listener, a misspelled name must not leave that listener open.
+    // Once the map secures any listener, require an entry for this one, so that a misspelled name cannot leave a listener unprotected.
     const mustBeMapped = isKafkaStyle
       ? !this.#controllerNames.includes(name)
       : [...this.#mapped].some(([key, protocol]) => protocol !== 'PLAINTEXT' && key !== protocol)
@@ -63,11 +63,11 @@ export class SecurityProtocols {
       ({ name, securityProtocol = 'PLAINTEXT' }) =>
         requested === (byName === undefined ? securityProtocol : name.toUpperCase()),
     )
-    // A node that is not a voter has no controller listener, but connects to those of others.
+    // A node that is not a voter has no controller listener, but it connects to the voters' controller listeners.
     const [controller] = this.#controllerNames.map((name) => this.assign({ name, isKafkaStyle: true }))
     const chosen =
       atVoterPort ?? controller ?? interBroker ?? listeners.find(({ protocol }) => protocol !== 'kafka')
-    // A dedicated controller shares the brokers' settings, but not their listeners.
+    // Do not require the inter-broker listener on a dedicated controller, which shares the brokers' settings but not their listeners.
     const isBroker = splitList(this.#given.get('process.roles')?.value ?? '').join() !== 'controller'
     if (setting !== undefined && interBroker === undefined && isBroker && requested !== 'PLAINTEXT')
       this.#report.reject(setting, `no listener matches ${quote(setting.value)}`)

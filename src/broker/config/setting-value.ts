@@ -9,18 +9,22 @@ import { isValidConfig, quote } from '../../metadata/config-table.ts'
 import type { ConfigDefinition } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 
-/** What `Properties.store` writes for printable text. `\t` and `\n` are left out: `C:\temp\new` is a path. */
+/**
+ * Matches the escapes that Java's `Properties.store` writes for printable text. `\t` and `\n` are left out, because `C:\temp\new`
+ * is a path.
+ */
 const UNAMBIGUOUS_ESCAPE = /\\([\\:=#! ]|u[\da-fA-F]{4})/g
 const QUOTED = /^(?:"([^"]*)"|'([^']*)'|“([^”]*)”)(?:\s*#.*)?$/
 
-/** The first valid reading of a value; the value as written if there is none. */
+/** Returns the first interpretation of a value that is valid for the setting, or else the value as written. */
 export function intendedValue(
   setting: GivenSetting,
   definition: ConfigDefinition<unknown>,
   report: ConfigReport,
 ): string {
   const { name, source, value } = setting
-  // A cluster secret must match that of nodes that read it literally, or from another source.
+  // Resolve Java's escapes in secrets and mapping rules. A cluster secret stays literal, because it must match on nodes that read
+  // it literally or from another source.
   const isJavaText = definition.isSensitive || definition.name === 'ssl.principal.mapping.rules'
   const resolved = isJavaText ? (setting.javaValue ?? value) : unescaped(setting)
   const literal = name.startsWith('cluster.secret') ? value : resolved

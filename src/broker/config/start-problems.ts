@@ -1,4 +1,7 @@
-/** What the later steps of a start would refuse one at a time, so that a failed start can list every edit. */
+/**
+ * Finds the problems that the later steps of a start would report one at a time, so that a failed start can list all necessary
+ * edits at once.
+ */
 import type { BrokerConfig } from './broker-config.ts'
 import { findClusterProblems } from './cluster-config.ts'
 import type { LocalFiles } from './given-setting.ts'

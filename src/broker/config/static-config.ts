@@ -1,7 +1,6 @@
 /**
- * The settings that a broker reads when it starts and that only it knows: who it is, where it listens, where its
- * data is, and every bound on what clients may cost it. The settings that topics and the controller share join in
- * from `metadata/broker-config.ts`.
+ * The static settings that a broker reads when it starts: its identity, listeners and data directory, and the limits on clients'
+ * resource use. The settings shared with topics and the controller come from `metadata/broker-config.ts`.
  *
  * Names are Kafka's where Kafka has one.
  */

@@ -155,7 +155,7 @@ export function tlsSettingsOf(
   const inlineKeystore = settings.sslKeystoreKey + settings.sslKeystoreChain
   const hasClientAuth =
     securityProtocol === 'SSL' || config.listenerOverrides.has(overrideKey(name, 'ssl.client.auth'))
-  // OpenSSL would use its default suites for a version that has none in the list.
+  // Drop each TLS version that has no suite in the list, because OpenSSL would use its default suites for that version.
   const versions = settings.sslVersions.filter(
     (version) =>
       sslCiphers.length === 0 ||

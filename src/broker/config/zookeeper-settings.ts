@@ -9,7 +9,7 @@ const ZOOKEEPER_AUTHORIZERS = [
   'kafka.security.authorizer.AclAuthorizer',
   'kafka.security.auth.SimpleAclAuthorizer',
 ]
-/** A value above 1 suggests other brokers. */
+/** The settings in which a value above 1 suggests that the cluster has other brokers. */
 const CLUSTER_SIGNS = [
   'default.replication.factor',
   'offsets.topic.replication.factor',
@@ -34,7 +34,8 @@ export function applyDefaultListener(given: Map<string, GivenSetting>, report: C
   if (advertised !== undefined && parseListenerSpec(advertised.value)?.name !== 'PLAINTEXT') return
   const keys = ['host.name', 'port', 'advertised.host.name', 'advertised.port']
   const [host, port, advertisedHost = host, advertisedPort = port] = keys.map((key) => given.get(key))
-  // These variables alone must not open a broker to the network: other software sets them too.
+  // Environment variables for these keys are not enough to open a broker to the network, because other software sets them too.
+  // Look for a key in the properties file.
   const inFile = [advertisedHost, advertisedPort].find((setting) => setting?.javaValue !== undefined)
   const zookeeper = given.get('zookeeper.connect')
   const inImage = given.has('listeners') || advertisedHost !== undefined || advertisedPort !== undefined
@@ -70,7 +71,7 @@ export function checkZooKeeper(given: GivenSettings, report: ConfigReport): void
     )
   const edits =
     'For a cluster, give every broker an empty data directory, its own broker.id, and the same controller.quorum.voters (ID@HOST:PORT of each inter-broker listener), cluster.id (22 letters or digits) and cluster.secret (at least 16 characters)'
-  // Listeners that were derived from the setting would disappear with it.
+  // Advise setting the listeners that were derived from this setting, because removing it would remove them too.
   const kept = [...given.values()]
     .filter((each) => each !== setting && each.source === setting.source)
     .map(({ name, value }) => ` and set ${name}=${value}`)

@@ -7,14 +7,14 @@ export const TRANSACTION_KEY_TYPE = 1
 
 export interface CoordinatorKind {
   readonly keyType: number
-  /** As in "the group coordinator". */
+  /** The coordinator's name in messages, such as "group" in "the group coordinator". */
   readonly name: string
   readonly topic: string
   readonly ensureTopic: () => Promise<void>
-  /** The broker that coordinates the key, as far as is known here. */
+  /** Returns the ID of the broker that coordinates the key, according to this broker's metadata. */
   readonly find: (key: string) => number | null
   /** @returns Null if the client may look for the key's coordinator. */
   readonly findDenial: (access: Access, key: string) => Outcome | null
-  /** @returns Null if the cluster's feature level has the service. */
+  /** @returns The error if the cluster's feature level does not support this coordinator yet, or else null. */
   readonly findUnsupported: (apiVersion: number) => Outcome | null
 }

@@ -1,10 +1,9 @@
 /**
- * Who coordinates what, and the shards of what this broker does: joins the runtime of shards to the partitions of one internal
- * topic that are served here, and to the metadata in effect.
+ * Maps keys to their coordinators, and runs the coordinator shards of this broker for one internal topic.
  *
- * A partition of the topic that this broker leads, in the epoch in which it leads it, has a shard; so leadership is
- * followed, not decided here. It changes with each committed image, after the partitions have taken that, or later
- * if a partition waited for the disk.
+ * Each partition of the topic that this broker leads has one shard, for that leader epoch. This class follows leadership and does
+ * not decide it. Shards change with each committed image once the partitions have applied it, or later if a partition had to wait
+ * for the disk.
  */
 import type { NoShard, RuntimeOptions, Shard } from '../../coordinator/runtime.ts'
 import { CoordinatorRuntime } from '../../coordinator/runtime.ts'
@@ -48,7 +47,10 @@ export class Coordinators<R, S extends Shard<R>> {
     return this.#runtime.loadingCount + (found === undefined ? 0 : partitions.countOpeningLeaders(found))
   }
 
-  /** Follows a change of metadata, in order, once the partitions served here have taken it and it is in effect. */
+  /**
+   * Starts and stops shards after a metadata change. Call it for each change in order, after this broker's partitions have
+   * applied the change.
+   */
   apply({ after, createdTopics, changedTopics, deletedTopics }: ImageDelta): void {
     const touched = [...createdTopics, ...deletedTopics, ...changedTopics.map((changed) => changed.after)]
     const { topic } = this.#options
@@ -58,7 +60,7 @@ export class Coordinators<R, S extends Shard<R>> {
     for (const { log } of [...this.#runtime.led()]) if (log.index >= count) this.#runtime.resign(log.index)
   }
 
-  /** The broker that coordinates what goes by a key, as far as this one knows; null: none for the moment. */
+  /** The ID of the broker that coordinates a key, according to this broker's metadata. Null if there is none at the moment. */
   findCoordinator(key: string): number | null {
     const { image, topic } = this.#options
     const partitions = image().topicsByName.get(topic)?.partitions
@@ -72,7 +74,7 @@ export class Coordinators<R, S extends Shard<R>> {
     return index === null ? 'NOT_COORDINATOR' : this.shardAt(index)
   }
 
-  /** Null until the topic exists. */
+  /** The partition of the internal topic that a key belongs to. Null until the topic exists. */
   partitionOf(key: string): number | null {
     const topic = this.#options.image().topicsByName.get(this.#options.topic)
     return topic === undefined ? null : partitionOfKey(key, topic.partitions.length)
@@ -89,7 +91,7 @@ export class Coordinators<R, S extends Shard<R>> {
     return this.#runtime.shards()
   }
 
-  /** What a listing of `shards()` covers, if it starts in this turn. */
+  /** Each partition's coordinator, and the partitions that a listing of `shards()` covers if it starts in this event-loop turn. */
   get coverage(): ListingCoverage {
     const { image, topic } = this.#options
     const partitions = image().topicsByName.get(topic)?.partitions ?? []
@@ -107,7 +109,7 @@ export class Coordinators<R, S extends Shard<R>> {
     this.#runtime.close()
   }
 
-  /** Brings the shard of a partition in step with who leads that here. */
+  /** Starts, replaces or stops the shard of a partition to match this broker's leadership of that partition. */
   #follow(index: number): void {
     if (this.#isClosed) return
     const { partitions, topic } = this.#options

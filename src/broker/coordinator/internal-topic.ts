@@ -48,7 +48,7 @@ export class InternalTopic {
     this.#ports = ports
   }
 
-  /** Creates the topic unless it is there, and resolves when that is done or has failed. */
+  /** Creates the topic unless it exists. Resolves when the creation has succeeded or failed. */
   async ensure(): Promise<void> {
     if (this.#ports.image().topicsByName.has(this.#spec.name)) return
     this.#creation ??= this.#create().finally(() => (this.#creation = null))
@@ -80,7 +80,7 @@ export class InternalTopic {
     }
     const { topics } = await controller.call('CreateTopics', request, CREATION_MS)
     const error: ErrorName = errorByCode(topics[0]!.errorCode).name
-    // Another broker may have been faster.
+    // Another broker may have created the topic first.
     if (error === 'NONE' || error === 'TOPIC_ALREADY_EXISTS') return
     logger.warn(
       'Cannot create an internal topic: the controller rejected it; its coordinator is unavailable',

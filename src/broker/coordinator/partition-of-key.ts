@@ -1,6 +1,6 @@
 /**
- * The partition of an internal topic that a key belongs to, a group id or a transactional id: the hash of Java's strings without
- * its sign, as every Kafka has it, so that a topic means the same to its tools.
+ * Returns the partition of an internal topic for a group ID or transactional ID. Like Kafka, it uses Java's string hash without
+ * the sign bit, so that Kafka's tools compute the same partition.
  *
  * @param partitionCount - At least 1.
  */

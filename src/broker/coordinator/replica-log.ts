@@ -1,5 +1,5 @@
 /**
- * A partition of an internal topic as its coordinator's log: `CoordinatorLog` over the replica that leads it.
+ * Implements `CoordinatorLog` on top of the leader replica of an internal topic's partition.
  *
  * Invariant: it is valid for one leader epoch of one `Partition`. In another epoch, or after the partition
  * was reopened, it reports that it is no longer led.
@@ -25,7 +25,7 @@ export class ReplicaLog implements CoordinatorLog {
   #watcher: (() => void) | null = null
   readonly #changed = (): void => this.#watcher?.()
 
-  /** @param batchBytesMax - `max.message.bytes` of the topic, now. */
+  /** @param batchBytesMax - Returns the topic's current `max.message.bytes`. */
   constructor(partition: Partition, batchBytesMax: () => number) {
     this.partition = partition
     this.index = partition.index

@@ -3,7 +3,8 @@
  * it reports the disk's condition, and the controller moves work away (controller/disk-conditions.ts).
  *
  * Invariants (docs/development/faults.md D12):
- * - A pause of the process is no stall: an operation must still be pending at the check after the one that found it overdue.
+ * - A pause of the process does not count as a stall: an operation must still be pending at the check after the one that found it
+ *   overdue.
  * - A disk that stalls repeatedly must work for longer each time before it counts as recovered.
  */
 import { LinkedList } from '../../base/linked-list.ts'
@@ -14,20 +15,20 @@ import { watchFiles } from './watched-files.ts'
 
 const CHECKS_PER_TIMEOUT = 9
 const CHECK_MS_MAX = 1000
-/** `syncMs` is the median of this many checks, so a change must last for five of them. */
+/** `syncMs` is the median of this many samples, one per check, so a change shows only after it has lasted for five checks. */
 const SAMPLE_COUNT = 9
 /** While syncs are slower than this, an idle disk is probed; otherwise it could never show that it has recovered. */
 const PROBE_ABOVE_MS = 100
-/** A stall within this many timeouts of the last one counts as a repetition. */
+/** A stall that follows the previous one within this many disk timeouts counts as a repeated stall. */
 const REPETITION_TIMEOUTS = 10
-/** The longest wait after a repeated stall, in timeouts. */
+/** The longest time that a disk must work after a repeated stall before it counts as recovered, in disk timeouts. */
 const PROBATION_TIMEOUTS_MAX = 8
 
 interface Operation {
   readonly path: string
   readonly isSync: boolean
   readonly startMs: number
-  /** Checks that found it past its deadline. */
+  /** The number of checks that found the operation past its deadline. */
   overdueCount: number
 }
 
@@ -43,10 +44,10 @@ export class DiskWatchdog {
   readonly #env: Pick<Env, 'clock' | 'logger'>
   readonly #directory: string
   readonly #timeoutMs: number
-  /** Oldest first. */
+  /** The operations in progress, oldest first. */
   readonly #pending = new LinkedList<Operation>()
   readonly #samples: number[] = []
-  /** The slowest sync that ended since the last check; -1 if none did. */
+  /** The duration of the slowest sync that ended since the last check; -1 if none did. */
   #slowestMs = -1
   #isStalled = false
   #overduePath: string | null = null
@@ -65,7 +66,8 @@ export class DiskWatchdog {
 
   get condition(): DiskCondition {
     const sorted = [...this.#samples].sort((a, b) => a - b)
-    // A disk with few samples is not called slow yet, but must not make the disks of the others look slow either.
+    // Fill in missing samples with the fastest one, capped below the slow threshold. A disk with few samples then neither counts
+    // as slow nor makes other brokers' disks look slow.
     const assumedMs = Math.min(sorted[0] ?? Math.max(0, this.#slowestMs), SLOW_SYNC_MS - 1)
     const syncMs = sorted[(SAMPLE_COUNT >> 1) - (SAMPLE_COUNT - sorted.length)] ?? assumedMs
     return { isStalled: this.#isStalled, syncMs: Math.min(Math.round(syncMs), 2 ** 31 - 1) }

@@ -1,7 +1,7 @@
 /** A file system that reports the start and end of every operation that waits for the disk. Data plane: results are passed through. */
 import type { File, FileSystem } from '../../env/index.ts'
 
-/** Returns `operation` itself, so that watching changes no order of events. */
+/** Tracks one file operation. It returns `operation` itself, so that watching does not change the order of events. */
 export type Watch = <T>(operation: Promise<T>, path: string, isSync?: boolean) => Promise<T>
 
 export function watchFiles(files: FileSystem, watch: Watch): FileSystem {
@@ -22,7 +22,7 @@ export function watchFiles(files: FileSystem, watch: Watch): FileSystem {
 }
 
 class WatchedFile implements File {
-  /** Set if the watched file has it. */
+  /** Present only if the wrapped file implements `writeAt`. */
   readonly writeAt?: NonNullable<File['writeAt']>
   readonly #file: File
   readonly #path: string

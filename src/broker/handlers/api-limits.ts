@@ -1,5 +1,5 @@
 /**
- * What a client API may cost.
+ * The limits on the memory that a client API's requests and responses may use.
  *
  * @see docs/reference/limits.md
  */
@@ -11,11 +11,14 @@ import type { StateKind } from '../limits/ledger.ts'
 export interface ApiLimits<K extends ClientApiName, S = BrokerServices> {
   /** What the size of the response depends on: nothing, the request's items, the broker's state, or also fetched records. */
   readonly response: 'fixed' | 'request' | 'state' | 'records'
-  /** The memory of an array item, where it is known to differ from that of other APIs. */
+  /** The memory that one array item of a request takes, if it is known to differ from that of other APIs. */
   readonly itemBytes?: number
-  /** The memory that handling takes beyond that of any request of this size. */
+  /** Estimates the extra memory that handling this request takes, beyond what its size implies. */
   readonly workBytes?: (request: RequestOf<K>, services: S) => number
-  /** The state that a request leaves behind. Produce, Fetch and the controller's APIs charge theirs in the handler. */
+  /**
+   * The state that stays in memory after a request. Produce, Fetch and the controller's APIs account for such state in their
+   * handlers instead.
+   */
   readonly retains?: {
     readonly items: (request: RequestOf<K>, services: S) => readonly RetainedItem[]
     /** @param limit - The cause, for APIs that have an error message. */
@@ -30,13 +33,13 @@ export interface RetainedItem {
   readonly addsPart: boolean
 }
 
-/** Fits a few strings of the maximum length. */
+/** The size limit for a response of fixed size. It fits a few strings of the maximum length. */
 const FIXED_RESPONSE_BYTES = 256 * 1024
-/** An item of one or two bytes can get an error message. */
+/** How much larger than its request a response may be. A request item of one or two bytes can get a whole error message. */
 const RESPONSE_BYTES_PER_REQUEST_BYTE = 256
-/** All configs of a resource, as objects. */
+/** The memory that the objects for all configs of one resource take. */
 export const CONFIG_LIST_BYTES = 8192
-/** The promises of one call to a coordinator. */
+/** The memory that the promises of one call to a coordinator take. */
 export const CALL_BYTES = 1536
 export const FIXED = { response: 'fixed' } as const
 export const BY_REQUEST = { response: 'request' } as const
@@ -59,7 +62,7 @@ export function responseSizeMax(
     case 'state':
       return config.responseSizeMax
     case 'records':
-      // The first batch is returned whatever its size.
+      // Add the largest batch, because a fetch returns its first batch whatever its size.
       return config.responseSizeMax + config.fetchBytesMax + config.messageBytesMax
   }
 }

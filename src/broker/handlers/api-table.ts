@@ -1,4 +1,4 @@
-/** The declarations of all APIs of a node, its services' included, in the form in which requests read them. */
+/** The table in which requests look up the declarations of all APIs of a node, including those of its services. */
 import { apis } from '../../protocol/apis.ts'
 import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { Shape } from '../../protocol/schema/fields.ts'
@@ -15,12 +15,15 @@ export interface PeerContext {
   readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'watchEnd' | 'unwatchEnd'>
   /** As `RequestContext.exchange`. */
   readonly exchange?: RequestContext['exchange']
-  /** For client requests that the sender forwards. */
+  /** The services that handle client requests which the sender forwards. */
   readonly forwardedServices: BrokerServices
   readonly apis: ApiTable
 }
 
-/** Returns null if the sender must not make the request. It checks whatever the request claims (docs/development/faults.md X4). */
+/**
+ * Handles a request from another node. It must verify whatever the request claims, and returns null if the sender may not make
+ * the request (docs/development/faults.md X4).
+ */
 export type PeerHandler<A extends ApiName, S = BrokerServices> = (
   services: S,
   request: RequestOf<A>,
@@ -34,7 +37,10 @@ export type PeerApis = { readonly [Purpose in RequestPurpose]?: PeerHandlers }
 
 type Limits = ApiLimits<ClientApiName>
 
-/** Every request reads these fields several times, which is faster if all APIs have one layout. */
+/**
+ * An API declaration with its limits flattened. Every request reads these fields several times, which is faster if all APIs share
+ * one object layout.
+ */
 export interface ServedApi extends Omit<ApiDeclaration<ClientApiName>, 'limits'> {
   readonly name: ClientApiName
   readonly requestShape: Shape
@@ -44,7 +50,10 @@ export interface ServedApi extends Omit<ApiDeclaration<ClientApiName>, 'limits'>
   readonly retains: Limits['retains']
 }
 
-/** A process with many groups uses one connection for all: without pipelining, each commit would wait for those of the others. */
+/**
+ * The kinds of requests that may be handled concurrently on one connection. A process with many groups uses one connection for
+ * all of them, so without pipelining each offset commit would wait for the other groups' commits.
+ */
 const OVERLAP_KINDS = { none: null, 'record-writes': 1, 'group-writes': 2, 'key-requests': 3 } as const
 
 export class ApiTable {

@@ -59,7 +59,7 @@ export function partitionChanges(topics: readonly TopicResult[], fields: LogFiel
   )
 }
 
-/** Metadata creates topics too. */
+/** Lists the created topics for the audit log. The Metadata API uses it too, because it can create topics. */
 export function createdTopics(_request: unknown, { topics }: ResponseInputOf<'CreateTopics'>): Change[] {
   return topics.map(topicChange)
 }

@@ -1,5 +1,5 @@
 /**
- * Requests that the active controller decides, whichever broker they came to: CreateTopics, DeleteTopics, CreatePartitions,
+ * Forwards these requests to the active controller, whichever broker received them: CreateTopics, DeleteTopics, CreatePartitions,
  * AlterConfigs, IncrementalAlterConfigs (KIP-339), ElectLeaders (KIP-460), AlterPartitionReassignments and
  * ListPartitionReassignments (KIP-455), DescribeQuorum (KIP-595), AddRaftVoter and RemoveRaftVoter (KIP-853),
  * UnregisterBroker, DrainBroker.
@@ -18,16 +18,16 @@ import type { ControllerApi } from '../cluster/controller-gateway.ts'
 import type { BrokerServices, Handler } from '../services.ts'
 import type { GrowingApi } from '../limits/metadata-growth.ts'
 
-/** Time for a request that names none, in ms. */
+/** The timeout for a request that has none of its own, in ms. */
 const TIMEOUT_MS = 30_000
-/** Longest that a request may make the broker wait for a controller, in ms. */
+/** The longest time that a request may wait for a controller, in ms. */
 const TIMEOUT_MS_MAX = 300_000
-/** Shortest: an election of the controller takes longer than some clients' impatience. */
+/** The shortest timeout, in ms. Some clients request less time than a controller election takes. */
 const TIMEOUT_MS_MIN = 1000
 
-/** The handler that passes a request on. */
+/** Returns a handler that forwards the request to the active controller. */
 export function askController<A extends ControllerApi & ClientApiName>(api: A): Handler<A> {
-  // What was decoded can be encoded: both forms hold the same fields.
+  // The cast is safe: the decoded and the encodable form of a response have the same fields.
   return ({ controller }, request, { apiVersion }) =>
     controller.call(api, request, timeoutOf(request), apiVersion) as unknown as Promise<ResponseInputOf<A>>
 }
@@ -44,7 +44,10 @@ export function askControllerToGrow<A extends GrowingApi>(api: A): Handler<A> {
     )
 }
 
-/** Where clients send these requests. They know only brokers, so a live one stands in for a dedicated controller. */
+/**
+ * The controller ID to advertise to clients. Clients know only brokers, so a live broker is advertised in place of a dedicated
+ * controller.
+ */
 export function advertisedControllerId({ config, controller, image }: BrokerServices): number {
   const { dedicatedControllers } = image()
   const id = controller.leaderId ?? config.nodeId

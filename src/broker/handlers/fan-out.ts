@@ -12,10 +12,10 @@ import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/a
 import { errorCode } from '../../protocol/errors.ts'
 import type { FanOut } from './api-declaration.ts'
 
-/** Where the groups are in the messages of an API. */
+/** Accessors for the group IDs and the per-group results in the messages of an API. */
 export interface GroupFields<K extends ClientApiName, Result> {
   readonly groupIds: (request: RequestOf<K>) => readonly string[]
-  /** The same request for some of its groups. */
+  /** Returns a copy of the request with only the included groups. */
   readonly restrict: (request: RequestOf<K>, isIncluded: (groupId: string) => boolean) => RequestOf<K>
   readonly results: (response: ResponseInputOf<K>) => readonly Result[]
   readonly response: (results: Result[]) => ResponseInputOf<K>
@@ -47,7 +47,7 @@ export function byCoordinator<K extends ClientApiName, Result extends { readonly
   }
 }
 
-/** Lists the groups of all brokers for a client that cannot query each. */
+/** Lists the groups of all brokers for a client that cannot connect to each broker itself. */
 export const listGroupsFanOut: FanOut<'ListGroups'> = {
   split({ nodeId, image, hasSharedAddress }, request) {
     if (request.brokerId >= 0 || !hasSharedAddress) return null
@@ -56,10 +56,10 @@ export const listGroupsFanOut: FanOut<'ListGroups'> = {
   },
 
   merge(_request, lists) {
-    // An incomplete list would look like a complete one.
+    // Fail the whole request if any broker failed, because the client could not tell that the list is incomplete.
     const failed = lists.find((list) => list.errorCode !== errorCode('NONE'))
     if (failed !== undefined) return { errorCode: failed.errorCode, groups: [] }
-    // A group that moved in the meantime can be in two lists.
+    // Remove duplicates: a group that moved during the listing can appear in two brokers' lists.
     const groups = new Map(lists.flatMap((list) => list.groups.map((group) => [group.groupId, group])))
     return { errorCode: errorCode('NONE'), groups: [...groups.values()] }
   },

@@ -1,12 +1,15 @@
 /**
- * What a request names, each once. A name of one letter that comes 250,000 times costs its sender 750 KB, and would cost
- * this broker as many copies of all it knows of that name (docs/development/faults.md X2).
+ * Removes duplicate items from a request. A one-letter name repeated 250,000 times costs its sender only 750 KB, but would make
+ * this broker build its result 250,000 times (docs/development/faults.md X2).
  */
 
-/** V8 hashes only the length of a string of 16,384 characters or more, so such keys would all collide. */
+/**
+ * Keys longer than this are abbreviated in pieces of this length. V8 hashes only the length of a string of 16,384 characters or
+ * more, so such keys would all collide.
+ */
 const PIECE_LENGTH = 4096
 
-/** The first item of each key, in the order they came. */
+/** Returns the first item for each key, in the original order. */
 export function namedOnce<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[] {
   if (items.length < 2) return items
   const seen = new Set<string>()
@@ -18,7 +21,7 @@ export function namedOnce<T>(items: readonly T[], keyOf: (item: T) => string): r
   })
 }
 
-/** Replaces each piece of a long key with a number. The result is longer than any key that is used as it is. */
+/** Replaces each piece of a long key with a number. The result is longer than any unabbreviated key, so it cannot collide with one. */
 function abbreviate(text: string, pieceIds: Map<string, number>): string {
   let key = text.slice(0, PIECE_LENGTH)
   for (let start = PIECE_LENGTH; start < text.length; start += PIECE_LENGTH) {

@@ -1,4 +1,4 @@
-/** The errors of requests that exceed a bound, and the responses that carry them (docs/reference/limits.md). */
+/** Builds the errors and responses for requests that exceed a limit (docs/reference/limits.md). */
 import { SizeLimitError } from '../../bytes/size-limit-error.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorResponse } from '../../protocol/error-response.ts'
@@ -9,7 +9,7 @@ import { clusterFields } from './topics/metadata.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { ServedApi } from './api-table.ts'
 
-/** The user's other requests or responses take its share, so a retry can succeed. */
+/** The retriable error for a user whose other requests or responses have used up its share of a budget. */
 export function busy({ name, retryError }: ServedApi, limit: string): RequestFailure {
   return { error: retryError, message: `Cannot handle ${name}: ${limit}. Retry later` }
 }
@@ -18,7 +18,7 @@ export function requestTooLarge(api: ClientApiName, limit: string): RequestFailu
   return { error: 'POLICY_VIOLATION', message: `Cannot handle ${api}: ${limit}. Request fewer items` }
 }
 
-/** The handler has run, so the error must not claim that nothing has changed. */
+/** The error for a response that is too large. The handler has already run, so the error must not imply that nothing changed. */
 function responseTooLarge({ name, isReadOnly }: ServedApi, sizeMax: number): RequestFailure {
   const cause = `Cannot respond to ${name}: the response exceeds ${sizeMax} bytes (socket.response.max.bytes)`
   return isReadOnly
@@ -42,7 +42,7 @@ export function reject(
   const response = errorResponse(api, context.apiVersion, request, failure)
   if (response === null) context.connection.close(failure.message)
   if (response === null || api !== 'Metadata') return response
-  // Clients replace their list of brokers with that of any Metadata response.
+  // Include the brokers even in an error response, because clients replace their broker list with that of any Metadata response.
   return { ...(response as ResponseInputOf<'Metadata'>), ...clusterFields(services, context) }
 }
 

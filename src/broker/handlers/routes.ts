@@ -20,7 +20,7 @@ export interface RoutePorts {
   /** The broker that coordinates a group, if that is known. */
   readonly findCoordinator: (groupId: string) => number | null
   readonly findCoordinatorOf: (keyType: number, key: string) => number | null
-  /** WebSocket clients know one address for all brokers, so they cannot query each. */
+  /** Whether WebSocket clients have one address for all brokers, and so cannot connect to a specific broker. */
   readonly hasSharedAddress: boolean
   /** Topics that the client cannot access are routed like missing ones, so that the route does not reveal them. */
   readonly isHidden?: (topic: string) => boolean
@@ -50,7 +50,7 @@ export function toLeader(ports: RoutePorts, topics: readonly RoutedTopic[]): num
   return mostFrequent(ports, leaders)
 }
 
-/** This broker if it has a replica of any of the partitions, otherwise their leader. */
+/** Routes to this broker (null) if it has a replica of any of the partitions, and otherwise to their leader. */
 export function toReplica(ports: RoutePorts, topics: readonly RoutedTopic[]): number | null {
   const hasReplica = topics.some((routed) => {
     const topic = findTopic(ports, routed)
@@ -81,7 +81,7 @@ export function toConfiguredBroker(
   return names.size === 1 && String(Number(name)) === name ? toBroker(ports, Number(name)) : null
 }
 
-/** Ties go to this broker, then to the one that comes first. */
+/** Returns the most frequent broker ID, or null for this broker. Ties go to this broker, then to the first in the list. */
 function mostFrequent({ nodeId }: RoutePorts, brokerIds: readonly number[]): number | null {
   const [first] = brokerIds
   if (first === undefined) return null

@@ -1,6 +1,6 @@
 /**
  * The plain HTTP routes on the broker's port: `/healthz` (the process works), `/readyz` (it serves every
- * partition it should), `/syncz` (it is also in every ISR, and has its vote), and `/metrics`. Services have
+ * partition it should), `/syncz` (it is also in every ISR, and its quorum vote needs no renewal), and `/metrics`. Services have
  * route tables of their own. Probes need no credentials; metrics and the reasons for not being ready name
  * topics and groups, and need DESCRIBE on the cluster.
  */
@@ -13,12 +13,15 @@ export type HttpAccess = 'allowed' | 'denied' | 'unauthenticated' | 'starting'
 export interface HealthSources {
   /** Why the broker is not ready, one sentence each; empty when it is. */
   readonly unreadiness: () => readonly string[]
-  /** Which of its replicas are outside the ISR; null if none is. */
+  /** Describes the broker's replicas that are outside the ISR. Null if there are none. */
   readonly replicasBehind: () => string | null
-  /** Why its vote is still to be renewed; null if it is not. */
+  /** Explains why the node's quorum vote still awaits renewal. Null if it does not. */
   readonly awaitedVote?: () => string | null
   readonly metrics: () => string | Promise<string>
-  /** Counts a large response until it has left. False if the client must first read its earlier ones. */
+  /**
+   * Charges a large response to the client's budget until it has been sent. Returns false if the client must first read its
+   * earlier responses.
+   */
   readonly holdResponse?: (bytes: number) => boolean
   /** Whether the client may describe the cluster. */
   readonly access: () => HttpAccess

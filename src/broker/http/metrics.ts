@@ -1,9 +1,9 @@
 /**
- * What the broker counts, and its text for Prometheus. Topic metrics carry the names that kafka_exporter gives them,
- * so that existing dashboards work; the broker's own begin with `millrace_`.
+ * The broker's counters and their rendering for Prometheus. Topic metrics have the names that kafka_exporter uses, so that
+ * existing dashboards work. The broker's own metrics begin with `millrace_`.
  *
- * Labels come from the cluster image, so no client can make them many (docs/development/faults.md X25); those of groups are bounded in
- * group-metrics.ts.
+ * Labels come from the cluster image, so a client cannot inflate their number (docs/development/faults.md X25). Group labels are
+ * limited in group-metrics.ts.
  */
 import type { ProcessMonitor } from '../../env/process-monitor.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
@@ -18,12 +18,12 @@ import type { ScrapeSample } from './scrape-sampler.ts'
 import { budgetFamilies } from '../limits/budget-use.ts'
 import type { BudgetUse } from '../limits/budget-use.ts'
 
-/** Running totals since the start; plain numbers, bumped where things happen. */
+/** Running totals since the broker started. Other components increment these fields directly. */
 export class BrokerCounters {
   requestCount = 0
-  /** Requests that ended in a defect of ours. */
+  /** The number of requests that failed because of a bug in the broker. */
   failureCount = 0
-  /** Connections closed because of what the peer sent. */
+  /** The number of connections that were closed because the peer violated the protocol. */
   violationCount = 0
   /** The number of requests that were forwarded to another broker. */
   forwardedCount = 0
@@ -33,7 +33,7 @@ export class BrokerCounters {
   readonly isr = new IsrCounters()
 }
 
-/** The high watermark of a partition, wherever it is led; null if that is not known. */
+/** Finds a partition's high watermark, whichever broker leads it. Returns null if it is unknown. */
 export type FindEnd = (topic: string, index: number) => Pick<Partition, 'highWatermark'> | null
 
 export interface MetricsSources {
@@ -42,7 +42,7 @@ export interface MetricsSources {
   readonly connectionCount: number
   readonly requestBytes: number
   readonly responseBytes: number
-  /** Partitions that this broker leads and cannot serve. */
+  /** The number of partitions that this broker leads but cannot serve. */
   readonly offlineCount: number
   readonly hasDirectoryFailed: boolean
   readonly services: (findEnd: FindEnd) => readonly MetricFamily[]

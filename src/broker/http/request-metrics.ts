@@ -4,7 +4,10 @@ import type { ApiName } from '../../protocol/apis.ts'
 import { histogramSamples } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 
-/** Requests of other nodes are kept apart, so that followers' long polls do not hide consumers' fetches. */
+/**
+ * Whether a request came from a client or another node. The two are measured separately, so that followers' long polls do not
+ * hide consumers' fetch latency.
+ */
 export type RequestOrigin = 'client' | 'peer'
 
 export class RequestDurations {
@@ -13,7 +16,7 @@ export class RequestDurations {
     peer: new Map(),
   }
 
-  /** Data plane. An API has series from its first request on. */
+  /** Returns an API's histogram, and creates it at the first request. Data plane. */
   histogramOf(origin: RequestOrigin, api: ApiName): DurationHistogram {
     const byApi = this.#byOrigin[origin]
     let histogram = byApi.get(api)

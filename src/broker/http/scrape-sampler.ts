@@ -3,7 +3,7 @@
  * coordinated here, and the free disk space. Nothing runs between scrapes. Control plane.
  *
  * Invariants:
- * - A sample takes at most `SAMPLE_TIMEOUT_MS`. What has not arrived by then is missing, never stale.
+ * - A sample takes at most `SAMPLE_TIMEOUT_MS`. A value that has not arrived by then is omitted, never replaced by an old one.
  * - Concurrent scrapes share one sample, and a hung disk holds at most one thread.
  */
 import { within } from '../../base/wait.ts'
@@ -12,7 +12,10 @@ import type { DiskSpace } from '../../log/space/disk-reserve.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'
 
-/** Well below Prometheus' default scrape timeout of 10 s, so that one stalled broker does not hide the others. */
+/**
+ * The time limit for one sample. It is well below Prometheus' default scrape timeout of 10 s, so that one stalled broker does not
+ * fail the whole scrape.
+ */
 export const SAMPLE_TIMEOUT_MS = 2000
 
 export interface ScrapeSample {
@@ -25,7 +28,7 @@ export interface ScrapeSamplerOptions {
   readonly nodeId: number
   readonly image: () => ClusterImage
   readonly laggedPartitions: () => Iterable<Place>
-  /** Omits the partitions whose leaders report none within `SAMPLE_TIMEOUT_MS`. */
+  /** Queries the leaders for high watermarks. The result omits partitions whose leader reports none within `SAMPLE_TIMEOUT_MS`. */
   readonly findHighWatermarks: (places: readonly Place[]) => Promise<(Place & { readonly offset: number })[]>
   readonly diskSpace: () => Promise<DiskSpace>
 }
@@ -90,7 +93,7 @@ export class ScrapeSampler {
   }
 }
 
-/** The first release rejects the `offsets` connection. */
+/** Whether a broker accepts the `offsets` peer connection. Brokers of the first release reject it. */
 function servesOffsets(image: ClusterImage, brokerId: number): boolean {
   const features = image.brokers.get(brokerId)?.features ?? []
   return features.some(({ name, max }) => name === MILLRACE_VERSION && max > VersionLevel.INITIAL)

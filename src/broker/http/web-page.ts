@@ -1,9 +1,13 @@
-/** Recognizes requests of web pages, which a listener with logins does not trust with a remembered password or a change of schemas. */
+/**
+ * Recognizes HTTP requests that come from web pages. A listener that requires logins does not let such requests use a password
+ * that the browser remembers, or change schemas.
+ */
 import type { HttpRequest } from '../../env/index.ts'
 
 /**
- * A browser's write always has an `Origin`. Without it, a `User-Agent` or `Accept-Language` shows only that the client resembles
- * a browser, as PowerShell and Deno do. A page can read without `Origin`, so there they count.
+ * Whether a request comes from a web page. A browser always sends `Origin` with a write, but may omit it from a read. So weaker
+ * signs such as `User-Agent` or `Accept-Language`, which PowerShell and Deno send too, count only for reads and for requests with
+ * a `Referer`.
  */
 export function isFromPage({ method, headers, isFromForeignPage }: HttpRequest): boolean {
   if (headers.has('origin') || headers.has('sec-fetch-site')) return true

@@ -1,15 +1,15 @@
-/** How full the memory budgets are, for metrics and for `cluster health`. */
+/** Reports the usage of the memory budgets, for metrics and for `cluster health`. */
 import { labelsOf } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 import type { SharedBudget } from './shared-budget.ts'
 
-/** From this part of a budget or of a share on, `cluster health` has a note. */
+/** The used fraction of a budget, or of a user's share, at which `cluster health` shows a note. */
 const NEARLY_FULL = 0.8
 const OUTSIDE_HEAP: readonly string[] = ['memory-topics', 'responses']
 
 export interface BudgetUse {
   readonly budget: string
-  /** What to raise. */
+  /** The setting that raises this budget. */
   readonly setting: string
   readonly usedBytes: number
   readonly limitBytes: number
@@ -26,7 +26,10 @@ export function useOf(budget: string, setting: string, shared: SharedBudget): Bu
   return { budget, setting, usedBytes: shared.usedBytes, limitBytes: shared.limitBytes, largest }
 }
 
-/** The budgets add up to more than the heap, so their sum is checked too, as `heap`. */
+/**
+ * Finds the budgets and user shares that are nearly full. The budgets add up to more than the heap, so their sum is checked too,
+ * as `heap`.
+ */
 export function findNearlyFull(uses: readonly BudgetUse[], heapLimitBytes = Infinity): NearlyFull[] {
   const heap: BudgetUse = {
     budget: 'heap',

@@ -1,7 +1,7 @@
 /**
- * The budgets for what clients make a broker hold, with a share for each restricted user (docs/reference/limits.md).
+ * The memory budgets for the state, requests and responses of clients, with a share for each restricted user (docs/reference/limits.md).
  *
- * Data plane: a broker without restricted users accounts for no Produce or Fetch, and for any other request once.
+ * Data plane: on a broker without restricted users, Produce and Fetch do no accounting, and any other request does it once.
  */
 import type { Env } from '../../env/index.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
@@ -29,13 +29,16 @@ import { UnsentResponses } from './unsent-responses.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 
-/** Node's limit on a 64-bit machine with enough memory. Simulated machines report none. */
+/** The heap limit to assume if none is reported, as on simulated machines. It is Node's limit on a 64-bit machine with enough memory. */
 const DEFAULT_HEAP_BYTES = 4 * 1024 ** 3
-/** Half of the partitions that the fetch session cache holds. */
+/** The most partitions in one user's fetch sessions: half of the fetch session cache. */
 const SESSION_PARTITIONS_PER_USER_MAX = 50_000
 /** On a small heap, a user's sessions get one partition for this many bytes of `memory.state.max.bytes`. */
 const STATE_BYTES_PER_SESSION_PARTITION = 4096
-/** Segments get this part of `memory.state.max.bytes`, in addition, so that a large log rejects no group. */
+/**
+ * The size of the budget for segments, as a fraction of `memory.state.max.bytes`. It is a separate budget, so that a large log
+ * cannot cause a group to be rejected.
+ */
 const SEGMENTS_FRACTION = 0.5
 const LOG_INTERVAL_MS = 1000
 
@@ -50,9 +53,9 @@ export interface LimitSources {
 }
 
 export class ClientLimits {
-  /** Requests in progress. */
+  /** The budget for requests in progress. */
   readonly requests: SharedBudget
-  /** Responses that clients have not read. */
+  /** The budget for responses that clients have not read yet. */
   readonly responses: SharedBudget
   readonly unsent: UnsentResponses
   readonly state: Ledger
@@ -65,9 +68,9 @@ export class ClientLimits {
   readonly #largePartitions: StateKind<Partition>
   readonly #producers: ProducerShares
   readonly #metadata: MetadataQuota
-  /** One request needs its user several times, and a Produce for each batch. */
+  /** Caches the last result of `userOf`. A request needs it several times, and a Produce request once for each batch. */
   #last: { readonly principal: Principal; readonly user: string | null } | null = null
-  /** Until this is true, appends need not be checked for whether they come from a restricted user. */
+  /** Whether a restricted user has written yet. Until then, appends skip the check for a restricted user. */
   #hasRestrictedWriter = false
   #loggedAtMs = -Infinity
   #unloggedCount = 0
@@ -103,7 +106,7 @@ export class ClientLimits {
         ? Math.max(derivedBytes, state.limitBytes)
         : config.producerBytesMax,
       config.userMemoryPercent,
-      // 0.2.0 had no budget for unrestricted clients, so by default they are rejected only when the heap is at risk.
+      // By default, let unrestricted clients exceed the budget until the heap is at risk, because release 0.2.0 did not limit them.
       config.producerBytesMax === DERIVED ? derivedBytes : 0,
     )
     this.fetchSessions = new FetchSessionShares(clock, sources.fetchSessions, {
@@ -154,7 +157,7 @@ export class ClientLimits {
     if (user !== null && producerId >= 0) this.#producers.charge(user, log.producers(), producerId)
   }
 
-  /** For metrics and health. Control plane. */
+  /** Measures the usage of all budgets, for metrics and health checks. Control plane. */
   measure(): BudgetUse[] {
     const { partitions, configs } = this.#metadata.measure()
     this.unsent.recount()

@@ -1,8 +1,8 @@
-/** Keeps one restricted user from filling the fetch session cache. Beyond its share, a user fetches without a session. */
+/** Keeps one restricted user from filling the fetch session cache. A user that exceeds its share fetches without a session. */
 import type { Clock } from '../../env/index.ts'
 import type { FetchSession, FetchSessions } from '../../replication/fetch-sessions.ts'
 
-/** After this long the cache, too, would evict a session to make space. */
+/** A user's session is ended after this long without a request. The cache would also evict it then, to make space. */
 const IDLE_MS = 120_000
 
 export interface SessionShare {
@@ -14,7 +14,7 @@ export class FetchSessionShares {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #sessions: FetchSessions<FetchSession>
   readonly #share: SessionShare
-  /** By session ID. Ended sessions are removed when any session opens or grows. */
+  /** The user, last use and size of each session, by session ID. Ended sessions are removed when any session opens or grows. */
   readonly #uses = new Map<number, { readonly user: string; usedAtMs: number; size: number }>()
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, sessions: FetchSessions<FetchSession>, share: SessionShare) {

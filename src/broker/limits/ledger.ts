@@ -1,48 +1,57 @@
 /**
- * Charges state that outlives a request to the users who made it.
+ * Charges the memory of state that outlives a request, such as a group, to the users who created it.
  *
- * The components that hold the state only report its size. The ledger measures an item when a request has changed it, and all
- * items from time to time. So state that expires, moves to another broker or is loaded from a log needs no hook, and no charge
- * can leak. Growth is charged to the user who last wrote the item, and what others made stays theirs. Loaded state counts towards
- * the total, and towards the first restricted user who writes it.
+ * The components that hold the state only report its size. The ledger measures an item after a request has changed it, and all
+ * items periodically. So state that expires, moves to another broker or is loaded from a log needs no hook, and no charge can
+ * leak. Growth is charged to the user who last wrote the item, and earlier growth stays charged to its own writer. State loaded
+ * from a log counts towards the total, and is charged to the first restricted user who writes it.
  */
 import type { Clock } from '../../env/index.ts'
 import type { Owner, SharedBudget } from './shared-budget.ts'
 
-/** New items are rejected from this part of a share on, and new parts of an item from the next, so that existing ones keep working. */
+/**
+ * The used fractions of a user's share at which new items, and new parts of an item, are rejected. The remainder keeps existing
+ * items working.
+ */
 const NEW_ITEMS_FRACTION = 0.8
 export const NEW_PARTS_FRACTION = 0.9
-/** A share shrinks when others grow. An owner beyond its share can write its items until they have grown by this part. */
+/**
+ * An owner that is over its share may keep writing its existing items until they have grown by this fraction. That can happen
+ * because a share shrinks when other users grow.
+ */
 const OVERDRAFT_FRACTION = 0.05
-/** Everything is measured again after this long, or after the shorter time if a request would be rejected. */
+/** The interval at which all items are measured again. The shorter interval applies if a request would be rejected. */
 const SWEEP_INTERVAL_MS = 10_000
 const SWEEP_INTERVAL_MS_MIN = 1000
-/** In a shard that is nearly full, a user who holds this much of a kind gets no more. */
+/** In a shard that is nearly full, a user who already holds this many bytes of one kind of state cannot add more. */
 const CROWDED_BYTES_MAX = 16 * 1024 * 1024
 
 export interface StateKind<Key> {
   /** The estimated memory of an item; 0 if this broker does not hold it. */
   sizeOf(key: Key): number
-  /** The items that can exist without a request. */
+  /** Lists the items that can exist without a request, such as those loaded from a log. */
   keys(): Iterable<Key>
-  /** Items per restricted user, and the setting to name. */
+  /** The maximum number of items per restricted user, and the setting to name in the error message. */
   readonly countLimit?: { readonly count: number; readonly setting: string }
-  /** Whether the item's shard is close to a limit of its own. Clients can aim at one shard by their choice of IDs. */
+  /** Whether the item's shard is close to a limit of its own. Clients can fill one shard through their choice of IDs. */
   isCrowded?(key: Key): boolean
-  /** Writes only add to a log, so there is no overdraft. It has many writers, so none of them is charged for what was loaded. */
+  /**
+   * True if the items are logs. Writes only add to a log, so an owner may not exceed its share. A log has many writers, so none
+   * of them is charged for its loaded size.
+   */
   readonly isLog?: boolean
 }
 
 interface Item {
-  /** The item counts as one of this owner's. */
+  /** The owner that created the item. The item counts towards this owner's number of items. */
   maker: Owner
   makerBytes: number
-  /** What other writers have added. Has no entry of 0. */
+  /** The bytes that each other writer has added. No entry is 0. */
   guests: Map<Owner, number> | null
-  /** Of the maker and the guests. */
+  /** The item's total size: `makerBytes` plus the bytes in `guests`. */
   bytes: number
   lastWriter: Owner
-  /** The item was found, not made by a request, and no restricted user has written it yet. */
+  /** True if the item was loaded instead of created by a request, and no restricted user has written it yet. */
   isLoaded: boolean
 }
 
@@ -60,7 +69,7 @@ export class Ledger {
   readonly #overdrafts = new Map<Owner, number>()
   #sweptAtMs = -Infinity
 
-  /** @param setting - The name of the budget. */
+  /** @param setting - The name of the setting that sizes the budget. */
   constructor(
     clock: Pick<Clock, 'monotonicMs'>,
     budget: SharedBudget,
@@ -130,7 +139,7 @@ export class Ledger {
       if (usedBytes < shareBytes * (isNew ? NEW_ITEMS_FRACTION : addsPart ? NEW_PARTS_FRACTION : 1))
         return null
     } else if (!isNew && !addsPart && kind.isLog !== true) {
-      // After a restart an owner has nothing yet but the item that it is about to claim.
+      // Count the item's size too: after a restart, the owner is not yet charged for the loaded item that it is about to write.
       const heldBytes = Math.max(usedBytes, book.items.get(key)!.bytes)
       if (!this.#overdrafts.has(owner)) this.#overdrafts.set(owner, heldBytes * OVERDRAFT_FRACTION)
       if (this.#overdrafts.get(owner)! > 0) return null
@@ -150,7 +159,7 @@ export class Ledger {
       if (this.#budget.usedBy(owner) === 0) this.#overdrafts.delete(owner)
   }
 
-  /** Enters an item that exists without a request. Returns whether the item exists. */
+  /** Starts to track an item that exists without a request. Returns whether the item exists. */
   #discover<Key>(book: Book, kind: StateKind<Key>, key: Key): boolean {
     if (book.items.has(key)) return true
     const bytes = kind.sizeOf(key)
@@ -172,7 +181,10 @@ export class Ledger {
     return item
   }
 
-  /** An item shrinks first by what its last writer added, so that adding and removing moves no charge to another user. */
+  /**
+   * Updates an item's size. A decrease is credited first to the last writer, so that adding and then removing something shifts no
+   * charge to another user.
+   */
   #resize(book: Book, key: unknown, item: Item, bytes: number): void {
     if (bytes === item.bytes) return
     this.#change(book, item, item.lastWriter, bytes - item.bytes)

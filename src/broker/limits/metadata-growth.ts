@@ -1,4 +1,4 @@
-/** What a request to the controller would add to the metadata, at most. */
+/** Estimates an upper bound for the partitions and configs that a controller request would add to the metadata. */
 import { GROUP_RESOURCE, liveBrokers, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { DELETE_OPERATION } from '../../metadata/config-codes.ts'
@@ -46,14 +46,14 @@ export const metadataGrowth: {
   IncrementalAlterConfigs: configGrowth,
 }
 
-/** Where the replicas of new partitions go: as assigned, or evenly over the racks and then over the brokers of each. */
+/** Estimates where the replicas of new partitions go: as assigned, or evenly over the racks and then over each rack's brokers. */
 class PartitionGrowth {
   readonly size = noMetadata()
   readonly #image: ClusterImage
-  /** Broker IDs. Unless every broker has a rack, each is a rack of its own. */
+  /** The IDs of the live brokers, grouped by rack. Unless every broker has a rack, each broker forms its own group. */
   readonly #racks: readonly (readonly number[])[]
   readonly #liveCount: number
-  /** These get the replicas for which there are too few live brokers. */
+  /** The brokers that are not live. They get the remaining replicas if there are too few live brokers. */
   readonly #offlineIds: readonly number[]
   #replicasPerRack = 0
   #offlineReplicaCount = 0
@@ -113,7 +113,7 @@ function bytesOf(resourceName: string, configs: Configs): number {
   )
 }
 
-/** The controller rejects any other count with an error of its own. */
+/** Returns 0 for an invalid partition count, which the controller rejects with its own error. */
 function ifValid(partitionCount: number): number {
   return partitionCount > 0 && partitionCount <= PARTITIONS_PER_TOPIC_MAX ? partitionCount : 0
 }

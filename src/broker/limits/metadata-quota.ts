@@ -16,32 +16,35 @@ import { DERIVED } from '../config/limit-settings.ts'
 import { slotsPerUser } from '../authorization/restricted-user.ts'
 import { SharedBudget } from './shared-budget.ts'
 
-/** The heap that an idle replica takes. */
+/** The heap memory that an idle replica takes. */
 const PARTITION_BYTES = 16 * 1024
-/** A partition in the metadata, which every broker holds. */
+/** The memory that one partition takes in the metadata, which every broker holds. */
 const METADATA_BYTES = 512
-/** A config entry without its text. */
+/** The memory that a config entry takes, excluding its text. */
 const CONFIG_BYTES = 128
-/** Partitions get this multiple of `memory.state.max.bytes`, in addition: one user can have 10,000 on a heap of 1 GiB. */
+/**
+ * The size of the separate budget for partitions, as a multiple of `memory.state.max.bytes`. It lets one user have 10,000
+ * partitions on a heap of 1 GiB.
+ */
 const PARTITIONS_FACTOR = 4 / 3
-/** Configs get this part of `memory.state.max.bytes`, in addition. */
+/** The size of the separate budget for configs, as a fraction of `memory.state.max.bytes`. */
 const CONFIGS_FRACTION = 0.25
-/** Counting takes an ACL lookup for each topic, so its result is reused for this long. */
+/** How long a count of a user's metadata is reused. Counting takes an ACL lookup for each topic. */
 const COUNT_INTERVAL_MS = 1000
-/** Each measurement counts the topics of this many users. */
+/** The number of recent users whose topics each measurement counts. */
 const RECENT_USERS_MAX = 4
 const GROWING = operationBit('CREATE') | operationBit('ALTER') | operationBit('ALTER_CONFIGS')
 
 export interface MetadataSize {
   partitionCount: number
   configBytes: number
-  /** By broker ID. Has no entry of 0. */
+  /** The number of replicas, by broker ID. No entry is 0. */
   readonly replicaCounts: Map<number, number>
 }
 
-/** What a user has: as counted, plus all that it has requested since or is still waiting for. */
+/** A user's metadata usage: the last count, plus the requests completed since then, plus the requests still pending. */
 interface Account {
-  /** Of the token's scope, as JSON. Tokens of one user with other scopes have other topics. */
+  /** The last count for each token scope, keyed by the scope as JSON. One user's tokens with different scopes cover different topics. */
   readonly countedByScope: Map<string, MetadataSize>
   readonly requested: MetadataSize
   readonly pending: MetadataSize
@@ -66,7 +69,7 @@ export class MetadataQuota {
   readonly #config: BrokerConfig
   readonly #image: () => ClusterImage
   readonly #budgetBytes: number
-  /** Null: the whole cluster. */
+  /** The accounts by user name. The key null stands for the whole cluster. */
   readonly #accounts = new Map<string | null, Account>()
   /** The users who last added something, oldest first, with their rights at that time. */
   readonly #recentUsers = new Map<string, Access>()
@@ -96,7 +99,7 @@ export class MetadataQuota {
     this.#remember(principal.name, access)
     const accounts = [this.#accountOf(null), this.#accountOf(principal.name)] as const
     const total = this.#sizeOf(accounts[0], '', null)
-    // Usually the whole cluster is within one user's share.
+    // Count the user's own topics only if needed: usually the whole cluster fits within one user's share.
     const limit =
       this.#findLimit(total, total, growth) &&
       this.#findLimit(
@@ -114,7 +117,10 @@ export class MetadataQuota {
     })
   }
 
-  /** What this broker holds. Rights overlap, so only the largest of the recent users is reported separately. */
+  /**
+   * Measures the partitions and configs that this broker holds. Users' permissions overlap, so only the largest recent user is
+   * reported separately.
+   */
   measure(): Record<'partitions' | 'configs', SharedBudget> {
     const { nodeId, userMemoryPercent, userPartitionsMax } = this.#config
     const image = this.#image()
@@ -199,7 +205,7 @@ export class MetadataQuota {
     let counted = countedByScope.get(scope)
     if (counted === undefined) {
       counted = count(this.#image(), access)
-      // The image already has what was requested until now.
+      // Subtract the completed requests, which the image already includes and which are added again below.
       add(counted, requested, -1)
       countedByScope.set(scope, counted)
     }

@@ -25,7 +25,10 @@ export function largePartitions(partitions: PartitionRegistry): StateKind<Partit
   }
 }
 
-/** With `segment.ms=1`, every small batch becomes a segment. Data plane. */
+/**
+ * The memory that a partition's segments and aborted transactions take beyond the usual amount. With `segment.ms=1`, for example,
+ * every small batch becomes a segment. Data plane.
+ */
 export function excessBytes({ log }: Partition): number {
   return Math.max(0, log.segmentCount * SEGMENT_BYTES + log.aborted.count * ABORTED_BYTES - USUAL_LOG_BYTES)
 }

@@ -9,7 +9,7 @@ import { PRODUCER_BYTES } from '../../log/state/producer-budget.ts'
 import type { ProducerState } from '../../log/state/producer-state.ts'
 import { SharedBudget } from './shared-budget.ts'
 
-/** The logs are counted again after this long, or after the shorter time if a producer would be rejected. */
+/** The interval at which the logs' producers are counted again. The shorter interval applies if a producer would be rejected. */
 const COUNT_INTERVAL_MS = 10_000
 const COUNT_INTERVAL_MS_MIN = 1000
 
@@ -20,7 +20,7 @@ export class ProducerShares {
   readonly #logs: Logs
   readonly #limitBytes: number
   readonly #userPercent: number
-  /** As of the last count, plus the producers that restricted users have added since. */
+  /** The usage at the last count, plus the producers that restricted users have added since. */
   #budget: SharedBudget
   #countedAtMs = -Infinity
   #trimmedAtMs = -Infinity
@@ -55,7 +55,7 @@ export class ProducerShares {
     return `the user has used up its share of memory.producers.max.bytes (${this.#budget.shareOf(user)} of ${this.#budget.limitBytes} bytes)`
   }
 
-  /** Call it after an append. */
+  /** Charges the user for a new producer. Call it after an append. */
   charge(user: string, state: ProducerState, producerId: number): void {
     if (state.claim(producerId, user)) this.#budget.add(user, PRODUCER_BYTES)
   }

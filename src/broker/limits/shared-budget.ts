@@ -1,16 +1,16 @@
 /**
- * A number of bytes that users share. A user may take a fraction of what the others leave (dynamic thresholds, Choudhury and
- * Hahne 1998): at one half, the first greedy user gets 50 %, the second 25 %, and a modest one always finds some left. Fixed
- * shares would let two or three users lock out the rest.
+ * A byte budget that users share. Each user may take a fraction of what the other users leave free (dynamic thresholds, Choudhury
+ * and Hahne 1998). With a fraction of one half, the first greedy user gets 50 %, the second 25 %, and a modest user always finds
+ * space. Fixed shares would let two or three users lock out everyone else.
  */
 
-/** A restricted user's name. Null stands for all other clients, which may take all that is left. */
+/** A restricted user's name. Null stands for all other clients, which may use the whole remaining budget. */
 export type Owner = string | null
 
 export class SharedBudget {
   readonly limitBytes: number
   readonly #fraction: number
-  /** Has no entry of 0. */
+  /** The bytes in use, by owner. No entry is 0. */
   readonly #usedBy = new Map<Owner, number>()
   #usedBytes = 0
 

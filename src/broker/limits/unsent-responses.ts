@@ -1,8 +1,8 @@
 /**
  * The memory of responses that restricted users have not read yet. Data plane.
  *
- * A socket does not report each byte that leaves. So a response counts from when it is sent, and the sockets are queried only
- * when a user's count exceeds its share.
+ * A socket does not report its progress in sending. So a response is charged when it is handed to the socket, and the sockets are
+ * queried only when a user's count exceeds its share.
  */
 import type { Clock } from '../../env/index.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
@@ -11,7 +11,7 @@ import type { SharedBudget } from './shared-budget.ts'
 /** How long a request waits before it checks `isFull` again. */
 export const UNSENT_RETRY_MS = 10
 const RECOUNT_INTERVAL_MS_MIN = 2
-/** Closed connections are forgotten at a recount. */
+/** The longest time between two recounts. A recount also releases the charges of closed connections. */
 const RECOUNT_INTERVAL_MS_MAX = 1000
 
 type Channel = Pick<ServerChannel, 'isClosed' | 'connection'>
@@ -43,7 +43,7 @@ export class UnsentResponses {
     this.#budget.add(charge.user, bytes)
   }
 
-  /** Counts an HTTP response until it has left. False, and nothing is counted, if `isFull`. */
+  /** Charges an HTTP response to the user until it has been sent. Returns false, and charges nothing, if `isFull`. */
   hold(user: string, bytes: number, whenSent: Promise<void>): boolean {
     if (this.isFull(user)) return false
     this.#budget.add(user, bytes)

@@ -23,7 +23,7 @@ type Ports = Pick<Env, 'clock' | 'logger' | 'loadKeystores'>
 interface Entry {
   readonly listener: string
   readonly spec: ListenerSecurity
-  /** The static ones. */
+  /** The TLS settings from the static configuration, without dynamic configs. */
   readonly settings: ListenerTlsSettings
   loaded: LoadedKeystores
   credentials: TlsOptions
@@ -33,12 +33,12 @@ interface Entry {
 }
 
 export class Certificates {
-  /** Requests that change the stores. Each is checked against the result of the one before. @internal */
+  /** Runs the requests that change keystores one at a time, so that each is checked against the result of the previous one. @internal */
   readonly changes = new Lanes(1)
   readonly #ports: Ports
   readonly #config: BrokerConfig
   readonly #entries = new Map<string, Entry>()
-  /** Replacing it supersedes the reloads in progress. */
+  /** The current dynamic keystore configs. A reload in progress discards its result if this map has been replaced. */
   #dynamic: ConfigEntries = new Map()
   #isClosed = false
 
@@ -177,7 +177,7 @@ export class Certificates {
     const dynamic = this.#dynamic
     try {
       const loaded = await this.#load(dynamicTlsSettings(this.#config, entry.spec, dynamic), entry.loaded)
-      // A newer reload has started, which also schedules the next.
+      // Discard the result if a newer reload has started. That reload also schedules the next one.
       if (dynamic !== this.#dynamic) return
       entry.failure = null
       if (loaded !== entry.loaded) {

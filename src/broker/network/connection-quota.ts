@@ -1,22 +1,23 @@
 /**
  * Enforces the connection limits of one listener, which can change at run time. A lower limit closes no open connection.
  *
- * A single broker rejects at accept, before it spends anything on a socket. In a cluster a new socket may belong to another
- * node, which clients must not lock out. So `PEER_RESERVE` more are accepted, and clients over a limit are closed as soon as
- * they turn out to be clients.
+ * A standalone broker rejects a socket when it accepts it, before spending anything on it. In a cluster, a new socket may belong
+ * to another node, which clients must not lock out. So `PEER_RESERVE` extra sockets are accepted, and a client over a limit is
+ * closed as soon as it is identified as a client.
  *
- * Visitors (scoped tokens and event streams) may fill a limit. Others may then exceed it by a headroom, which is never more than
- * the visitors hold. The limit for an address has one too: behind a proxy, servers and probes have the visitors' address.
+ * "Visitors" are clients with scoped tokens, and event streams. They may fill a limit. Other clients may then exceed the limit by
+ * a headroom, which is never more than the number of visitor connections. The per-address limit has a headroom too, because
+ * behind a proxy, servers and probes share the visitors' address.
  */
 import type { Clock, SocketLimits } from '../../env/index.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
 import { DERIVED } from '../config/limit-settings.ts'
 import { slotsPerUser } from '../authorization/restricted-user.ts'
 
-/** For peers in their handshake: once authenticated, they no longer count. */
+/** The number of extra sockets for nodes that are still in their handshake. Authenticated nodes no longer count. */
 const PEER_RESERVE = 64
 const HEADROOM_FRACTION = 0.1
-/** Rejected visitors use the headroom until they have logged in, so a small limit needs more than its fraction. */
+/** The minimum headroom. A visitor occupies headroom until its login is rejected, so a small limit needs more than `HEADROOM_FRACTION`. */
 const HEADROOM_MIN = 16
 const SECOND_MS = 1000
 
@@ -26,7 +27,7 @@ export class ConnectionQuota {
   readonly reserve: number
   readonly #clients = new AddressCounts()
   readonly #visitors = new AddressCounts()
-  /** Visitors' HTTP connections between requests. They hold sockets, but are not among the clients. */
+  /** Counts visitors' idle keep-alive HTTP connections. They hold sockets, but are not counted in `#clients`. */
   readonly #kept = new AddressCounts()
   readonly #keptConnections = new WeakSet<Promise<void>>()
   readonly #countByUser = new Map<string, number>()
@@ -65,7 +66,10 @@ export class ConnectionQuota {
     return null
   }
 
-  /** Also counts an admitted connection for its user, if that is below `countMax`, the value of `max.connections.per.user`. */
+  /**
+   * Counts an admitted connection for its user too. Returns false if the user has reached `countMax`, the value of
+   * `max.connections.per.user`.
+   */
   admitUser(user: string, countMax: number): boolean {
     const count = this.#countByUser.get(user) ?? 0
     if (count >= (countMax === DERIVED ? slotsPerUser(this.#limits().connectionsMax) : countMax)) return false
@@ -84,7 +88,7 @@ export class ConnectionQuota {
     this.#visitors.add(address)
   }
 
-  /** Whether a visitor's HTTP connection may stay open after its response. Together they get half of the headroom. */
+  /** Whether a visitor's HTTP connection may stay open after its response. All such connections together may take half of the headroom. */
   keepVisitor(address: string, whenClosed: Promise<void>): boolean {
     if (this.#keptConnections.has(whenClosed)) return true
     const limits = this.#limits()
@@ -101,7 +105,12 @@ export class ConnectionQuota {
     return true
   }
 
-  /** @param user - If `admitUser` has counted the connection. @param isVisitor - If `addVisitor` has. */
+  /**
+   * Releases an admitted connection.
+   *
+   * @param user - The user, if `admitUser` has counted the connection.
+   * @param isVisitor - Whether `addVisitor` has counted the connection.
+   */
   release(address: string, user: string | null = null, isVisitor = false): void {
     this.#clients.remove(address)
     if (user !== null) decrement(this.#countByUser, user)
@@ -144,7 +153,7 @@ class AddressCounts {
   }
 }
 
-/** A limit of 0 bans an address. */
+/** How far other clients may exceed a limit that visitors have filled. A limit of 0 bans an address, so it has no headroom. */
 function headroomOf(limit: number): number {
   return limit === 0 ? 0 : Math.max(HEADROOM_MIN, Math.ceil(limit * HEADROOM_FRACTION))
 }

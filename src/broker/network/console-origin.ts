@@ -12,7 +12,7 @@ export interface ConsoleAddresses {
   readonly usesTls: boolean
   /** The request's Host header, already checked against DNS rebinding. */
   readonly host: string
-  /** What the brokers advertise for this listener. */
+  /** The addresses that the brokers advertise for this listener. */
   readonly advertised: readonly ClientAddress[]
 }
 

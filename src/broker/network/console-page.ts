@@ -5,7 +5,7 @@
 import type { ReadConsoleFile } from '../../env/console-files.ts'
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'
 
-/** What the page needs before it can connect. src/console/session/settings.ts reads it. */
+/** The settings that the console page needs before it can connect. src/console/session/settings.ts reads them. */
 export interface ConsoleSettings {
   readonly isReadOnly: boolean
   readonly webSocketPath: string
@@ -33,7 +33,7 @@ const POLICY = [
   "default-src 'none'",
   // The zstd decoder is WebAssembly, which it loads from a data: URL.
   "script-src 'self' 'wasm-unsafe-eval'",
-  // Brokers may join while the page is open, and a policy cannot name an IPv6 address.
+  // Allow any WebSocket host: brokers may join while the page is open, and a content security policy cannot name an IPv6 address.
   'connect-src ws: wss: data:',
   "style-src 'self'",
   "font-src 'self'",
@@ -85,7 +85,7 @@ export async function respondWithConsole(
     : { status: 200, headers, body: file.bytes }
 }
 
-/** URLs are relative, so that a proxy may serve the page under a path prefix. */
+/** Renders the console's HTML page. Its URLs are relative, so that a proxy can serve it under a path prefix. */
 function page(settings: ConsoleSettings): string {
   return `<!doctype html>
 <html lang="en">

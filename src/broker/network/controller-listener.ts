@@ -1,4 +1,4 @@
-/** What a controller listener offers to admin clients (KIP-919). It serves no records, groups or Metadata. */
+/** The APIs that a controller listener offers to admin clients (KIP-919). They exclude records, groups and Metadata. */
 import type { ApiName } from '../../protocol/apis.ts'
 import type { Voter } from '../../raft/voter-set.ts'
 import { endpointsOf } from '../cluster/registration.ts'
@@ -40,7 +40,7 @@ export function isOnControllerListener(config: BrokerConfig, listenerName: strin
   )
 }
 
-/** Where clients of a listener reach the voters. It uses local state, so it needs no active controller. */
+/** The addresses at which clients of a listener reach the voters. They come from local state, so no active controller is needed. */
 export function controllerAddresses(
   config: BrokerConfig,
   voters: readonly Voter[],

@@ -1,4 +1,4 @@
-/** A listener's login and connection limits, for one HTTP request to a service that applies them itself. */
+/** Gives an HTTP service a listener's authentication and connection limits for one request, so that the service can apply them itself. */
 import type { VerifiedToken } from '../../security/jwt.ts'
 import { principalText } from '../../security/principal.ts'
 import type { Principal } from '../../security/principal.ts'
@@ -23,7 +23,7 @@ export class HttpGate {
   readonly #listener: GatedListener
   readonly #principal: Principal
 
-  /** @param principal - The client on a listener without SASL. */
+  /** @param principal - The client's principal if the listener does not use SASL. */
   constructor(listener: GatedListener, address: string, principal: Principal) {
     this.#listener = listener
     this.address = address

@@ -1,8 +1,8 @@
 /**
- * The broker's ends of the network: opens the configured listeners and gives each connection a channel.
+ * Opens the broker's configured listeners and gives each connection a channel.
  *
- * Listeners are opened before the broker serves, since a free port must be known to be registered; connections that
- * come before `serve` is called wait unread.
+ * Listeners are opened before the broker serves requests, because an automatically chosen port must be known before the broker
+ * registers. Connections that arrive before `serve` is called wait unread.
  */
 import { assert } from '../../base/assert.ts'
 import { Turns } from '../../base/turns.ts'
@@ -54,9 +54,9 @@ export interface ListenersOptions {
   readonly config: BrokerConfig
   /** @param principal - Null if the listener uses SASL and the request has no valid credentials. */
   readonly http: (request: HttpRequest, principal: Principal | null) => HttpResponse | Promise<HttpResponse>
-  /** Whether a service responds at the path, which controller listeners do not allow. */
+  /** Whether a service handles the path. Controller listeners do not serve such paths. */
   readonly isServicePath?: (path: string) => boolean
-  /** Responds for a service that checks origins and credentials itself. Undefined for the paths of all others. */
+  /** Handles a request for a service that checks origins and credentials itself. Returns undefined for any other path. */
   readonly gatedHttp?: (request: HttpRequest, gate: HttpGate) => Promise<HttpResponse> | undefined
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
   /** @internal */
@@ -65,17 +65,17 @@ export interface ListenersOptions {
   readonly findCredentials: (user: string) => UserCredentials | undefined
   /** @internal */
   readonly allowsBootstrapUsers?: () => boolean
-  /** Absent: the console is not served. */
+  /** Reads a file of the web console. If omitted, the console is not served. */
   readonly readConsoleFile?: ReadConsoleFile | undefined
   /** The registered brokers, whose console pages may connect. */
   readonly brokers?: () => Iterable<BrokerImage>
   /** Required for TLS listeners. Opened and closed with the listeners. */
   readonly certificates?: Certificates
-  /** Takes connections of other nodes, from the first moment on; absent: none are let in. */
+  /** Accepts connections from other nodes, even before `serve` is called. If omitted, no node can connect. */
   readonly onPeer?: (connection: Connection) => void
 }
 
-/** @param clientHost - As `RequestContext` has it. */
+/** Receives the requests of clients. @param clientHost - See `RequestContext.clientHost`. */
 export type RequestSink = (
   exchange: Exchange,
   listenerName: string,
@@ -85,7 +85,10 @@ export type RequestSink = (
 
 const PROBE_PATHS: readonly string[] = ['/healthz', '/readyz', '/syncz']
 
-/** Most HTTP requests are writes, which share a batch if they start in one turn. */
+/**
+ * How long HTTP requests may be started within one event-loop turn, in ms. Most are writes, which share a batch if they start in
+ * the same turn.
+ */
 const HTTP_SLICE_MS = 4
 
 const MISDIRECTED: HttpResponse = {
@@ -103,18 +106,18 @@ export class Listeners {
   readonly #audit: AuditLog
   readonly #turns: Turns
   #revocations = EMPTY_SECURITY.tokenRevocations
-  /** Of SASL listeners, by name. */
+  /** The authenticator of each SASL listener, by listener name. */
   readonly #authenticators = new Map<string, Authenticator>()
   readonly requestBudget: ByteBudget
   /** See `ServerChannelOptions.writeBudget`. */
   readonly writeBudget: ByteBudget
   readonly responseBudget: ByteBudget
-  /** Applies to connections accepted from now on. */
+  /** The current connection limits. A change applies only to connections that are accepted afterwards. */
   connectionLimits: ConnectionLimits
   /** @internal */
   readonly addressQuotas: AddressQuotas
   #sink: RequestSink | null = null
-  /** The listeners of connections that were accepted before there was a sink, and are open still. */
+  /** The open connections that were accepted before `serve` was called, each with its listener. */
   readonly #early = new Map<Connection, { readonly spec: ListenerSpec; readonly quota: ConnectionQuota }>()
   #isClosing = false
 
@@ -184,7 +187,7 @@ export class Listeners {
     for (const gate of [...this.#gates]) gate.endIfRevoked()
   }
 
-  /** Begins to hand requests to `sink`, those of early connections too. */
+  /** Starts to pass requests to `sink`, including those of connections that were accepted earlier. */
   serve(sink: RequestSink): void {
     this.#sink = sink
     for (const [connection, { spec, quota }] of this.#early) {
@@ -298,7 +301,8 @@ export class Listeners {
       const gated = gatedHttp?.(request, new HttpGate(listener, host, principalOf(tlsUser)))
       if (gated !== undefined) return gated
     }
-    // Uptime monitors look like browsers. Without a principal, a probe returns its status and no reasons.
+    // Let a health probe through even if it seems to come from a foreign page, because uptime monitors look like browsers.
+    // Without a principal, a probe returns only its status.
     if (authenticator === undefined && request.isFromForeignPage === true)
       return PROBE_PATHS.includes(request.path) ? http(request, null) : MISDIRECTED
     const page = await this.#respondWithConsole(spec, request)
@@ -306,9 +310,10 @@ export class Listeners {
     if (spec.isController === true && this.#options.isServicePath?.(request.path) === true)
       return { status: 404, headers: {}, body: '' }
     if (authenticator === undefined) return http(request, principalOf(tlsUser))
-    // A password is hashed only if it can change the response: to the metrics, the registry, or the reasons of a failed probe.
+    // Try the request without credentials first, so that a password is hashed only if it can change the response: for metrics,
+    // the registry, or the reasons of a failed probe.
     const anonymous = await http(request, null)
-    // Until the metadata is current, a password that was replaced would still be accepted.
+    // Do not authenticate before the broker serves: until its metadata is current, it would accept a password that has been replaced.
     if (this.#sink === null || (anonymous.status !== 401 && anonymous.status !== 503)) return anonymous
     const login = await authenticateHttp(authenticator, request.headers.get('authorization'), host)
     if (login === 'unavailable')
@@ -341,7 +346,7 @@ export class Listeners {
     })
   }
 
-  /** Of all brokers, for this listener. */
+  /** The addresses that all brokers advertise for this listener. */
   #advertisedAddresses(spec: ListenerSpec): ClientAddress[] {
     const { config, brokers } = this.#options
     const advertised = [...(brokers?.() ?? [])]
@@ -352,14 +357,14 @@ export class Listeners {
 
   #accept(connection: Connection, spec: ListenerSpec, quota: ConnectionQuota): void {
     if (this.#isClosing) {
-      connection.close() // It was on its way in when the listener closed.
+      connection.close() // The connection was being accepted when the listener closed.
       return
     }
     if (connection.subprotocol === 'millrace-peer') {
       this.#options.onPeer?.(connection)
       return
     }
-    // Web pages stay out in any case.
+    // A controller listener never accepts WebSocket clients, which keeps web pages out.
     const mayAdminister = this.#options.config.servesControllerClients && connection.transport !== 'websocket'
     if (spec.isController === true && !mayAdminister) {
       connection.close('a controller listener accepts no clients')
@@ -489,14 +494,17 @@ function principalOf(tlsUser: string | null): Principal {
   return tlsUser === null ? ANONYMOUS : { name: tlsUser }
 }
 
-/** Nodes use the exact address of a controller listener. Another listener with the same port may be the one for `::1`. */
+/**
+ * Whether the listener also binds `::1`. A controller listener does not, because nodes use its exact address. Nor does a listener
+ * that shares its port with another, which may itself be bound to `::1`.
+ */
 function addsIpv6Loopback(config: BrokerConfig, spec: ListenerSpec): boolean {
   const sharesPort =
     spec.port !== 0 && config.listeners.some((each) => each !== spec && each.port === spec.port)
   return config.addsIpv6Loopback && spec.host === '127.0.0.1' && spec.isController !== true && !sharesPort
 }
 
-/** An address that listens on every interface is no address to connect to. */
+/** Replaces a wildcard address, which clients cannot connect to, with `localhost`. */
 function reachableHost(host: string): string {
   return isEveryAddress(host) ? 'localhost' : host
 }

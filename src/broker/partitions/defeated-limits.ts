@@ -1,6 +1,6 @@
 /**
- * The health notes about retention limits that a large segment defeats. Retention deletes whole segments, and by size never the
- * active one. Control plane.
+ * Builds health notes for topics that exceed a retention limit because their oldest segment is too large. Retention deletes only
+ * whole segments, and size-based retention never deletes the active one. Control plane.
  */
 import { millraceCommand } from '../../base/shell-command.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -12,7 +12,7 @@ import type { SpaceState } from '../../log/space/disk-reserve.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { RetentionNote } from '../retention-port.ts'
 
-/** The notes of one broker, for its largest segments. */
+/** The most notes that one broker reports. Those for its largest segments come first. */
 const NOTE_COUNT_MAX = 20
 
 interface Excess {
@@ -20,7 +20,10 @@ interface Excess {
   readonly partition: Partition
 }
 
-/** With the default `segment.ms`, most quiet topics outlast a short `retention.ms`. That is noted only when disk space is low. */
+/**
+ * Finds the partitions that exceed a retention limit. An exceeded `retention.ms` is reported only when disk space is low, because
+ * with the default `segment.ms`, most quiet topics exceed a short one.
+ */
 export function findDefeatedLimits(
   partitions: Iterable<Partition>,
   clock: Clock,
@@ -46,7 +49,7 @@ function exceedsSize({ config, firstSegment }: PartitionLog): boolean {
   return config.retentionBytes >= 0 && firstSegment.sizeBytes > config.retentionBytes
 }
 
-/** The only segment was begun before the limit, and has a record that has not expired. */
+/** Whether the log's only segment is older than `retention.ms` but cannot be deleted, because it also has a record that has not expired. */
 function exceedsAge(
   { config: { retentionMs }, firstSegment, segmentCount }: PartitionLog,
   clock: Clock,
@@ -64,7 +67,7 @@ function describe({ limit, partition: { topic, log } }: Excess): Pick<RetentionN
   const cause =
     limit === 'bytes' ? `has ${humanCount(log.firstSegment.sizeBytes)} bytes` : 'also has newer records'
   const alter = `Use smaller segments: \`${millraceCommand('topic alter', topic, `--config segment.${limit}=${advised}`)}\`. `
-  // A trim would also delete the records in the bucket.
+  // Do not suggest a trim for a tiered topic, where it would also delete the records in the bucket.
   const trim = `, or at once with \`${millraceCommand('topic trim', topic, '--before latest')}\`, which deletes every record`
   return {
     message: `${topic} exceeds ${setting}: retention deletes whole segments, and the oldest ${cause}`,

@@ -16,14 +16,14 @@ import { errorByCode } from '../../protocol/errors.ts'
 import type { AlterOutcome } from '../../replication/isr-state.ts'
 import type { IsrChange, IsrPort } from '../../replication/partition-state.ts'
 
-/** Partitions in one request: the controller writes them as one batch. */
+/** The most partitions in one request, because the controller writes them as one batch. */
 const CHANGES_PER_REQUEST_MAX = 1000
 /** The timeout for the controller's response, in ms. The partition then retries. */
 const TIMEOUT_MS = 5000
-/** The leader has made up its mind about its log (KIP-704). */
+/** The leader recovery state RECOVERED (KIP-704). */
 const RECOVERED = 0
 
-/** Refusals that concern this wish alone: another one may be granted. */
+/** The errors that reject only this ISR change, so that a different change may still succeed. */
 const REFUSED: ReadonlySet<string> = new Set(['INELIGIBLE_REPLICA'])
 /** The errors that mean that the leader's view of the partition is stale. */
 const OVERTAKEN: ReadonlySet<string> = new Set([
@@ -43,7 +43,7 @@ export interface IsrChangesOptions {
   readonly clock: Clock
   readonly nodeId: number
   readonly brokerEpoch: () => number
-  /** Asks the active controller; never rejects. */
+  /** Sends the request to the active controller. Never rejects. */
   readonly send: (request: Request, timeoutMs: number) => Promise<Response>
 }
 
@@ -54,7 +54,7 @@ interface Waiting {
 
 export class IsrChanges implements IsrPort {
   readonly #options: IsrChangesOptions
-  /** By partition, oldest first. */
+  /** The queued changes by partition, oldest first. */
   readonly #waiting = new Map<string, Waiting>()
   #isSending = false
 
@@ -70,7 +70,7 @@ export class IsrChanges implements IsrPort {
       this.#waiting.set(key, { change, settle })
       if (this.#isSending) return
       this.#isSending = true
-      // At the end of the turn: a fetch of a follower may bring a thousand partitions up to date at once.
+      // Send at the end of the event-loop turn, because one follower fetch may bring a thousand partitions in sync at once.
       this.#options.clock.endOfTurn(() => void this.#sendAll())
     })
   }

@@ -1,5 +1,5 @@
 /**
- * Bounds what a broker keeps for an operator: set-aside files and stray logs. Control plane.
+ * Limits the disk space of the data that a broker keeps for an operator to inspect: set-aside files and stray logs. Control plane.
  *
  * Invariant: nothing is removed that may be the only copy of a record, unless a committed record has deleted its topic. Such data
  * can exceed the bound, and `millrace cluster health` names it.
@@ -13,12 +13,12 @@ import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.
 import { finalizedVersion, VersionLevel } from '../../metadata/features.ts'
 import type { EpochEnd } from '../../replication/follower-state.ts'
 
-/** The bound is the smaller of these two, and 0 while disk space is low. */
+/** The space limit is the smaller of `BYTES_MAX` and `VOLUME_SHARE_MAX` of the volume. It is 0 while disk space is low. */
 const BYTES_MAX = 2 ** 30
 const VOLUME_SHARE_MAX = 0.1
-/** As many as DescribeLogDirs lists of each kind. */
+/** The most files and logs to keep. It equals the number of each kind that DescribeLogDirs lists. */
 export const KEPT_COUNT_MAX = 4096
-/** In-sync replicas that make a copy redundant. One is not enough: its disk may be the damaged one. */
+/** The number of in-sync replicas that make a kept copy redundant. One is not enough, because its disk may be the damaged one. */
 const COPIES_MIN = 2
 
 export interface KeptDataSource {
@@ -30,7 +30,7 @@ export interface KeptDataSource {
   readonly findEpochEnd: (topic: string, partition: number, leaderEpoch: number) => Promise<EpochEnd | null>
 }
 
-/** Removes the strays of deleted topics, and then redundant data, oldest first, until the rest is within the bound. */
+/** Removes the stray logs of deleted topics. Then removes redundant data, oldest first, until the remaining data is within the limit. */
 export async function boundKeptData(source: KeptDataSource): Promise<void> {
   const { logger, logs, deletedTopicIds } = source
   const kept = [...(await logs.listSetAside()), ...(await logs.keptLogs.list())]
@@ -58,10 +58,10 @@ export async function boundKeptData(source: KeptDataSource): Promise<void> {
 }
 
 /**
- * Whether the partition may have lost committed records of a log that ends in `leaderEpoch`. A log that has reached a later epoch
- * was truncated to match by then, and has set aside what it lost.
+ * Whether the partition may have lost committed records of a log that ends in `leaderEpoch`. Earlier losses do not count: a log
+ * that reached a later epoch had already been truncated to match the leader, and had set the lost records aside.
  *
- * @param featureLevel - The level at which the log last was a replica. Level 3 records losses and comparisons alike, and lower levels
+ * @param featureLevel - The feature level when the log was last a replica. Level 3 records losses and comparisons alike, and lower levels
  *   record neither.
  */
 export function mayHaveLostSince(state: PartitionImage, leaderEpoch: number, featureLevel: number): boolean {
@@ -72,7 +72,7 @@ export function mayHaveLostSince(state: PartitionImage, leaderEpoch: number, fea
   return !isSameQuorum || (lossEpoch ?? -1) > leaderEpoch
 }
 
-/** The same for a log that is a replica now. */
+/** Like `mayHaveLostSince`, for a log that is currently a replica. */
 export function mayHaveLost(image: ClusterImage, log: PartitionLog, leaderEpoch: number): boolean {
   const state = image.topicsById.get(log.topicId)?.partitions[log.partition]
   return state === undefined || mayHaveLostSince(state, leaderEpoch, finalizedVersion(image))
@@ -81,7 +81,8 @@ export function mayHaveLost(image: ClusterImage, log: PartitionLog, leaderEpoch:
 async function isRedundantFile(source: KeptDataSource, file: SetAsideRecords): Promise<boolean> {
   const { topic, partition, cause, startOffset, endOffset, isRestored } = file
   if (isRestored || (cause === 'torn' && startOffset === endOffset)) return true
-  // A log that is fetched again may need the space of its old copy before it can reach that copy's end.
+  // Only the set-aside records must be on other replicas, not on this one: a log that is being refetched may need the space of
+  // its old copy before it can catch up.
   const log = topic === null || partition === null ? undefined : source.logs.get(topic, partition)
   if (log === undefined || startOffset === endOffset) return false
   const { topicId } = log
@@ -93,7 +94,10 @@ async function isRedundantLog(source: KeptDataSource, log: KeptLog): Promise<boo
   return !log.hasSetAsideFiles && (await isOnReplicas(source, log))
 }
 
-/** Not every loss has a record, as when a lone candidate was damaged, so the leader must also confirm that it has the last batch. */
+/**
+ * Whether enough in-sync replicas hold all records of this log. The leader must confirm that it has the log's last batch, because
+ * the metadata does not record every loss, for example when the only candidate was damaged.
+ */
 async function isOnReplicas(
   { image, findEpochEnd }: KeptDataSource,
   log: Pick<KeptLog, 'topic' | 'topicId' | 'partition' | 'leaderEpoch' | 'endOffset' | 'featureLevel'>,

@@ -1,4 +1,4 @@
-/** Whether a leader can still vouch for the end of its log. */
+/** Decides whether a leader may have been replaced without knowing it, in which case its log end may be stale. */
 import type { Partition } from '../../replication/partition.ts'
 import type { ReplicaSessions } from '../../replication/replica-sessions.ts'
 
@@ -7,7 +7,10 @@ export interface LeadershipEvidence {
   readonly replicaSessions: Pick<ReplicaSessions, 'isFollowing'>
 }
 
-/** Without a lease from the controller, a leader is certain only while every other replica follows it. */
+/**
+ * Whether another broker may have become the leader. Without a lease from the controller, that is ruled out only while every
+ * other replica still fetches from this one.
+ */
 export function mayBeReplaced(
   { isHeard, replicaSessions }: LeadershipEvidence,
   partition: Partition,

@@ -1,14 +1,15 @@
 /**
  * The partitions this broker serves, kept in step with the cluster image. replica-logs.ts does the disk work.
  *
- * Control plane, but for `lookup` and `topicConfig`, which every produce and fetch calls.
+ * Control plane, except for `lookup` and `topicConfig`, which every produce and fetch calls.
  *
  * Invariants:
  * - `apply` runs for each delta in order and never waits for the disk. The disk work that it returns, and `reopen`, run one at a
  *   time in the same order (metadata-follower.ts), and read the newest image after every `await`.
  * - A partition is served only with a log whose topic id is that of the image: data of a deleted topic never comes
  *   back under a new one of the same name (docs/development/faults.md RP-21).
- * - A log directory dies only because a committed record deleted its topic or took the replica away (docs/development/faults.md ST-5).
+ * - A log directory is removed only because a committed record deleted its topic or took the replica away
+ *   (docs/development/faults.md ST-5).
  */
 import { pushAll } from '../../base/arrays.ts'
 import { FileError } from '../../env/index.ts'
@@ -42,20 +43,20 @@ import { hasSuccessor, isDamaged, isLedWithout, isLossAccepted } from './replica
 import { ReplicationThrottles } from './replication-throttles.ts'
 import { isCopy, mirrorRulesOf } from '../../metadata/mirrored-topics.ts'
 
-/** Logs of a deleted topic that are removed at once; well below the bound of the log manager's queue. */
+/** The most logs of a deleted topic that are removed concurrently. It is well below the limit of the log manager's queue. */
 const REMOVALS_MAX = 1000
-/** Logs of a topic that are opened or created at once. More would delay the syncs of other logs. */
+/** The most logs of a topic that are opened or created concurrently. More would delay the syncs of other logs. */
 const OPENINGS_MAX = 16
 
-/** What replication needs of the rest of the cluster. */
+/** The interfaces through which replication reaches the controller and other brokers. */
 export interface ClusterLinks {
   readonly isr: IsrPort
-  /** `ReplicaFetchers`: fetches for the partitions that follow. */
+  /** The `ReplicaFetchers`, which fetch for the partitions that this broker follows. */
   readonly fetchers: {
     assign(partition: Partition, leaderId: number): void
     remove(partition: Partition): void
   }
-  /** Ms for which a follower may lack something before it is out of sync: `replica.lag.time.max.ms`. */
+  /** How long a follower may lag before it is out of sync, in ms: `replica.lag.time.max.ms`. */
   readonly replicaLagMsMax: number
   /** @internal */
   readonly disconnected?: DisconnectedFollowers | undefined
@@ -64,7 +65,7 @@ export interface ClusterLinks {
 export interface PartitionRegistryOptions {
   readonly nodeId: number
   readonly logs: LogManager
-  /** The broker's own static settings: defaults of topics are among them. */
+  /** The broker's static settings, which include defaults for topics. */
   readonly staticEntries: ConfigEntries
   readonly toLogConfig: (config: TopicConfig) => LogConfig
   /** Called when a partition needs a new leader epoch: see `withSpentEpochs`. */
@@ -80,7 +81,7 @@ export interface PartitionRegistryOptions {
   readonly remote?: () => RemotePort
   /** Called when the committed state of a replica's copy in the bucket has changed. */
   readonly onRemoteLogChanged?: (partition: Partition) => void
-  /** Absent: this broker is alone, and has no replica but its own. */
+  /** Omitted for a standalone broker, which holds the only replica of each partition. */
   readonly cluster?: ClusterLinks
 }
 
@@ -91,16 +92,19 @@ const ALONE: ClusterLinks = {
   replicaLagMsMax: Infinity,
 }
 
-/** How often in a lag time followers are looked at: one that lags is found out after 1.5 of them at the latest. */
+/**
+ * How often followers are checked within `replica.lag.time.max.ms`. A lagging follower is then detected after at most 1.5 times
+ * that setting.
+ */
 const REVIEWS_PER_LAG_TIME = 2
 
-/** A topic as served here: an entry a partition, an error where there is none to serve. */
+/** A topic's state on this broker. For each partition it holds the replica, or the error to return if there is none to serve. */
 interface ServedTopic extends LogFaults {
   readonly name: string
   readonly id: string
   config: TopicConfig
   readonly partitions: (Partition | StopReason)[]
-  /** Removals that wait for the disk, counted by partition. No log is served until they have run. */
+  /** The number of log removals that still wait for the disk, by partition. A partition is not served until its removals have run. */
   readonly removals: Map<number, number>
 }
 
@@ -119,13 +123,13 @@ export class PartitionRegistry {
   readonly #cluster: ClusterLinks
   readonly #logs: ReplicaLogs
   readonly #throttles: ReplicationThrottles
-  /** Of the last delta that was applied. */
+  /** The image of the last delta that was applied. */
   #image: ClusterImage = EMPTY_IMAGE
   #isStopped = false
   readonly #lateWatchers: ((topic: string, index: number) => void)[] = []
   #cancelReview: Cancel = () => undefined
   readonly #topics = new Map<string, ServedTopic>()
-  /** Invariant: the names of `#topics` by their ids, changed in the same turn. */
+  /** The names in `#topics`, by topic ID. Invariant: both maps change in the same event-loop turn. */
   readonly #namesById = new Map<string, string>()
 
   constructor(ports: { readonly clock: Clock; readonly logger: Logger }, options: PartitionRegistryOptions) {
@@ -137,19 +141,19 @@ export class PartitionRegistry {
     if (Number.isFinite(this.#cluster.replicaLagMsMax)) this.#scheduleReview()
   }
 
-  /** The partition as its leader serves it, or why it is not to be had here. */
+  /** Returns the partition if this broker leads it, or else the error for the request. */
   lookup(topic: string, index: number): Partition | StopReason {
     const found = this.lookupReplica(topic, index)
     return typeof found === 'string' || found.isLeader ? found : 'NOT_LEADER_OR_FOLLOWER'
   }
 
-  /** The partition as this broker has it, as leader or as follower, or why it is not to be had here. */
+  /** Returns this broker's replica of the partition, whether leader or follower, or else the error for the request. */
   lookupReplica(topic: string, index: number): Partition | StopReason {
     const found = this.#topics.get(topic)?.partitions[index] ?? 'UNKNOWN_TOPIC_OR_PARTITION'
     return typeof found === 'string' ? found : (found.stopped ?? found)
   }
 
-  /** Partitions that this broker must lead, and whose logs it is still opening or downloading. @internal */
+  /** Counts the topic's partitions that this broker must lead but whose logs it is still opening or downloading. @internal */
   countOpeningLeaders({ name, partitions }: TopicImage): number {
     const served = this.#topics.get(name)?.partitions
     return partitions.filter(({ leader }, index) => {
@@ -160,7 +164,7 @@ export class PartitionRegistry {
     }).length
   }
 
-  /** The high watermark of a log: for its checkpoint, and the bound of retention (docs/development/faults.md R12). */
+  /** Returns a log's high watermark, which is checkpointed and limits how far retention may delete (docs/development/faults.md R12). */
   highWatermarkOf(log: PartitionLog): number {
     const found = this.#topics.get(log.topic)?.partitions[log.partition]
     if (found !== undefined && typeof found !== 'string' && found.log === log) return found.visibleEndOffset
@@ -168,8 +172,8 @@ export class PartitionRegistry {
   }
 
   /**
-   * The name of the topic that is served here under an id. The image would not do: it may name a topic whose name is
-   * served for another one already (docs/development/faults.md RP-21).
+   * Returns the name of the topic that this broker serves under an ID. Do not use the image for this: it may return a name under
+   * which the broker already serves another topic (docs/development/faults.md RP-21).
    */
   findTopicName(topicId: string): string | undefined {
     return this.#namesById.get(topicId)
@@ -180,16 +184,16 @@ export class PartitionRegistry {
     return this.#topics.has(topic)
   }
 
-  /** The settings in force for a topic that is served here; a topic found by `lookup` always is. */
+  /** Returns the effective settings of a topic that this broker serves, such as any topic that `lookup` has just found. */
   topicConfig(topic: string): TopicConfig {
     const served = this.#topics.get(topic)
-    // Not an assertion: a client can delete the topic while another request waits.
+    // Throw an ordinary error, not an assertion failure: a client can delete the topic while another request waits.
     if (served === undefined)
       throw new RangeError(`Cannot get the configs of ${topic}: it is not served here`)
     return served.config
   }
 
-  /** The `max.compaction.lag.ms` that an operator has chosen, without the key store's own default. @internal */
+  /** The `max.compaction.lag.ms` that an operator has configured for a topic, ignoring the key store's built-in default. @internal */
   erasureLagMs(topic: string): number {
     if (topic !== KEYS_TOPIC) return this.topicConfig(topic).maxCompactionLagMs
     const entries = configsOf(this.#image, { type: TOPIC_RESOURCE, name: topic })
@@ -209,7 +213,7 @@ export class PartitionRegistry {
     return this.#topics.get(topic)?.partitions.some(isFailed) === true
   }
 
-  /** Partitions whose log takes appends only in a new leader epoch. */
+  /** The partitions whose logs accept no more appends until they get a new leader epoch. */
   *withSpentEpochs(): IterableIterator<Partition> {
     for (const partition of this.partitions()) if (partition.isEpochSpent) yield partition
   }
@@ -221,13 +225,13 @@ export class PartitionRegistry {
     }
   }
 
-  /** The same, for who looks at all of them again and again. */
+  /** Visits the same partitions as `partitions()` without an iterator, for callers that scan them often. */
   forEach(visit: (partition: Partition) => void): void {
     for (const { partitions } of this.#topics.values())
       for (const partition of partitions) if (typeof partition !== 'string') visit(partition)
   }
 
-  /** Replicas that cannot be served here: their log failed, could not be opened, or is incomplete and has no leader to copy. */
+  /** Replicas that cannot be served here: their log failed, could not be opened, or is incomplete and has no leader to copy from. */
   *offline(): IterableIterator<OfflinePartition> {
     for (const [topic, { partitions, faults }] of this.#topics) {
       for (let index = 0; index < partitions.length; index++) {
@@ -276,7 +280,7 @@ export class PartitionRegistry {
     }
     for (const partition of recopied) this.#options.onRemoteLogChanged?.(partition)
     this.#throttles.update(brokerLayers(delta.after, this.#options.nodeId, this.#options.staticEntries))
-    // A broker that came back may join in-sync sets that it has caught up with.
+    // Review every ISR, because a broker that has returned may now rejoin those that it has caught up with.
     if (delta.changedBrokers.length > 0) this.#reviewAll()
     if (work.length === 0) return null
     return async () => {
@@ -285,8 +289,8 @@ export class PartitionRegistry {
   }
 
   /**
-   * Tries again to open the logs that lacked disk space or a descriptor (docs/development/faults.md ST-8, ST-9), replaces corrupt logs that
-   * the cluster no longer counts on (ST-2), and retries unreadable logs that cannot be replaced (ST-10).
+   * Tries again to open the logs that lacked disk space or a descriptor (docs/development/faults.md ST-8, ST-9), replaces corrupt
+   * logs that the cluster no longer depends on (ST-2), and retries unreadable logs that cannot be replaced (ST-10).
    */
   async reopen(): Promise<void> {
     for (const served of [...this.#topics.values()]) {
@@ -342,7 +346,7 @@ export class PartitionRegistry {
     this.#topics.delete(topic.name)
     this.#namesById.delete(topic.id)
     for (const partition of served.partitions) this.#retire(partition, 'UNKNOWN_TOPIC_OR_PARTITION')
-    // Concurrent removals share their checkpoint writes.
+    // Remove the logs in concurrent groups, so that they share their checkpoint writes.
     const remove = (index: number): Promise<void> => this.#logs.removeDeleted(topic, index, served)
     return [() => inGroups([...served.partitions.keys()], REMOVALS_MAX, remove)]
   }
@@ -353,7 +357,7 @@ export class PartitionRegistry {
     partition.stop(reason)
   }
 
-  /** Gives open replicas their new state in this turn. */
+  /** Applies the new partition states to the open replicas synchronously, and returns the disk work for the remaining replicas. */
   #updateReplicas(topic: TopicImage, indexes: readonly number[], before: TopicImage | undefined): DiskWork[] {
     const { nodeId } = this.#options
     const { name, id } = topic
@@ -371,7 +375,7 @@ export class PartitionRegistry {
       served.partitions.push('NOT_LEADER_OR_FOLLOWER')
     const opening: number[] = []
     const moved: number[] = []
-    /** Those among them whose log no leader has matched with its own in the last leader epoch. */
+    /** The moved partitions whose log was not matched against the leader's in the last leader epoch. */
     const unverified = new Set<number>()
     for (const index of indexes) {
       const partition = served.partitions[index]!
@@ -428,7 +432,7 @@ export class PartitionRegistry {
     return topic.partitions[index]!.replicas.includes(this.#options.nodeId) ? topic : null
   }
 
-  /** A group takes its roles in one turn, so that it shares fetch requests. */
+  /** Opens logs in groups. Each group takes its roles in one event-loop turn, so that its partitions share fetch requests. */
   async #openReplicas(served: ServedTopic, indexes: readonly number[]): Promise<void> {
     for (let start = 0; start < indexes.length; start += OPENINGS_MAX) {
       const group = indexes.slice(start, start + OPENINGS_MAX)
@@ -441,7 +445,7 @@ export class PartitionRegistry {
     const topic = this.#assigned(served, index)
     if (topic === null) served.faults.delete(index)
     else if (log === 'failed' || (log !== 'unchanged' && log.failure !== null)) {
-      // A log can fail while it waits for its group.
+      // The log may have failed while the other logs of its group were being opened.
       if (log !== 'failed') served.faults.set(index, log.failure!)
       served.partitions[index] = 'KAFKA_STORAGE_ERROR'
       this.#options.onReplicaFailed?.()
@@ -481,8 +485,9 @@ export class PartitionRegistry {
   }
 
   /**
-   * Stops a partition in which a read found corruption, once its log may be replaced. A leader can add the replica to the ISR by
-   * what it reported in the same leader epoch, so that epoch must be over, and it must not follow the next (docs/development/faults.md RP-10).
+   * Stops a partition in which a read found corruption, once its log may be replaced. The leader epoch in which the replica last
+   * fetched must have ended, because that leader could add it to the ISR based on its earlier fetches. The replica must not
+   * follow in the next epoch (docs/development/faults.md RP-10).
    */
   #retireIfReplaceable(partition: Partition, state: PartitionImage): boolean {
     if (!isDamaged(partition) || state.leaderEpoch <= partition.followedEpoch) return false
@@ -491,7 +496,7 @@ export class PartitionRegistry {
     return true
   }
 
-  /** A read found corruption: other replicas take over, if there are any. */
+  /** Handles corruption that a read has found. Other replicas take over, if there are any. */
   #damaged(topicId: string, topic: string, index: number): void {
     const { nodeId, onReplicaFailed } = this.#options
     const found = this.#topics.get(topic)?.partitions[index]
@@ -561,7 +566,7 @@ export class PartitionRegistry {
     for (const partition of this.partitions()) partition.reviewIsr()
   }
 
-  /** The topics served here whose settings a change touches. */
+  /** The topics on this broker whose settings a metadata change affects. */
   *#reconfigured(delta: ImageDelta): IterableIterator<[name: string, served: ServedTopic]> {
     const touchesAll =
       finalizedVersion(delta.before) !== finalizedVersion(delta.after) ||
@@ -584,7 +589,7 @@ export class PartitionRegistry {
     const config = resolveTopicConfig(
       topicLayers(topic, image, this.#options.nodeId, this.#options.staticEntries),
     )
-    // A copy follows its source's log start offset instead.
+    // Disable retention for a mirrored copy, which follows its source's log start offset instead.
     const mirror = image.mirrors.get(image.topicsByName.get(topic)?.id ?? '')
     return isCopy(mirror) ? { ...config, retentionMs: -1, retentionBytes: -1 } : config
   }
@@ -599,7 +604,7 @@ async function inGroups(
     await Promise.all(indexes.slice(start, start + count).map(task))
 }
 
-/** The partitions that are new or differ, by topic. */
+/** The partitions that a delta creates or changes, by topic. */
 function replicasIn({ createdTopics, changedTopics }: ImageDelta): [TopicImage, readonly number[]][] {
   return [
     ...createdTopics.map((topic): [TopicImage, number[]] => [topic, [...topic.partitions.keys()]]),

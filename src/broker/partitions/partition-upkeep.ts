@@ -29,7 +29,7 @@ const LOOK_MS = 5000
 /** The backoff after the controller rejects a call, because its disk is full or the quorum has no leader. */
 const PAUSE = { initialMs: 100, maxMs: LOOK_MS }
 
-/** Partitions in one request to the controller: its batch is bounded. The rest comes with the next look. */
+/** The most partitions in one request to the controller, whose batches are limited in size. Further partitions wait for a later request. */
 const ASKED_COUNT_MAX = 1000
 
 const NOTHING = { partitions: [], logEnds: [], disputes: [], commitPoints: [] }
@@ -90,7 +90,7 @@ export class PartitionUpkeep {
     })
   }
 
-  /** Begins to look. Once. */
+  /** Starts the periodic maintenance rounds. Call it once. */
   start(): void {
     if (this.#isStopped) return
     this.#cancel = this.#ports.clock.after(LOOK_MS, () => {
@@ -110,12 +110,15 @@ export class PartitionUpkeep {
     this.#report.stop()
   }
 
-  /** A partition takes no appends until it has a new leader epoch: asks for one now. */
+  /** Requests a new leader epoch at once for the partitions that accept no appends until they have one. */
   epochSpent(): void {
     this.#renewal.now()
   }
 
-  /** Reports failed replicas and log ends at the end of this turn, once for all partitions that it changes. */
+  /**
+   * Reports failed replicas and log ends at the end of this event-loop turn, so that all partitions that change in the turn share
+   * one report.
+   */
   reportSoon(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true

@@ -2,10 +2,12 @@
  * Finds out which live brokers this one can reach. The heartbeat carries the result to the controller, which moves leaderships that
  * cannot commit (controller/unreachable-leaders.ts). Control plane.
  *
- * Nothing is probed until a leader stops responding to fetches, or the controller asks because another broker has found one.
+ * Probing starts only when a leader stops responding to fetches, or when the controller requests it because another broker has
+ * found such a leader.
  *
  * Invariants:
- * - A verdict changes only after several probes in a row. They are counted, not timed, so a pause of this process accuses no broker.
+ * - A broker is marked reachable or unreachable only after several consecutive probes. Probes are counted, not timed, so a pause
+ *   of this process marks no broker unreachable.
  * - Probing continues while any broker is unreachable, also after it has lost its leaderships.
  */
 import type { Reach } from '../../controller/unreachable-leaders.ts'
@@ -14,15 +16,18 @@ import { liveBrokers } from '../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 
-/** Probes in a row that change a verdict. They take a session timeout, so a broker that is down is fenced first. */
+/**
+ * The number of consecutive probes with the same result after which a broker is marked reachable or unreachable. They span a
+ * session timeout, so a broker that is down is fenced first.
+ */
 const STREAK = 3
-/** Twice the wait of an idle fetch, so that a working leader responds in every interval. */
+/** The shortest probe interval: twice the wait of an idle fetch, so that a working leader responds in every interval. */
 const INTERVAL_MS_MIN = 1000
 
 export interface ReachabilityProbesOptions {
   readonly nodeId: number
   readonly sessionMs: number
-  /** Resolves within the interval, with whether the broker has responded. */
+  /** Probes a broker. Resolves within the probe interval, to whether the broker responded. */
   readonly probe: (brokerId: number) => Promise<boolean>
   readonly image: () => ClusterImage
   /** Whether a leader has sent no fetch response since the last call. */
@@ -35,7 +40,7 @@ export interface ReachabilityProbesOptions {
 
 interface Link {
   isUnreachable: boolean
-  /** The probes in a row that contradict `isUnreachable`. */
+  /** The number of consecutive probes that contradict `isUnreachable`. */
   contraryCount: number
 }
 
@@ -47,7 +52,7 @@ export class ReachabilityProbes {
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #options: ReachabilityProbesOptions
   readonly #intervalMs: number
-  /** By broker ID, from the end of its first probe. */
+  /** The probe state by broker ID. A broker gets an entry when its first probe ends. */
   readonly #links = new Map<number, Link>()
   #cancel: Cancel = () => undefined
   #isStopped = false
@@ -58,7 +63,10 @@ export class ReachabilityProbes {
     this.#intervalMs = probeIntervalMs(options.sessionMs)
   }
 
-  /** A broker whose latest probes disagree with its verdict stays unreachable, or is in neither list. */
+  /**
+   * The reachable and the unreachable brokers. A broker whose latest probe failed, but that is not yet marked unreachable, is in
+   * neither list.
+   */
   get reach(): Reach {
     const idsOf = (holds: (link: Link) => boolean): number[] =>
       [...this.#links].flatMap(([id, link]) => (holds(link) ? [id] : []))
@@ -89,7 +97,7 @@ export class ReachabilityProbes {
     for (const id of this.#links.keys()) if (!ids.includes(id)) this.#links.delete(id)
     const isNeeded =
       hasUnresponsiveLeader() || isRequested() || this.reach.reachableIds.length < this.#links.size
-    // Brokers of the first release would reject the probe's connection.
+    // Do not probe below this feature level, because brokers of the first release would reject the probe's connection.
     if (!isNeeded || !isVersionFinalized(image, VersionLevel.LOG_COMPARISON)) this.#links.clear()
     else for (const id of ids) void probe(id).then((hasResponded) => this.#record(id, hasResponded))
   }

@@ -1,14 +1,15 @@
 /**
- * Sends an idle reader to look for another leader. A leader that is cut off from its peers gets no more records, and without a
- * hint its readers would wait for some until their metadata expires.
+ * Replacement hints make an idle consumer look for another leader. A leader that is cut off from its peers gets no more records,
+ * and without a hint its readers would wait until their metadata expires.
  *
  * A leader cannot distinguish its own isolation from a lost quorum, in which it is still the leader. So it
  * serves every committed record, acknowledgement and follower as usual. Only a fetch that has waited and
  * found nothing gets a hint, and only now and then, so that a reader that finds the same leader again does
  * not spin.
  *
- * The hint is NOT_LEADER_OR_FOLLOWER. Java and librdkafka then request metadata from this same broker, and stay. So every second
- * hint of their fetches is a redirect: it names another replica to read from (KIP-392), which responds with the leader that it knows.
+ * The hint is NOT_LEADER_OR_FOLLOWER. Java and librdkafka then request metadata from this same broker, and stay with it. So every
+ * second hint for these clients is a redirect: it names another replica to read from (KIP-392), which responds with the leader
+ * that it knows.
  *
  * No other client gets a redirect. Kafka only redirects to a replica that serves the fetch, whereas this replica rejects it or is
  * down. Java and librdkafka then return to the leader. franz-go and kafka-python stay with the replica until their preference
@@ -31,7 +32,7 @@ export interface ReplacementHints {
   readonly mayRedirect: boolean
 }
 
-/** By client connection. The time is on the monotonic clock. */
+/** The last hint on each client connection. `atMs` is on the monotonic clock. */
 const lastHints = new WeakMap<RequestContext['channel'], { readonly atMs: number; readonly index: number }>()
 
 /** The hints for a fetch that has waited and found nothing; null if it gets none. */
@@ -58,8 +59,9 @@ export function takeReplacementHints(
 }
 
 /**
- * The replica that this hint names, or null if the hint is the error. Only in-sync replicas that have stopped following take turns:
- * the leader can commit nothing without them, so a reader misses nothing while it tries one that is down.
+ * Returns the replica to redirect the consumer to, or null if this hint is NOT_LEADER_OR_FOLLOWER. Redirects rotate among the
+ * in-sync replicas that have stopped fetching. The leader can commit nothing without them, so the consumer misses nothing while
+ * it tries one that is down.
  */
 export function findHintedReplica(
   { config, replicaSessions }: HintServices,

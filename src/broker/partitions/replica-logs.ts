@@ -29,7 +29,7 @@ export class ReplicaLogs {
   readonly #options: ReplicaLogsOptions
   readonly #image: () => ClusterImage
 
-  /** @param image - The newest one. */
+  /** @param image - Returns the newest metadata image. */
   constructor(logger: Logger, options: ReplicaLogsOptions, image: () => ClusterImage) {
     this.#image = image
     this.#logger = logger
@@ -40,7 +40,7 @@ export class ReplicaLogs {
   async open(topic: TopicImage, index: number, config: LogConfig): Promise<PartitionLog> {
     const { logs } = this.#options
     const isGone = logs.quarantined.get(logDirectoryName(topic.name, index))?.code === 'LOG_GONE'
-    // There is no other replica to copy from, so the log starts empty.
+    // If the only replica's log is gone, there is nothing to copy from, so start with an empty log.
     if (isGone && topic.partitions[index]!.replicas.length === 1) await logs.setAside(topic.name, index)
     if (this.#acceptsMissingStart(topic.name, index)) {
       this.#logger.warn(
@@ -56,15 +56,15 @@ export class ReplicaLogs {
     await this.#quarantineOtherTopic(topic, index)
     await this.#resolveSuspectEpoch(topic, index)
     const log = await createLog(logs, topic, index, config)
-    // A log that failed stays so until the next start recovers it (docs/development/faults.md D4).
+    // A failed log remains failed until the next start recovers it (docs/development/faults.md D4).
     if (log.failure !== null) throw log.failure
     log.updateConfig(config)
     return log
   }
 
   /**
-   * A log with another topic ID may be this topic's, with a damaged `partition.metadata`. While an election may rely on the replica,
-   * an empty log must not take its place.
+   * Quarantines a log that has another topic's ID, if an election may rely on this replica. The log may really belong to this
+   * topic and have a damaged `partition.metadata`, so an empty log must not silently replace it.
    */
   async #quarantineOtherTopic(topic: TopicImage, index: number): Promise<void> {
     const { logs, nodeId } = this.#options
@@ -77,8 +77,9 @@ export class ReplicaLogs {
   }
 
   /**
-   * Repairs an epoch that the partition has never had. Any other wrong epoch could make an uncommitted batch pass for the leader's,
-   * so the batch is set aside and fetched again, unless an election may rely on this replica.
+   * Handles a last batch whose leader epoch looks corrupt. An epoch that the partition has never reached is repaired. Any other
+   * wrong epoch could make an uncommitted batch look like the leader's, so the batch is set aside and fetched again, unless an
+   * election may rely on this replica.
    */
   async #resolveSuspectEpoch(topic: TopicImage, index: number): Promise<void> {
     const { logs, nodeId } = this.#options
@@ -110,14 +111,15 @@ export class ReplicaLogs {
       { event: 'partition.epoch_suspect', ...fields },
     )
     await log.truncateTo(offset, { preserve: true }).catch((error: unknown) => {
-      // Without space for the copy, the batch stays.
+      // If there is no disk space to set the batch aside, leave it in the log.
       if (!(error instanceof LogError) || error.code !== 'LOG_NO_SPACE') throw error
     })
   }
 
   /**
-   * Whether a log that lacks its oldest segments is served without an operator. Where logs are not compared, no election can accept
-   * that loss, so the last replica that could lead does. A sole replica also does when retention may be the cause.
+   * Whether to serve a log that lacks its oldest segments without waiting for an operator. Below the feature level of log
+   * comparison, no election can accept that loss, so the last electable replica accepts it. From that level on, only a sole
+   * replica does, and only if retention may have deleted the segments.
    */
   #acceptsMissingStart(topic: string, index: number): boolean {
     const { logs, nodeId } = this.#options
@@ -136,14 +138,14 @@ export class ReplicaLogs {
     if (logs.get(topic.name, index)?.topicId === topic.id) {
       await this.contained(topic.name, index, served, () => logs.remove(topic.name, index))
     } else if (logs.quarantined.has(logDirectoryName(topic.name, index))) {
-      // The owner of the data is uncertain, so it is kept under another name.
+      // A quarantined log may belong to another topic, so set it aside instead of deleting it.
       await this.contained(topic.name, index, served, () => logs.setAside(topic.name, index))
     }
   }
 
   /**
    * Removes the log of a replica that a committed record has reassigned, or sets it aside if it may hold records that the partition
-   * has lost. No failure makes that partition offline.
+   * has lost. A failure here does not make the partition offline.
    *
    * @param before - The partition's last state with this replica.
    * @param isVerified - Whether the leader of that state has accepted the log as a prefix of its own.
@@ -187,7 +189,10 @@ export class ReplicaLogs {
     )
   }
 
-  /** After an unclean election, replaces a quarantined log with its valid prefix, or else with an empty log. The rest is set aside. */
+  /**
+   * After an unclean election, replaces a quarantined log with its valid prefix, or else with an empty log. The remaining data is
+   * set aside.
+   */
   async salvage(topic: string, partition: number): Promise<void> {
     const { logs } = this.#options
     const isQuarantined = (): boolean => logs.quarantined.has(logDirectoryName(topic, partition))
@@ -205,10 +210,10 @@ export class ReplicaLogs {
   }
 
   /**
-   * Sets a damaged log aside, so that a new one is fetched from the leader. Only once no image counts on this replica: whatever
-   * is left in the old one is in the logs of others then, and its files are kept all the same.
+   * Sets a damaged log aside, so that a new copy is fetched from the leader. It does so only once no election can rely on this
+   * replica. Other replicas then have all its records, but its files are kept anyway.
    *
-   * @returns Whether the name of the log is free.
+   * @returns Whether the log was set aside, so that a new one can be created.
    */
   async replaceDamaged(
     topic: TopicImage,
@@ -251,7 +256,7 @@ export class ReplicaLogs {
     return isFree === true
   }
 
-  /** Runs `task` for one partition; a failure is that partition's alone. */
+  /** Runs `task` for one partition. A failure is recorded for that partition and is not thrown. */
   async contained<T>(
     topic: string,
     partition: number,

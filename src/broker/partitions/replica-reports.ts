@@ -1,4 +1,7 @@
-/** What a broker must tell the controller about its replicas: which have failed or contradict their leader, and where logs without a leader end. Control plane. */
+/**
+ * Collects a broker's reports to the controller: the replicas that have failed or contradict their leader, and the log ends of
+ * leaderless partitions. Control plane.
+ */
 import { REPORTED_EPOCHS_MAX } from '../../controller/log-comparison.ts'
 import { logDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
@@ -31,7 +34,7 @@ export interface ReplicaSource {
   readonly logs: Pick<LogManager, 'quarantined' | 'cleanBrokerEpoch'>
 }
 
-/** These scans are periodic and rarely match, so they allocate nothing for the other partitions. */
+/** Returns the matching partitions. The scan is periodic and rarely matches, so it allocates nothing for the other partitions. */
 function select(
   partitions: ReplicaSource['partitions'],
   isWanted: (each: Partition) => boolean,
@@ -43,7 +46,7 @@ function select(
   return found
 }
 
-/** Replicas that cannot be used while the image counts on them. */
+/** Lists the replicas that are unusable although the metadata still relies on them. */
 export function* failedReplicas({
   nodeId,
   image,
@@ -57,7 +60,7 @@ export function* failedReplicas({
     const { leaderEpoch } = state
     if (isIncomplete && isCountedOn(state, nodeId))
       yield { topicId, partitionId, leaderEpoch, hasLog: true, isIncomplete }
-    // Without a successor, the readable part is still served.
+    // Report a damaged replica only if another can take over. Otherwise its readable part is still served.
     else if (isDamaged(partition) && hasSuccessor(image, state, nodeId)) {
       if (isCandidate(image, state, nodeId) || leaderEpoch <= partition.followedEpoch)
         yield { topicId, partitionId, leaderEpoch, hasLog: false, isIncomplete }
@@ -67,7 +70,7 @@ export function* failedReplicas({
     const topic = image.topicsByName.get(name)
     const state = topic?.partitions[partitionId]
     if (topic === undefined || state === undefined) continue
-    // Any other cause, such as a full disk, leaves the log as it was.
+    // Only a quarantined log counts as corrupt. Other failures, such as a full disk, leave the log intact.
     const isCorrupt = logs.quarantined.has(logDirectoryName(name, partitionId))
     if (isCorrupt && isLossAccepted(image, state, nodeId, partitions.topicConfig(name))) continue
     if (isCorrupt ? isCandidate(image, state, nodeId) : isCountedOn(state, nodeId)) {
@@ -77,13 +80,16 @@ export function* failedReplicas({
   }
 }
 
-/** Followers that refuse to drop committed records. */
+/** Lists the followers that refuse to truncate committed records to match their leader. */
 export function* findDisputes({ partitions }: ReplicaSource): IterableIterator<Dispute> {
   for (const { topicId, index, leaderEpoch } of select(partitions, ({ isDisputing }) => isDisputing))
     yield { topicId, partitionId: index, leaderEpoch }
 }
 
-/** The commit points that are due. Their leaders commit nothing until the controller has decided, so the caller must send them. */
+/**
+ * Takes the commit points that are due to be recorded. The caller must send them, because their leaders commit nothing until the
+ * controller has decided.
+ */
 export function* takeCommitPoints({ image, partitions }: ReplicaSource): IterableIterator<ReportedPoint> {
   if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return
   for (const { topicId, index, commitPoints } of select(partitions, (each) => each.commitPoints.isDue)) {
@@ -98,7 +104,10 @@ export function awaitsCommitPoints(image: ClusterImage, partitions: ReplicaSourc
   return select(partitions, ({ commitPoints }) => commitPoints.isAwaited).length > 0
 }
 
-/** The ends of the logs whose partitions have no leader. `isPartial`: some logs are still changing, and are left out. */
+/**
+ * Finds the log ends of the partitions that have no leader. `isPartial` is true if some logs were left out because they are still
+ * changing.
+ */
 export function findLogEnds({ image, partitions, logs }: ReplicaSource): {
   readonly ends: LogEnd[]
   readonly isPartial: boolean

@@ -22,19 +22,19 @@ export function isLedWithout(image: ClusterImage, partition: PartitionImage, bro
   return partition.leader !== null && !isCandidate(image, partition, brokerId)
 }
 
-/** Whether the replica of a broker may be elected without a look at its log. */
+/** Whether a broker's replica is in the ISR or the ELR, and so may be elected without checking its log. */
 export function isCountedOn({ isr, eligibleLeaderReplicas }: PartitionImage, brokerId: number): boolean {
   return isr.includes(brokerId) || eligibleLeaderReplicas.includes(brokerId)
 }
 
-/** Whether an election may rely on the replica, also by comparing its log with others. */
+/** Whether an election may rely on the replica, including an election that compares the replicas' logs. */
 export function isCandidate(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
   return comparesLogs(image) ? candidatesOf(partition).includes(brokerId) : isCountedOn(partition, brokerId)
 }
 
 /**
- * Whether the replica is to lead with whatever it can read. A log that cannot be opened reports nothing, so only an unclean
- * election chooses it. Where those are automatic, it first yields to any other available replica.
+ * Whether this replica must lead with whatever records it can read. A log that cannot be opened reports no log end, so only an
+ * unclean election chooses it. If unclean elections are automatic, it first yields to any other available replica.
  */
 export function isLossAccepted(
   image: ClusterImage,
@@ -48,7 +48,7 @@ export function isLossAccepted(
   )
 }
 
-/** A read has found corruption; the rest of the log is still served. */
+/** Whether a read has found corruption in a replica whose remaining records are still served. */
 export function isDamaged({ stopped, log }: Partition): boolean {
   return stopped === null && log.damage !== null
 }

@@ -2,10 +2,10 @@
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 
 /**
- * Null if all of the broker's replicas are in the ISR; otherwise one sentence.
+ * Describes the broker's replicas that are outside the ISR in one sentence, or returns null if there are none.
  *
- * Two kinds of replica do not count. One without a leader waits for another broker, which a rollout may be holding back
- * until this one has caught up. One that a reassignment is adding never was in the ISR, and may take hours.
+ * Two kinds of replica are ignored. A leaderless replica waits for another broker, which a rolling restart may be holding back
+ * until this broker has caught up. A replica that a reassignment is adding was never in the ISR, and may take hours.
  */
 export function describeReplicasBehind(image: ClusterImage, nodeId: number): string | null {
   let first: string | null = null

@@ -1,6 +1,6 @@
 /**
- * What replication needs of this broker's place in the cluster: fetchers for what it follows, sessions of those that follow
- * it, and the way to the controller for changes of in-sync sets.
+ * Connects replication to the cluster: the fetchers for the partitions that this broker follows, the fetch sessions of its
+ * followers, and the ISR change requests to the controller.
  */
 import type { Env } from '../../env/index.ts'
 import { liveBrokers } from '../../metadata/cluster-image.ts'
@@ -22,7 +22,7 @@ import { IsrChanges } from './isr-changes.ts'
 import type { ClusterLinks, PartitionRegistry } from './partition-registry.ts'
 import { ReachabilityProbes } from './reachability-probes.ts'
 
-/** Partitions in all fetch sessions of consumers: some 200 bytes each. */
+/** The most partitions in all consumer fetch sessions together. Each takes about 200 bytes. */
 const SESSION_PARTITIONS_MAX = 100_000
 
 export interface ReplicationLinksOptions {
@@ -31,7 +31,7 @@ export interface ReplicationLinksOptions {
   readonly partitions: () => PartitionRegistry
   readonly brokerEpoch: () => number
   readonly controller: ControllerGateway
-  /** Null for a broker that is alone. */
+  /** Null for a standalone broker. */
   readonly peers: Peers | null
   readonly probe: (brokerId: number) => Promise<boolean>
   readonly membership: Pick<Membership, 'shouldProbe' | 'beatNow'>
@@ -110,9 +110,9 @@ export class ReplicationLinks implements ClusterLinks {
   }
 
   /**
-   * One sentence for each leader that this broker cannot replicate from. Only replicas outside the ISR count: when a
-   * leader dies, its followers stay in the ISR and must not all become unready with it. A replica that is catching up
-   * has no failure.
+   * Explains why the broker is not ready, with one sentence for each leader that this broker cannot replicate from. Only replicas
+   * outside the ISR count: when a leader dies, its followers stay in the ISR and must not all become unready with it. A replica
+   * that is catching up has no failure.
    */
   unreadiness(): string[] {
     const byLeader = new Map<number, { readonly first: Partition; readonly reason: string; count: number }>()
@@ -134,7 +134,10 @@ export class ReplicationLinks implements ClusterLinks {
     this.replicaSessions.close()
   }
 
-  /** The review of all partitions is too rare for the shorter lag time of a disconnected follower. */
+  /**
+   * Reviews each ISR that contains a disconnected follower. Such a follower has a shorter lag limit, for which the periodic
+   * review of all partitions is too infrequent.
+   */
   #reviewDisconnected({ image, partitions }: ReplicationLinksOptions): void {
     const ids = liveBrokers(image()).flatMap(({ id }) =>
       id !== this.#nodeId && this.disconnected.has(id) ? [id] : [],

@@ -33,7 +33,7 @@ export class ReplicationThrottles {
     this.#follower = new RateLimiter(clock, Infinity)
   }
 
-  /** Call before the partitions of a new image are attached. */
+  /** Updates the balancer's incoming copies and its rate from a new image. Call it before that image's partitions are attached. */
   followBalancer(image: ClusterImage, staticEntries: ConfigEntries): void {
     const run = image.balanceRun
     if (run !== this.#run) {
@@ -50,7 +50,7 @@ export class ReplicationThrottles {
 
   attach(partition: Partition, config: TopicConfig, state: PartitionImage | undefined, minIsr: number): void {
     const { index } = partition
-    // A partition below its minimum ISR rejects writes until the copy is complete.
+    // Do not throttle the copy of a partition that is below its minimum ISR, because it rejects writes until the copy is complete.
     const isThrottled =
       this.#incoming.has(`${partition.topicId}:${index}`) &&
       state?.addingReplicas.includes(this.#nodeId) === true &&
@@ -64,7 +64,10 @@ export class ReplicationThrottles {
       : null
   }
 
-  /** Call after every metadata change: a waiting replica may have a new rate, or have left the list or joined the ISR. */
+  /**
+   * Applies the current rates and wakes the throttled replicas. Call it after every metadata change: a waiting replica may have a
+   * new rate, have left the throttle list, or have joined the ISR.
+   */
   update(brokerLayers: readonly ConfigLayer[]): void {
     const rates = resolveConfigs(throttleRateShape, brokerLayers)
     applyRate(this.#leader, rates.leaderThrottledRate)

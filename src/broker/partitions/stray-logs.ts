@@ -1,7 +1,7 @@
 /**
- * Logs in the data directory that belong to no partition of this broker. They are removed only if a committed record has deleted
- * their topic. The others are set aside and reported: a replica that was moved while the broker was down, or a topic that the
- * metadata does not know (docs/development/faults.md ST-5).
+ * Handles stray logs: logs in the data directory that belong to no partition of this broker. They are removed only if a committed
+ * record has deleted their topic. Any other stray log is set aside and reported. It belongs to a replica that was moved while the
+ * broker was down, or to a topic that the metadata does not know (docs/development/faults.md ST-5).
  */
 import type { Logger } from '../../env/index.ts'
 import { isResourceExhausted } from '../../log/fs/atomic-file.ts'
@@ -13,7 +13,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { finalizedVersion } from '../../metadata/features.ts'
 
-/** Concurrent removals share their checkpoint writes. Well below the bound of the log manager's queue. */
+/** The most logs that are removed concurrently, sharing their checkpoint writes. It is well below the limit of the log manager's queue. */
 const REMOVALS_MAX = 1000
 
 /** Removes the logs of topics that were deleted while the broker was down. Called once, before any replica is served. */
@@ -29,7 +29,7 @@ export async function removeDeletedLogs(
       event: 'partition.deleted_log_removed',
       ...fields,
     })
-    // On a full disk only the checkpoints stay behind, and the files are removed all the same.
+    // Ignore a full disk: the log's files are still removed, and only its checkpoint entries remain.
     await logs.remove(topic, partition, 0).catch((error: unknown) => {
       if (!isResourceExhausted(error)) throw error
     })
@@ -74,8 +74,8 @@ export async function setStraysAside(
 }
 
 /**
- * The log of a partition, made if it is not there. One of a topic that had the name before goes aside: it may not have been opened
- * when that was deleted, and so not removed.
+ * Returns a partition's log, and creates it if necessary. A log left by an earlier topic of the same name is set aside first.
+ * Such a log remains if it was not open when its topic was deleted.
  *
  * @throws {LogError | FileError} As `LogManager.create`.
  */

@@ -1,12 +1,12 @@
 /**
- * The checks that a topic can require of an append: an expected offset, key conditions, a fencing token, unique IDs, names of jobs and
- * the partitions of keys. Produce knows only this class, and calls it in this order:
+ * The checks that a topic can require of an append: an expected offset, key conditions, a fencing token, unique IDs, job names,
+ * and each key's partition. Produce knows only this class, and calls it in this order:
  *
  *   findMissing ─► prepare ─► findFailure ─► the append, then appended
  *                                  └───────► confirm, if the failure is a conflict
  *
- * Invariant (docs/development/faults.md K6): everything from `findFailure` on happens in one turn of the event loop, so one expected
- * offset has one winner. Data plane.
+ * Invariant (docs/development/faults.md K6): everything from `findFailure` on happens in one turn of the event loop, so only one
+ * of several appends with the same expected offset succeeds. Data plane.
  */
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -45,9 +45,9 @@ export const NOT_DEDUPLICATED =
 export type PartitionData = RequestOf<'Produce'>['topicData'][number]['partitionData'][number]
 type ValidRecords = Extract<RecordsResult, { kind: 'valid' }>
 
-/** What `prepare` has learned for `findFailure`. */
+/** The results that `prepare` passes to `findFailure`. */
 export interface Preparation {
-  /** The key store has described the lock since the batch arrived. */
+  /** Whether the key store has reported the state of the fencing lock since the batch arrived. */
   readonly isLockKnown: boolean
 }
 
@@ -70,7 +70,10 @@ export class AppendChecks {
     this.keyPlacement = new KeyPlacement(parts)
   }
 
-  /** A topic ignores the headers unless it opts in, so a producer names the checks that it relies on. @returns An error message, or null. */
+  /**
+   * Checks that the topic performs every check that the producer requires, because a topic ignores the headers unless it has
+   * opted in. @returns An error message, or null.
+   */
   findMissing({ requiredChecks }: PartitionData, config: TopicConfig): string | null {
     const missing = requiredChecks & ~checksOf(config)
     if (
@@ -95,7 +98,8 @@ export class AppendChecks {
   }
 
   /**
-   * Waits for the names of jobs, for earlier IDs, for earlier keys and for the key store, as far as the batch needs them, and then calls `next`.
+   * Loads the data that the batch's checks need (job names, earlier record IDs, earlier keys, or the key store's lock), and then
+   * calls `next`.
    *
    * @returns Undefined if `next` has been called already.
    */
@@ -178,7 +182,8 @@ export class AppendChecks {
     const isAtEnd = expectedOffset === NO_CONDITION || expectedOffset === logEndOffset
     const conflicts = keys === null ? null : keyConditions.findConflicts(partition, keys)
     if (verdict === 'holder' && isAtEnd && conflicts === null && !hasStaleCount) return null
-    // The log appends neither a retry of a success nor a batch out of sequence, and its result for those comes first.
+    // Leave a duplicate or out-of-sequence batch to the log. The log does not append it, and its result takes precedence over a
+    // failed condition.
     if (partition.log.producers().check(header).kind !== 'new') return null
     if (verdict === 'holder' && isAtEnd)
       return conflicts === null ? staleCount(header, logEndOffset) : keyConflict(conflicts, logEndOffset)
@@ -195,19 +200,25 @@ export class AppendChecks {
     return { error: 'NOT_ENOUGH_REPLICAS', message }
   }
 
-  /** @returns Null if the conflict is final; otherwise the retriable error to report instead. */
+  /**
+   * Confirms a conflict before it is reported to the producer. @returns Null if the conflict is final; otherwise the retriable
+   * error to report instead.
+   */
   confirm(partition: Partition, failure: ConditionFailure, deadlineMs: number): Promise<ErrorName | null> {
     const confirmed = confirmConflict(this.#parts.clock, partition, deadlineMs)
     if (failure.confirm === undefined) return confirmed
     return failure.confirm().then((isCurrent) => (isCurrent ? confirmed : 'NOT_ENOUGH_REPLICAS'))
   }
 
-  /** The next leader finds the window of an ID by the timestamp, which therefore must not be the producer's. The jobs of a name are ordered by it. */
+  /**
+   * Whether the batch must get the broker's append time instead of the producer's timestamp. The next leader uses the timestamp
+   * to find an ID's deduplication window, and jobs with the same name are ordered by it.
+   */
   needsAppendTime(data: PartitionData, { conditions }: ValidRecords): boolean {
     return conditions?.ids !== undefined || checkedNames(data, conditions?.named) !== undefined
   }
 
-  /** Not for a retry of a batch that the log already has. */
+  /** Records a successful append. Do not call it for a retry of a batch that the log already has. */
   appended(
     partition: Partition,
     { partitionCount }: PartitionData,
@@ -232,7 +243,10 @@ export class AppendChecks {
   }
 }
 
-/** A restore or another client writes its named records unchecked, and each replaces the job that has its name. */
+/**
+ * Returns the named records to check, or undefined if the producer did not request the check. A restore or another client writes
+ * named records unchecked, and each replaces the job with its name.
+ */
 function checkedNames(
   { requiredChecks }: PartitionData,
   named: readonly NamedRecord[] | undefined,

@@ -2,7 +2,7 @@
  * Appends the batches of a connection in the order they were sent, although validation can be asynchronous. A step runs at
  * once, with no promise, unless an earlier step of its connection is pending.
  *
- * Invariant: a step starts after all earlier steps of its connection have ended, and never if a pending one threw.
+ * Invariant: a step starts after all earlier steps of its connection have ended, and never starts if one of the pending steps threw.
  */
 import type { ByteBudget } from '../../rpc/byte-budget.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
@@ -21,7 +21,7 @@ export class AppendOrder {
   readonly #backlogs = new Map<Channel, Backlog>()
   readonly budget: ByteBudget
 
-  /** @param budget - A closed connection stops counting its requests, so its backlog is charged here. */
+  /** @param budget - Is charged for the backlog of a closed connection, which no longer counts its own requests. */
   constructor(budget: ByteBudget) {
     this.budget = budget
   }

@@ -1,4 +1,4 @@
-/** Which append checks a topic has, and how a conflict is reported (docs/applications/conditional-append.md). */
+/** Determines which append checks a topic enables, and builds the errors for conflicts (docs/applications/conditional-append.md). */
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
 import { ReadBarrier } from '../../coordinator/read-barrier.ts'
 import type { Clock } from '../../env/index.ts'
@@ -27,12 +27,12 @@ export interface ConditionFailure {
   readonly message: string
   /** The failure reports the log end offset, and must pass `confirmConflict` first. */
   readonly isConflict?: true
-  /** Whether the state outside the log that a conflict relies on is current. It never rejects. */
+  /** Checks that the state outside the log on which the conflict is based is still current. The promise never rejects. */
   readonly confirm?: () => Promise<boolean>
   readonly recordErrors?: readonly InvalidRecord[]
 }
 
-/** The headers that a topic enforces, as bits. */
+/** The append checks that a topic enforces, as a mask of `CHECKS_*` bits. */
 export function checksOf(config: TopicConfig): number {
   return (
     (config.conditionalAppendEnable ? CHECKS_OFFSET : 0) |
@@ -43,7 +43,10 @@ export function checksOf(config: TopicConfig): number {
   )
 }
 
-/** @param records - By index in the batch. An original is null if it is an earlier record of the batch. */
+/**
+ * @param records - Each duplicate's index in the batch, with the record that it repeats. That is null for an earlier record of
+ * the same batch.
+ */
 export function duplicateFailure(records: readonly (readonly [number, Original | null])[]): ConditionFailure {
   const recordErrors = records.slice(0, RECORD_ERRORS_MAX).map(([batchIndex, original]) => ({
     batchIndex,
@@ -71,10 +74,11 @@ export function keyConflict({ indexes, isCertain }: KeyConflicts, retryOffset: n
 }
 
 /**
- * A conflict is a read of the log end offset. It is final once those records are committed and this broker is known to lead;
- * otherwise the winner might be truncated, or the real leader might have the expected offset. Call in the turn of the check.
+ * Waits until a conflict is certain. A conflict depends on the log end offset, so it is final only once the records below that
+ * offset are committed and this broker is confirmed as the leader. Until then, the conflicting record might be truncated, or the
+ * real leader's log might end at the expected offset. Call it in the same event-loop turn as the check.
  *
- * @returns Null, or the retriable error to report instead.
+ * @returns Null if the conflict is final, or else the retriable error to report instead.
  */
 export async function confirmConflict(
   clock: Clock,
@@ -88,7 +92,7 @@ export async function confirmConflict(
   )
   const { logEndOffset } = log
   let hasFailed = false
-  // Fails if those records are rolled back, after which other records could take their offsets.
+  // Fail if the records below the log end are rolled back, because other records could then take their offsets.
   partition.whenAcked(logEndOffset, -1, deadlineMs, (failure) => {
     hasFailed = failure !== null
     if (hasFailed) barrier.close('NOT_COORDINATOR')

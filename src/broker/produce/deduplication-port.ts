@@ -1,4 +1,4 @@
-/** What `AppendChecks` calls for a topic with `deduplication.window.ms`. */
+/** The interface that `AppendChecks` calls for a topic with `deduplication.window.ms`. */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
 import type { BatchIds } from '../../records/record-ids.ts'
@@ -16,12 +16,15 @@ export interface IdentifiedBatch {
 }
 
 export interface DeduplicationPort {
-  /** Waits briefly for a new leader to read the IDs in its log, and for those that the batch may repeat. @returns Null if there is nothing to wait for. */
+  /**
+   * Waits briefly until a new leader has read the record IDs in its log, and until the IDs that this batch may repeat are loaded.
+   * @returns Null if there is nothing to wait for.
+   */
   prepare(partition: Partition, ids?: BatchIds): Promise<void> | null
-  /** Call in the turn of the append, before it. */
+  /** Checks the batch for duplicate IDs. Call it just before the append, in the same event-loop turn. */
   findFailure(partition: Partition, batch: IdentifiedBatch): ConditionFailure | null
-  /** Call in the turn of the append of each batch, with or without IDs. */
+  /** Records an appended batch. Call it for every batch, with or without IDs, in the same event-loop turn as the append. */
   appended(partition: Partition, ids: BatchIds | undefined, baseOffset: number, timestamp: number): void
-  /** The topics whose memory for IDs is full or nearly so. */
+  /** Returns health notes for the topics whose memory for IDs is full or nearly full. */
   describe(nodeId: number): AppendNote[]
 }

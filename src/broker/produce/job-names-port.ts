@@ -1,14 +1,14 @@
-/** What `AppendChecks` calls for a topic that lists queues in `retention.share.groups`. */
+/** The interface that `AppendChecks` calls for a topic that lists queues in `retention.share.groups`. */
 import type { NamedRecord } from '../../records/job-names.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { ConditionFailure } from './conditional-append.ts'
 
 export interface JobNamesPort {
-  /** Waits briefly for the names of the partition's unfinished jobs. @returns Null if there is nothing to wait for. */
+  /** Waits briefly until the names of the partition's unfinished jobs are loaded. @returns Null if there is nothing to wait for. */
   prepare(partition: Partition, records: readonly NamedRecord[]): Promise<void> | null
-  /** Call in the turn of the append, before it. */
+  /** Checks the records' job names for conflicts. Call it just before the append, in the same event-loop turn. */
   findFailure(partition: Partition, records: readonly NamedRecord[]): ConditionFailure | null
-  /** Call in the turn of the append of each batch, with or without names. */
+  /** Records an appended batch. Call it for every batch, with or without names, in the same event-loop turn as the append. */
   appended(
     partition: Partition,
     records: readonly NamedRecord[],

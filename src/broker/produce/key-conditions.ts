@@ -1,14 +1,15 @@
 /**
- * Decides the key conditions of the partitions that this broker leads.
+ * Checks key conditions ("this key has no record since offset N") in the partitions that this broker leads.
  *
- * A leader stores nothing. Its table starts at the log end offset and assumes that every key has a record just below it, so the check
- * depends on nothing that a failover, compaction or tiering could lose. For a condition that was decided shortly before, as at a
- * failover, it reads the records in between. A table that has missed an append or a rollback starts again.
+ * A leader persists nothing. Its in-memory table starts at the log end offset and assumes that every key has a record just below
+ * that offset. So the check depends on nothing that a failover, compaction or tiering could lose. If a condition's offset is
+ * slightly below the table's start, as after a failover, the leader reads the records in between. A table that has missed an
+ * append or a rollback is reset.
  *
- * Invariant (docs/development/faults.md K8): a record with a key condition is appended only if no record with its key has an offset
- * from the condition's up to its own.
+ * Invariant (docs/development/faults.md K8): a record with a key condition is appended only if no record with its key has an
+ * offset from the condition's offset up to the record's own.
  *
- * Data plane: one bucket for each record.
+ * Data plane: each record touches one hash bucket.
  */
 import { NO_CONDITION, NO_KEY } from '../../records/append-conditions.ts'
 import type { BatchKeys } from '../../records/append-conditions.ts'
@@ -18,29 +19,32 @@ import { KeyOffsets } from './key-offsets.ts'
 import { findStoredKeys } from './stored-keys.ts'
 import type { KeySource } from './stored-keys.ts'
 
-/** 16,384 keys. */
+/** The maximum size of one partition's table, which holds 16,384 keys. */
 const TABLE_BYTES_MAX = 256 * 1024
-/** Above this sum no table grows. A new one takes 2 KiB, which is part of a partition's cost. */
+/** No table grows once all tables together exceed this size. A new table's 2 KiB count as part of the partition's fixed cost. */
 const BROKER_BYTES_MAX = 32 * 1024 * 1024
-/** How far a table is extended below its first start. Later batches of the writer's connection wait for the reading. */
+/**
+ * How far a table may be extended below its initial start offset, in offsets and in bytes read. Later batches on the writer's
+ * connection wait for that read.
+ */
 const EXTENSION_OFFSETS_MAX = 16_384
 const EXTENSION_BYTES_MAX = 16 * 1024 * 1024
 
 interface Table {
   readonly offsets: KeyOffsets
-  /** The leader's `dataBatchCount` that the offsets reflect. */
+  /** The leader's `dataBatchCount` when the table was last updated. A mismatch means that the table has missed a change of the log. */
   batchCount: number
-  /** The table cannot be extended below it. */
+  /** The lowest offset to which the table can be extended. */
   startOffsetMin: number
   readonly budget: KeySource['budget']
-  /** Extensions run one at a time. */
+  /** The extension in progress. Extensions run one at a time. */
   extending: Promise<void>
 }
 
 export interface KeyConflicts {
-  /** Of the records whose condition may not hold. */
+  /** The batch indexes of the records whose condition may not hold. */
   readonly indexes: readonly number[]
-  /** Each of them is known not to hold, so every leader refuses the batch. */
+  /** True if all of these conditions are known to fail, so that any leader would reject the batch. */
   readonly isCertain: boolean
 }
 
@@ -65,7 +69,10 @@ export class KeyConditions {
     return table.extending
   }
 
-  /** Call in the turn of the append, before it. @returns Null if every condition holds. */
+  /**
+   * Checks the batch's key conditions. Call it just before the append, in the same event-loop turn. @returns Null if every
+   * condition holds.
+   */
   findConflicts(partition: Partition, { hashes, unchangedSince }: BatchKeys): KeyConflicts | null {
     const { leaderState, log } = partition
     if (leaderState === null) return null
@@ -76,16 +83,17 @@ export class KeyConditions {
       const since = unchangedSince[index]!
       if (since === NO_CONDITION) continue
       const mayHaveChanged = offsets.boundOf(hashes[index]!) >= since
-      // An offset beyond the end was read from another history, such as a deleted topic of the same name.
+      // An offset beyond the log end is a conflict too. It came from a different log, such as a deleted topic of the same name.
       if (mayHaveChanged || since > log.logEndOffset) indexes.push(index)
       if (since === Infinity || (mayHaveChanged && offsets.has(hashes[index]!))) certain.push(index)
     }
-    // One verdict covers all named records. The uncertain ones get theirs when they are sent again.
+    // If any conflict is certain, report only the certain ones, because `isCertain` covers all listed records. The others are
+    // checked again when they are resent.
     if (certain.length > 0) return { indexes: certain, isCertain: true }
     return indexes.length === 0 ? null : { indexes, isCertain: false }
   }
 
-  /** Call in the turn of `findConflicts`, once the batch is appended. */
+  /** Records an appended batch's keys. Call it in the same event-loop turn as `findConflicts`. */
   appended({ leaderState }: Partition, { hashes }: BatchKeys, baseOffset: number): void {
     const table = this.#tables.get(leaderState!)!
     table.batchCount++
@@ -97,7 +105,7 @@ export class KeyConditions {
     if (offset >= offsets.startOffset || offset < table.startOffsetMin) return
     const source = { log: partition.log, validation: this.#validation, budget }
     const stored = await findStoredKeys(source, offset, offsets.startOffset)
-    // After a change of leader or a rollback, other records may have these offsets.
+    // Discard the keys after a leader change or a rollback, because other records may now have these offsets.
     const { leaderState } = partition
     if (leaderState?.dataBatchCount !== table.batchCount || this.#tables.get(leaderState) !== table) return
     if (stored === null) {
@@ -111,7 +119,7 @@ export class KeyConditions {
   #add(offsets: KeyOffsets, hashes: readonly number[], baseOffset: number): void {
     for (let index = 0; index < hashes.length; index++) {
       if (hashes[index] === NO_KEY) continue
-      // While memory is plentiful a table grows before it forgets anything, so a burst of new keys has no false conflicts.
+      // While memory is plentiful, grow the table before it evicts any key, so that a burst of new keys causes no false conflicts.
       while (
         offsets.sizeBytes < TABLE_BYTES_MAX &&
         this.#bytes < BROKER_BYTES_MAX / 2 &&

@@ -1,16 +1,17 @@
 /**
- * For each key of one partition, an upper bound of the offset of its last record, in a fixed amount of memory (KAFKA-2260).
+ * Stores an upper bound on the offset of each key's last record in one partition, in a fixed amount of memory (KAFKA-2260).
  *
- * A key's hash picks a bucket of four entries, and a new key replaces the oldest entry. Entries only rise, so a key without one has no
- * record above the oldest entry of its bucket. A collision or an eviction can raise a bound; only `extendTo` lowers one.
+ * A key's hash picks a bucket of four entries, and a new key replaces the oldest entry. The offsets in entries only increase, so
+ * a key without an entry has no record above the oldest entry of its bucket. A collision or an eviction can raise a bound; only
+ * `extendTo` lowers one.
  */
 
 const WAYS = 4
-/** An entry is a hash and an offset. */
+/** The length of a bucket in the array. Each entry takes two elements: a hash and an offset. */
 const BUCKET_LENGTH = 2 * WAYS
 const BUCKET_BYTES = BUCKET_LENGTH * Float64Array.BYTES_PER_ELEMENT
 const FIRST_BUCKETS = 32
-/** The hash of an entry that only carries a bound. */
+/** The hash value of an entry that holds no key, only an offset bound. */
 const UNUSED = -1
 
 export class KeyOffsets {
@@ -24,7 +25,7 @@ export class KeyOffsets {
     for (let at = 0; at < this.#entries.length; at += 2) this.#put(at, UNUSED, startOffset - 1)
   }
 
-  /** Any key may have records below it. */
+  /** The offset at which the table's knowledge begins. Any key may have records below it. */
   get startOffset(): number {
     return this.#startOffset
   }
@@ -33,7 +34,7 @@ export class KeyOffsets {
     return this.#entries.byteLength
   }
 
-  /** More than one bucket in 32 has lost a key since the table last grew. */
+  /** Whether the table has evicted more than one key per 32 buckets since it last grew. */
   get isCrowded(): boolean {
     return this.#evictionCount * 32 * BUCKET_BYTES > this.sizeBytes
   }
@@ -49,7 +50,7 @@ export class KeyOffsets {
     return unusedCount < 2
   }
 
-  /** No record with this key has a higher offset. */
+  /** Returns an offset that no record with this key exceeds. */
   boundOf(hash: number): number {
     return this.#entries[this.#find(hash) + 1]!
   }
@@ -66,9 +67,9 @@ export class KeyOffsets {
     this.#put(at, hash, offset)
   }
 
-  /** Lowers the start. The bounds are wrong until the caller has added every record from there to the former start. */
+  /** Lowers the table's start offset. The bounds are wrong until the caller has added every record from the new start to the old one. */
   extendTo(startOffset: number): void {
-    // Only a bucket that has lost no key still has an entry below the start.
+    // Lower the entries that are below the old start. Only a bucket that has evicted no key still has such entries.
     for (let at = 0; at < this.#entries.length; at += 2)
       if (this.#entries[at + 1]! < this.#startOffset) this.#put(at, UNUSED, startOffset - 1)
     this.#startOffset = startOffset
@@ -92,7 +93,10 @@ export class KeyOffsets {
     }
   }
 
-  /** The key's entry, or else the oldest of its bucket; among equally old ones, an unused one. */
+  /**
+   * Returns the position of the key's entry, or else of the oldest entry in its bucket. Among equally old entries, an unused one
+   * is preferred.
+   */
   #find(hash: number): number {
     const entries = this.#entries
     const bucket = this.#bucketOf(hash)

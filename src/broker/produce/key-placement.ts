@@ -1,8 +1,9 @@
 /**
- * Finds keys that are in another partition than Java's client, ours and the gateway would choose. IDs and the order of a key hold
- * within a partition, so a producer with another partitioner escapes both. Data plane: one hash for each key that is checked.
+ * Detects keys that a producer wrote to a different partition than the default partitioner (of Java's client, Millrace's client
+ * and the gateway) would choose. Deduplication by ID and per-key order hold only within a partition, so a producer with another
+ * partitioner breaks both. Data plane: one hash for each checked key.
  *
- * The notes are in the memory of the leader that saw the key. They are neither stored nor copied.
+ * The resulting health notes exist only in the memory of the leader that saw the key. They are neither stored nor replicated.
  */
 import type { Clock } from '../../env/index.ts'
 import { configsOf, GROUP_RESOURCE } from '../../metadata/cluster-image.ts'
@@ -15,9 +16,9 @@ import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import type { ConditionFailure } from './conditional-append.ts'
 import type { AppendNote } from './deduplication-port.ts'
 
-/** A note outlasts the pause of a producer that runs daily. */
+/** How long a health note lasts after the last misplaced key: long enough to cover a producer that runs daily. */
 const NOTE_MS = 25 * 3_600_000
-/** Beyond this, the partition whose last misplaced key is the oldest is forgotten. */
+/** The most partitions to remember. Beyond this, the partition whose last misplaced key is the oldest is forgotten. */
 const NOTED_PARTITIONS_MAX = 1000
 const REMEDY =
   "Use Java's partitioner in every producer: in librdkafka and its bindings, set partitioner=murmur2_random"
@@ -31,20 +32,20 @@ interface KeyPlacementParts {
 interface Sighting {
   readonly topic: string
   readonly topicId: string
-  /** Monotonic. */
+  /** When the misplaced key was seen, on the monotonic clock. */
   readonly atMs: number
 }
 
 export class KeyPlacement {
   readonly #parts: KeyPlacementParts
-  /** By `topic-partition`, oldest first. */
+  /** The last misplaced key's sighting for each `topic-partition`, oldest first. */
   readonly #sightings = new Map<string, Sighting>()
 
   constructor(parts: KeyPlacementParts) {
     this.#parts = parts
   }
 
-  /** @returns Undefined if nothing on this topic depends on the partitions of keys. */
+  /** Returns the parameters for checking the partition of each key, or undefined if no feature of the topic depends on it. */
   of({ topicId, index }: Partition, config: TopicConfig): Placement | undefined {
     if (config.keyPlacement === 'ignore') return undefined
     const coversAllKeys = config.keyPlacement === 'refuse' || this.#hasOrderedQueue(config)

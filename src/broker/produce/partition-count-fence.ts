@@ -1,5 +1,5 @@
 /**
- * Keeps two writers with different partition counts from creating one key in two partitions.
+ * Prevents two writers that assume different partition counts from creating the same key in two partitions.
  *
  * Invariant: once a leader has reported an end offset for a partition count, every record that was placed by a smaller count is
  * below that offset.
@@ -12,21 +12,24 @@ import type { Partition } from '../../replication/partition.ts'
 
 interface Appends {
   readonly partitionCount: number
-  /** After the last batch that was placed by this count or a smaller one. */
+  /** The offset after the last batch that was partitioned with this count or a smaller one. */
   readonly endOffset: number
-  /** After the last batch that was placed by a smaller count. */
+  /** The offset after the last batch that was partitioned with a smaller count. */
   readonly earlierEndOffset: number
 }
 
-/** A new leader needs no entry: it reports no end offset until its predecessors' records are committed (KIP-207). */
+/**
+ * Each leader's latest appends that specified a partition count. A new leader needs no entry, because it reports no end offset
+ * until its predecessors' records are committed (KIP-207).
+ */
 const appends = new WeakMap<LeaderState, Appends>()
 
-/** @param partitionCount - 0 if the writer named none. */
+/** @param partitionCount - The count that the writer assumed, or 0 if it specified none. */
 export function isCountStale(image: ClusterImage, partition: Partition, partitionCount: number): boolean {
   return partitionCount > 0 && partitionCount < countOf(image, partition)
 }
 
-/** Call in the turn of the append of a batch that named a count. */
+/** Records the append of a batch that specified a partition count. Call it in the same event-loop turn as the append. */
 export function noteCountedAppend(image: ClusterImage, partition: Partition): void {
   const { leaderState, log } = partition
   if (leaderState === null) return
@@ -35,7 +38,7 @@ export function noteCountedAppend(image: ClusterImage, partition: Partition): vo
   appends.set(leaderState, { partitionCount, endOffset: log.logEndOffset, earlierEndOffset })
 }
 
-/** Whether this leader refuses smaller counts, and what it accepted with them is below `endOffset`. */
+/** Whether this leader now rejects counts below `partitionCount`, and all batches that it accepted with such counts are below `endOffset`. */
 export function isCountSettled(
   image: ClusterImage,
   partition: Partition,
@@ -43,7 +46,7 @@ export function isCountSettled(
   endOffset: number,
 ): boolean {
   if (partitionCount <= 0) return true
-  // The log end is lower after a rollback.
+  // Cap the offset at the log end, which is lower after a rollback.
   const awaitedOffset = Math.min(endOfSmallerCounts(partition, partitionCount), partition.log.logEndOffset)
   return countOf(image, partition) >= partitionCount && endOffset >= awaitedOffset
 }

@@ -2,8 +2,8 @@
  * Lets a write open a transaction in a partition only if the coordinator will send a marker there (KIP-890). Otherwise a
  * late write would hold back the last stable offset forever (docs/development/faults.md T3, TX-7, TX-8).
  *
- * The marker can overtake the coordinator's confirmation. So a confirmation counts only while the partition has the same
- * leader epoch, and nothing new from that producer, as when it was requested.
+ * A transaction marker can overtake the coordinator's confirmation. So a confirmation counts only if, since it was requested, the
+ * leader epoch has not changed and nothing has been appended for that producer.
  */
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -56,7 +56,7 @@ export class PartitionVerifier {
     return unopened.length === 0 ? null : this.#confirm(unopened)
   }
 
-  /** Why the write must be rejected, or null. Must be called in the turn of the append. */
+  /** Why the write must be rejected, or null. Call it in the same event-loop turn as the append. */
   findError(partition: Partition): ErrorName | null {
     if (this.#isOpen(partition)) return null
     const check = this.#checks.get(partition)
@@ -66,7 +66,7 @@ export class PartitionVerifier {
 
   async #confirm(partitions: readonly Partition[]): Promise<void> {
     await this.#request(partitions)
-    // Usually the marker was that of the previous transaction.
+    // Verify again where the confirmation is outdated. Usually only the previous transaction's marker has arrived in the meantime.
     const outdated = partitions.filter((partition) => this.#isOutdated(partition))
     if (outdated.length > 0) await this.#request(outdated)
   }

@@ -17,7 +17,10 @@ import type { ValidationScheduler } from './validation-scheduler.ts'
 
 export type PartitionResponse = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][number]
 
-/** A smaller request does not watch for the end of its connection: that would cost more than its memory is worth. */
+/**
+ * A request watches for its connection to close only from this size on. For a smaller request, watching costs more than its
+ * memory is worth.
+ */
 const WATCHED_BYTES_MIN = 4096
 
 export interface PendingProducePorts {
@@ -29,7 +32,7 @@ type Connection = Pick<ServerChannel, 'isEnding' | 'watchEnd' | 'unwatchEnd'>
 
 export class PendingProduce {
   readonly ports: PendingProducePorts
-  /** Monotonic time. */
+  /** The request's deadline, on the monotonic clock. */
   readonly deadlineMs: number
   readonly #connection: Connection
   readonly #acks: 1 | -1
@@ -103,7 +106,7 @@ class PendingBatch implements AckWaiter {
   readonly #partition: Partition
   readonly #response: PartitionResponse
   readonly #growthBytes: number
-  /** 0 once the batch has been charged or has its result. */
+  /** The batch's bytes that are not charged to the budget. 0 once the batch has been charged or has its result. */
   #unchargedBytes: number
 
   constructor(

@@ -30,7 +30,10 @@ export function recordsJob(
   }
 }
 
-/** As in Kafka, a batch that already has the topic's codec is kept, whatever its level. */
+/**
+ * Returns how to recompress a batch, or null to keep it. As in Kafka, a batch that already has the topic's codec is kept,
+ * whatever its level.
+ */
 function recompressionOf(header: BatchHeader, config: TopicConfig): Recompression | null {
   const type = config.compressionType
   if (type === 'producer') return null

@@ -1,4 +1,4 @@
-/** Reads the keys of the records that a partition had before its leader began to keep a table of them. Control plane. */
+/** Reads the keys of the records that a partition had before its leader started its table of key offsets. Control plane. */
 import { FileError } from '../../env/index.ts'
 import { LogError } from '../../log/log-error.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
@@ -19,7 +19,7 @@ const ANY_RECORD = {
 
 export interface StoredKeys {
   readonly startOffset: number
-  /** One for each offset from there on. A marker has `NO_KEY`. */
+  /** One key hash for each offset from `startOffset` on. A transaction marker has `NO_KEY`. */
   readonly hashes: readonly number[]
 }
 
@@ -33,7 +33,7 @@ export interface KeySource {
 /**
  * Reads from the batch that contains `offset` up to `endOffset`, which ends a batch.
  *
- * @returns Null unless every record is there: compaction may have removed the only evidence of a change.
+ * @returns Null if any record is missing: compaction may have removed the only evidence of a change.
  */
 export async function findStoredKeys(
   source: KeySource,
@@ -47,7 +47,7 @@ export async function findStoredKeys(
       const slice = await source.log.read(startOffset + hashes.length, endOffset, READ_BYTES, true)
       if (slice.bytes === 0) return null
       if (hashes.length === 0) startOffset = Math.min(offset, slice.startOffset)
-      // Copies, because a slice is shared with the log.
+      // Copy each chunk, because a slice shares its memory with the log.
       for (const batch of slice.chunks.flatMap((chunk) => [...splitBatches(new Uint8Array(chunk))])) {
         const own = await findHashes(source, batch, startOffset + hashes.length)
         if (own === null) return null
@@ -55,7 +55,7 @@ export async function findStoredKeys(
       }
     }
   } catch (error) {
-    // Without the keys a condition is refused, and its writer tries again from the log end.
+    // A read error is not fatal. Without the keys the condition fails, and its writer retries from the log end.
     if (error instanceof LogError || error instanceof FileError || error instanceof RecordError) return null
     throw error
   }
@@ -71,7 +71,7 @@ async function findHashes(
   const isWhole = header.baseOffset === baseOffset && header.recordCount === header.lastOffsetDelta + 1
   if (!isWhole || budget.bytes <= 0 || findBatchFault(batch, 0, batch.length) !== null) return null
   if (isControl(header.attributes)) return [NO_KEY]
-  // Only the codec: a producer could not have set the flag for LogAppendTime.
+  // Keep only the codec bits: the validator treats the batch as a producer's, which may not have the LogAppendTime flag.
   const attributes = codecId(header.attributes)
   const job = {
     batch,

@@ -1,10 +1,10 @@
 /**
  * Decides which lock token may append to the partitions of a topic with `fencing.lock`.
  *
- * A leader stores nothing. It asks the key store who holds the lock when it sees the first token of its epoch or a higher
- * one, and from then on refuses lower tokens. Every token that an earlier leader accepted held the lock before that question,
- * and tokens rise with each holder. So the fence depends on nothing that retention, compaction or a new replica could lose,
- * and a made-up token cannot raise it.
+ * A leader persists nothing. It asks the key store who holds the lock when it sees the first token of its epoch or a higher
+ * one, and from then on refuses lower tokens. Every token that an earlier leader accepted held the lock before that query, and
+ * each new holder gets a higher token. So the fence depends on nothing that retention, compaction or a new replica could lose,
+ * and a forged token cannot raise it.
  *
  * Invariants (docs/development/faults.md K5):
  * - The tokens in a partition's log never decrease.
@@ -20,25 +20,26 @@ import type { LeaderState } from '../../replication/leader-state.ts'
 import type { Partition } from '../../replication/partition.ts'
 
 /**
- * The holder is confirmed again after this long, so that one that has released the lock is refused even before its successor
- * writes. If the key store does not respond within the same time, the holder's writes continue while its lease lasts.
+ * The interval at which the lock's holder is confirmed again, so that a holder that has released the lock is rejected even before
+ * its successor writes. If the key store does not respond within the same time, the holder may keep writing while its lease
+ * lasts.
  */
 const RECHECK_MS = 1000
-/** Allows for clocks that run at different rates. */
+/** The fraction of a lease's remaining time for which its holder is trusted. It allows for clocks that run at different rates. */
 const TRUSTED_SHARE = 0.99
 
 type Lock = ResponseOf<'DescribeLock'>
 
 /**
- * `lapsed`: the last known holder, whose lease may have expired. `unknown`: the key store has not responded,
- * or has not issued this token.
+ * The result of checking a token. `lapsed`: it is the last known holder's, but the lease may have expired. `unknown`: the key
+ * store has not responded, or has not issued this token.
  */
 export type TokenVerdict = 'holder' | 'stale' | 'lapsed' | 'unknown'
 
-/** The partitions of a topic share one, and so its rechecks. Times are monotonic. */
+/** The last known state of a lock. A topic's partitions can share one such object, and so share its rechecks. Times are monotonic. */
 interface Fence {
   readonly lockName: string
-  /** No lower token will ever hold the lock. */
+  /** The highest known token. No lower token will ever hold the lock. */
   readonly token: number
   readonly isHeld: boolean
   checkedAtMs: number
@@ -48,9 +49,9 @@ interface Fence {
 export class TokenFences {
   readonly #clock: Clock
   readonly #describeLock: (name: string) => Promise<Lock>
-  /** For one partition in one leader epoch. */
+  /** The fence of each partition in its current leader epoch. */
   readonly #fences = new WeakMap<LeaderState, Fence>()
-  /** The latest that any partition of a topic has learned. */
+  /** The latest fence that any partition of a topic has learned. */
   readonly #latest = new WeakMap<TopicConfig, Fence>()
 
   constructor(clock: Clock, describeLock: (name: string) => Promise<Lock>) {
@@ -58,7 +59,10 @@ export class TokenFences {
     this.#describeLock = describeLock
   }
 
-  /** Asks the key store if `judge` needs it. @returns Null if it does not; otherwise whether the key store responded. */
+  /**
+   * Queries the key store if `judge` needs newer information. @returns Null if no query is needed; otherwise whether the key
+   * store responded.
+   */
   prepare(partition: Partition, config: TopicConfig, token: number): Promise<boolean> | null {
     const { leaderState } = partition
     const verdict = this.judge(partition, config, token)
@@ -74,7 +78,7 @@ export class TokenFences {
     })
   }
 
-  /** Call in the turn of the append. */
+  /** Checks a token against the known fence. Call it in the same event-loop turn as the append. */
   judge({ leaderState }: Partition, config: TopicConfig, token: number): TokenVerdict {
     const fence = leaderState === null ? undefined : this.#fences.get(leaderState)
     if (fence?.lockName !== config.fencingLock) return 'unknown'
@@ -99,7 +103,7 @@ export class TokenFences {
   }
 }
 
-/** Responses can overtake each other. For one token, "held" is the later state. */
+/** Returns the newer of two lock states, because responses can arrive out of order. For the same token, "held" is the newer state. */
 function laterOf(known: Fence | undefined, heard: Fence): Fence {
   if (known?.lockName !== heard.lockName || known.token < heard.token) return heard
   return known.token > heard.token || known.isHeld || !heard.isHeld ? known : heard

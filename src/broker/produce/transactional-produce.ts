@@ -9,12 +9,13 @@ import type { PartitionVerifier, TransactionsPort } from './partition-verifier.t
 
 const ABORTABLE_ERROR_VERSION = 11
 const ADDS_PARTITIONS_VERSION = 12
-/** Producers for which one partition remembers a deferred batch. */
+/** The most producers for which one partition remembers a deferred (not yet verified) batch. */
 const DEFERRED_MAX = 1000
 
 /**
  * By partition and producer id, the earliest batch that was rejected only because it could not be verified. A log accepts
- * any sequence from an unknown producer, so the batch behind it could otherwise overtake its retry.
+ * any sequence from an unknown producer, so without this record the producer's next batch could be appended before the retry of
+ * the rejected one.
  */
 const deferredBatches = new WeakMap<Partition, Map<number, BatchHeader>>()
 
@@ -27,7 +28,7 @@ export class TransactionalProduce {
   readonly #transactions: TransactionsPort
   readonly #transactionalId: string
   readonly #apiVersion: number
-  /** Its producer is the producer of the request. */
+  /** The header of the request's first transactional batch. All other batches must have the same producer ID and epoch. */
   #first: BatchHeader | null = null
   #verifier: PartitionVerifier | null = null
 
@@ -37,7 +38,7 @@ export class TransactionalProduce {
     this.#apiVersion = apiVersion
   }
 
-  /** Verifies all partitions with one request to the coordinator. @returns Null if none needs it. */
+  /** Verifies all partitions with one request to the coordinator. @returns Null if no partition needs verification. */
   verify(batches: Iterable<readonly [Partition, Uint8Array]>): Promise<void> | null {
     const partitions: Partition[] = []
     for (const [partition, batch] of batches) {
@@ -58,7 +59,7 @@ export class TransactionalProduce {
     return this.#verifier.verify(partitions)
   }
 
-  /** Must be called in the turn of the append. @returns Null if the batch may be appended. */
+  /** Checks a transactional batch. Call it in the same event-loop turn as the append. @returns Null if the batch may be appended. */
   admit(partition: Partition, header: BatchHeader): BatchError | null {
     if (!isTransactional(header.attributes)) return null
     const { producerId, producerEpoch } = this.#first ?? header
@@ -70,7 +71,7 @@ export class TransactionalProduce {
     const error = this.#verifier === null ? UNVERIFIED : this.#verifier.findError(partition)
     if (error === UNVERIFIED) {
       defer(partition, header)
-      // As in Kafka: every client retries this error.
+      // Use NOT_ENOUGH_REPLICAS as Kafka does, because every client retries it.
       return batchError(
         'NOT_ENOUGH_REPLICAS',
         'the transaction coordinator has not confirmed the partition yet',

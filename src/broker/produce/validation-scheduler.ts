@@ -6,7 +6,7 @@
  *   large, or slow      on the worker thread, one job at a time
  *
  * A connection has one job at a time (append-order.ts), so the queues serve connections in turn. Without a worker thread, as
- * in the simulator, its jobs run from a timer of the injected clock, which is deterministic.
+ * in the simulator, the worker's jobs run from a timer of the injected clock, which is deterministic.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { sleep } from '../../base/wait.ts'
@@ -18,13 +18,13 @@ import { RecordsValidator } from '../../records/produced-records.ts'
 import type { RecordsJob, RecordsResult } from '../../records/produced-records.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 
-/** Largest batch that is tried on the event loop. */
+/** The size of the largest compressed batch whose validation is attempted on the event loop. */
 const INLINE_BYTES_MAX = 128 * 1024
-/** Uncompressed bytes that the event loop processes at a stretch: a few milliseconds. */
+/** The uncompressed bytes to validate before yielding the event loop. They take a few milliseconds. */
 const SLICE_BYTES = 1024 * 1024
 /** The fixed cost of starting a decoder, expressed in bytes. */
 const SETUP_BYTES = 4096
-/** Bytes by which unacknowledged batches may have grown through recompression. The request budget does not count them. */
+/** The limit on the total bytes that recompression has added to unacknowledged batches. The request budget does not count these bytes. */
 const GROWTH_BYTES_MAX = 16 * 1024 * 1024
 const WORKER_RETRY_MS = 60_000
 
@@ -44,7 +44,7 @@ export class ValidationScheduler {
     this.#ports = ports
   }
 
-  /** The caller passes `growthOf` the result to `release` once the batch is acknowledged or rejected. */
+  /** Validates a batch. Once the batch is acknowledged or rejected, the caller must call `release(growthOf(job, result))`. */
   validate(job: RecordsJob): RecordsResult | Promise<RecordsResult> {
     if (job.recompression !== null) return this.#recompressionQueue.run(() => this.#recompress(job))
     return codecId(job.header.attributes) === 0 ? this.#validator.run(job) : this.#schedule(job)
@@ -78,7 +78,8 @@ export class ValidationScheduler {
   #tryInline(job: RecordsJob): RecordsResult | null {
     const result = this.#validator.runWithin(job, SLICE_BYTES)
     const outputBytes = result?.kind === 'valid' ? result.uncompressedBytes / speedOf(job) : SLICE_BYTES
-    // Otherwise the work of earlier turns would split a request, and each part would cost a sync and a replica fetch.
+    // Reset the count at the next event-loop turn. Work from earlier turns would otherwise cause a yield in the middle of a
+    // request, and each part would cost a sync and a replica fetch.
     if (this.#sliceBytes === 0) this.#ports.clock.nextTurn?.(this.#endSlice)
     this.#sliceBytes += SETUP_BYTES + job.batch.length + outputBytes
     return result
@@ -89,7 +90,7 @@ export class ValidationScheduler {
     return this.#workerQueue.run(async () => {
       if (recordsWorker !== undefined && clock.monotonicMs() >= this.#workerRetryAtMs) {
         try {
-          // Cloning a view would copy the whole request.
+          // Copy the batch first: sending a view to the worker would clone the whole request's buffer.
           return (await recordsWorker.run({ ...job, batch: new Uint8Array(job.batch) })) as RecordsResult
         } catch (error) {
           this.#workerRetryAtMs = clock.monotonicMs() + WORKER_RETRY_MS
@@ -105,7 +106,7 @@ export class ValidationScheduler {
     })
   }
 
-  /** Uses a timer, because `endOfTurn` can run again before any I/O is polled. */
+  /** Yields the event loop. It uses a timer, because `endOfTurn` can run again before any I/O is polled. */
   async #yield(): Promise<void> {
     await sleep(this.#ports.clock, 0)
     this.#endSlice()
@@ -122,7 +123,10 @@ export function growthOf(job: RecordsJob, result: RecordsResult): number {
   return Math.max(0, BATCH_HEADER_BYTES + result.recompressed.block.length - job.batch.length)
 }
 
-/** Relative to gzip and recompression. Each release of the event loop splits the writes of a request, and so costs a sync. */
+/**
+ * How fast a batch is processed, relative to gzip or recompression. Faster codecs get a longer slice, because each yield splits a
+ * request's writes and so costs a sync.
+ */
 function speedOf({ header, recompression }: RecordsJob): number {
   const codec = CODEC_NAMES[codecId(header.attributes)]
   return recompression === null && codec !== 'gzip' ? 4 : 1

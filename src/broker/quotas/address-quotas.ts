@@ -30,7 +30,10 @@ export class AddressQuotas {
     }
   }
 
-  /** A rejected connection is not charged, so a client that keeps retrying still gets its rate. */
+  /**
+   * Charges a new connection to its address, and returns false if the rate is exceeded. A rejected connection is not charged, so
+   * a client that keeps retrying still gets its rate.
+   */
   admit(address: string): boolean {
     if (this.#limits.size === 0) return true
     const account = canonicalAddress(address) ?? address

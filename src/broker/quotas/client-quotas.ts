@@ -18,7 +18,7 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
 import type { Principal } from '../../security/principal.ts'
 
-/** What an API is charged for. All but `none` include the request time. */
+/** The quota that an API is charged to. Every value except `none` also charges the request time. */
 export type ApiQuota = 'none' | 'request-time' | 'produced-bytes' | 'fetched-bytes' | 'mutations'
 
 type Response = ResponseInputOf<ClientApiName> | null
@@ -27,9 +27,12 @@ type Response = ResponseInputOf<ClientApiName> | null
 const MS_PER_PERCENT = 10
 /** A flat charge for the work outside the handler: reading, decoding, encoding and sending. */
 const REQUEST_OVERHEAD_MS = 0.05
-/** A client ID can have 32,767 bytes. A user's IDs that would exceed this length share one account. */
+/**
+ * The longest name of a quota account. A client ID can have 32,767 bytes, so a user's IDs that would exceed this length share one
+ * account.
+ */
 const ACCOUNT_LENGTH_MAX = 512
-/** As `answerBytesMax`: not even one batch. */
+/** The value of `answerBytesMax` that allows no records, not even one batch. */
 const NO_RECORDS = -1
 
 /** The part of a request's context that quotas use. */
@@ -60,7 +63,7 @@ export class ClientQuotas {
   readonly #windowMs: number
   readonly #accounts: RateAccounts
   readonly #mutationAccounts: RateAccounts
-  /** By channel, for the request in progress. Requests that mutate are not pipelined. */
+  /** The mutation quota's delay for the request in progress on each channel. There is only one, because such requests are not pipelined. */
   readonly #mutationDelaysMs = new WeakMap<object, number>()
   readonly #ratesByChannel = new WeakMap<object, ClientRates>()
 
@@ -99,7 +102,7 @@ export class ClientQuotas {
       this.#charge(produce, context.requestBytes),
       Math.min(this.#charge(time, chargedMs - startMs + REQUEST_OVERHEAD_MS), this.#windowMs),
     )
-    // Before the response, because pipelined requests do not wait for it.
+    // Mute the connection before the response is ready, because pipelined requests do not wait for that response.
     if (requestDelayMs > 0) context.connection.mute(this.#clock, requestDelayMs)
 
     const finish = (response: Response): Response => {
@@ -136,7 +139,7 @@ export class ClientQuotas {
   /**
    * Charges for partitions that are about to be created or deleted (KIP-599). A negative count is a refund.
    *
-   * @param isStrict - A client in debt is refused. Otherwise it is only delayed.
+   * @param isStrict - If true, a client over its quota is rejected. If false, it is only delayed.
    * @internal
    */
   admitMutations(context: MeteredRequest, count: number, isStrict: boolean): boolean {
@@ -153,7 +156,10 @@ export class ClientQuotas {
     return rate === null ? 0 : this.#accounts.charge(rate, amount)
   }
 
-  /** A client in debt gets no records, even on a new connection. Otherwise one response holds at most one burst. */
+  /**
+   * Limits the size of a fetch response. A client over its quota gets no records, even on a new connection. Any other client gets
+   * at most one burst of its rate.
+   */
   #limitFetch<Context extends MeteredRequest>(context: Context, rate: Rate): Context {
     const bytesMax = this.#charge(rate, 0) > 0 ? NO_RECORDS : this.#accounts.burstOf(rate)
     return { ...context, answerBytesMax: Math.min(context.answerBytesMax, bytesMax) }

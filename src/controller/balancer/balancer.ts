@@ -3,7 +3,7 @@
  *
  *   measure disks ──> plan ──> start some moves each round ──> plan again ── nothing left ──> finished
  *
- * The goal and the moves in progress are in the metadata log (run-steps.ts). The moves that wait are only in memory: a new
+ * The goal and the moves in progress are in the metadata log (run-steps.ts). The moves that have not started are only in memory: a new
  * controller, a change of the brokers and a lost write all lead to a new plan, which counts moves in progress as done.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -37,7 +37,7 @@ export interface BalancerHost {
   /** The newest committed image. */
   image(): ClusterImage
   decide<Q, R>(operation: Operation<Q, R>, request: Q): Promise<R>
-  /** Resolves with null if the broker does not respond in time. */
+  /** Gets a broker's disk usage. Resolves with null if the broker does not respond in time. */
   measure(brokerId: number): Promise<DiskUsage | null>
 }
 
@@ -68,13 +68,13 @@ export function rejectBalance(error: ErrorName, message: string | null): Respons
 export class Balancer {
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #host: BalancerHost
-  /** Requests and rounds take turns, so none changes the run while another waits for disks or a commit. */
+  /** Runs requests and balancer rounds one at a time, so that none changes the run while another waits for disk usage or a commit. */
   readonly #turns = new SerialQueue(REQUESTS_WAITING_MAX + 2)
   #requestCount = 0
   #isRoundDue = false
   /** The planned moves that have not started; null if there is no valid plan. */
   #waiting: readonly Move[] | null = null
-  /** The brokers for which the last plan was made. */
+  /** A fingerprint of the brokers for which the last plan was made. */
   #plannedFor = ''
   #nextCheckMs = 0
   /** Why the last attempt to plan failed. */
@@ -197,14 +197,15 @@ export class Balancer {
   }
 
   async #continue(run: BalanceRun, isDue: boolean): Promise<void> {
-    // Its exclusions are in the brokers' configs by now.
+    // Leave the run's excluded brokers out of the goal, because the brokers' configs already record the exclusions.
     const goal = { ...run, excludedBrokers: [] }
     try {
       if (isDue && run.moves.length > 0) await this.#checkTargets(run.moves)
       const isExhausted = this.#waiting?.length === 0 && run.moves.length === 0
       if (isExhausted || (isDue && this.#waiting === null)) {
         this.#waiting = null
-        // Sizes change all the time under load, so the closing plans ignore them. Otherwise a run might never end.
+        // Once all planned moves are done, plan by replica counts only. Sizes keep changing under load, so a run might otherwise
+        // never end.
         const { moves } = await this.#plan(goal, isExhausted ? 'counts' : 'disks')
         this.#adopt(moves)
         if (moves.length + run.moves.length === 0) {
@@ -224,7 +225,7 @@ export class Balancer {
     await this.#write((context) => {
       const step = advanceRun(context, activeRun(context.image) ?? run, planned ?? [])
       waiting = step.waiting
-      // Without a plan, the moves that will follow are unknown, and the totals stay.
+      // Without a plan the remaining moves are unknown, so keep the run's totals unchanged.
       return step.records.map((record) =>
         record.kind === 'balanceRun' && planned === null
           ? { ...record, totalCount: run.totalCount, totalBytes: run.totalBytes }

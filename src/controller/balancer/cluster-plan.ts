@@ -20,12 +20,12 @@ type BrokerRow = ResponseOf<'BalanceCluster'>['brokers'][number]
 
 export interface DiskUsage {
   readonly roomBytes: number
-  /** By topic name, then by partition. */
+  /** The partition sizes in bytes, by topic name and then by partition. */
   readonly sizes: ReadonlyMap<string, ReadonlyMap<number, number>>
 }
 
 export interface ClusterPlan {
-  /** A move without a new broker only changes the leader. */
+  /** The planned moves. A move that adds no broker only changes the leader. */
   readonly moves: readonly Move[]
   readonly brokers: BrokerRow[]
 }
@@ -146,7 +146,7 @@ function mayElect(image: ClusterImage, { isr }: PartitionImage, id: number): boo
   return isr.includes(id) && image.brokers.get(id)?.isDiskSlow !== true
 }
 
-/** A partition must not lose a rack, nor gain a replica in a named rack that has one. */
+/** Rejects a move that reduces a partition's number of racks, or that adds a replica in a named rack which already has one. */
 function checkRacks(image: ClusterImage, name: string, from: readonly number[], to: readonly number[]): void {
   const brokersOf = (ids: readonly number[]): BrokerImage[] =>
     ids.flatMap((id) => image.brokers.get(id) ?? [])

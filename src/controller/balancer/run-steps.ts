@@ -3,7 +3,7 @@
  * batch, so a new controller knows exactly which reassignments belong to the run.
  *
  * Invariants:
- * - A move starts only from the replicas that it was planned for, while those that stay are in sync.
+ * - A move starts only from the replicas that it was planned for, and only while the replicas that stay are in sync.
  * - The balancer never changes or cancels a reassignment that it has not started.
  */
 import { ALL_BROKERS, BROKER_RESOURCE } from '../../metadata/cluster-image.ts'
@@ -29,7 +29,7 @@ import { finalReplicas, isMoving, isSameList } from './cluster-plan.ts'
 import type { BalanceGoal, Move } from './cluster-plan.ts'
 
 const RUNNING = BALANCE_STATES.indexOf('running')
-/** A smaller partition counts as this fraction of a move. */
+/** The move of a partition below `SMALL_BYTES` counts as only `SMALL_WEIGHT` of a move towards the concurrency limit. */
 const SMALL_BYTES = 2 ** 20
 const SMALL_WEIGHT = 1 / 16
 
@@ -65,7 +65,7 @@ export function beginRun(
   ]
 }
 
-/** Completes the moves that have ended and starts the next. @returns The records, and the moves that still wait. */
+/** Completes the moves that have ended and starts the next ones. @returns The records, and the moves that still wait. */
 export function advanceRun(
   context: DecisionContext,
   run: BalanceRun,
@@ -91,7 +91,7 @@ export function advanceRun(
   const waiting = planned.filter((move) => {
     if (changes.records.length + moves.length >= PARTITIONS_PER_MOVE_MAX || !slots.hasRoom(move)) return true
     const partition = partitionOf(image, move)
-    // Someone else has changed the partition. The next plan covers it.
+    // Drop the move if the partition has been deleted or reassigned since it was planned. The next plan covers the partition.
     if (partition === undefined || !isSameList(finalReplicas(partition), move.from)) return false
     if (changes.has(move) || !isReady(image, partition, move)) return true
     changes.add(move, startReassignment(partition, move.to, image))
@@ -109,7 +109,7 @@ export function advanceRun(
   return { records: isSame ? [] : [...changes.records, runRecord(next, waiting)], waiting }
 }
 
-/** Unless the run has finished, its moves in progress and its exclusions are undone. Completed moves stay. */
+/** Ends a run. Unless the run has finished, its moves in progress and its broker exclusions are undone. Completed moves stay. */
 export function endRun(
   context: DecisionContext,
   run: BalanceRun,
@@ -133,7 +133,7 @@ export function endRun(
   ]
 }
 
-/** Also turns the continuous balancer off, which would start the run again. */
+/** Cancels the active run. It also turns the continuous balancer off, which would otherwise start the run again. */
 export function cancelRun(context: DecisionContext): MetadataRecordInput[] {
   const run = activeRun(context.image)
   if (run === null) return []
@@ -193,7 +193,7 @@ class Changes {
     if (change !== null) this.records.push({ kind: 'partitionChange', topicId, partitionId, ...change })
   }
 
-  /** @returns False if the move must continue, because the original replicas alone would be too few in sync. */
+  /** Reverts a move in progress. @returns False if the move must continue, because too few of the original replicas are in sync. */
   revert(move: Move): boolean {
     const partition = partitionOf(this.#image, move)
     if (partition === undefined || !isMoving(partition) || !isSameList(finalReplicas(partition), move.to))

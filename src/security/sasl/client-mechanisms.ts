@@ -12,7 +12,7 @@ interface Password {
   readonly password: string
 }
 
-/** Bounds the work that a broker can demand. */
+/** The most SCRAM iterations that a client accepts, which limits the work that a broker can demand. */
 const ACCEPTED_ITERATIONS_MAX = 1_000_000
 
 /** No channel binding and no authorization ID. */

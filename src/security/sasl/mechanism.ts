@@ -3,7 +3,7 @@
 export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const
 export type SaslMechanism = (typeof SASL_MECHANISMS)[number]
 
-/** The other side's message or credentials are invalid. The message is sent to it, and never quotes its input. */
+/** The error for an invalid message or invalid credentials from the other side. Its text is sent to that side, and never quotes the input. */
 export class SaslError extends Error {
   override readonly name = 'SaslError'
   /** The user name that the client claimed, for the audit log. */
@@ -20,12 +20,15 @@ export class SaslUnavailableError extends Error {
   override readonly name = 'SaslUnavailableError'
 }
 
-/** One error for an unknown user and a wrong password. */
+/** The error for both an unknown user and a wrong password, so that a client cannot tell them apart. */
 export function invalidCredentials(user: string): SaslError {
   return new SaslError('invalid user name or password', user)
 }
 
-/** A client may not act as another user (docs/development/faults.md X6). */
+/**
+ * Rejects an authorization ID that differs from the user name, because a client may not act as another user
+ * (docs/development/faults.md X6).
+ */
 export function checkAuthorizationId(authorizationId: string, user: string): void {
   if (authorizationId !== '' && authorizationId !== user)
     throw new SaslError('the authorization ID differs from the user name', user)

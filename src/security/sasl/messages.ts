@@ -53,7 +53,7 @@ export function parseServerFirst(message: Uint8Array): {
 }
 
 export interface ScramClientFinal {
-  /** The header of the first message, as the client remembers it. */
+  /** The header of the client's first message, which the client repeats here. */
   readonly header: string
   readonly nonce: string
   readonly proof: Uint8Array
@@ -88,7 +88,10 @@ function unescapeName(text: string): string {
   return text.replaceAll('=2C', ',').replaceAll('=3D', '=')
 }
 
-/** The flag `y` means that the client supports channel binding but was not offered it, which is correct here. */
+/**
+ * Splits off the GS2 header. Its flag `y` is accepted: it means that the client supports channel binding but was not offered it,
+ * which is true here.
+ */
 function splitGs2Header(
   text: string,
   mechanism: string,

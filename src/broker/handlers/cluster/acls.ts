@@ -73,7 +73,10 @@ export function handleDescribeAcls(
   return { ...SUCCESS, resources }
 }
 
-/** Rejects changes without an authorizer: they would suggest a protection that does not exist. */
+/**
+ * Declares an API that changes ACLs. Without an authorizer it rejects every change, because ACLs would suggest a protection that
+ * does not exist.
+ */
 function changeAclsApi<A extends 'CreateAcls' | 'DeleteAcls'>(
   api: A,
   traits: ApiTraits<A>,

@@ -1,8 +1,8 @@
 /**
- * ApiVersions (API key 18): what this broker speaks. The first request of almost every client, and the one by which
- * all others choose their versions.
+ * ApiVersions (API key 18): lists the APIs and versions that this broker supports. Almost every client sends it first, and uses
+ * the response to choose the versions of its other requests.
  *
- * - Version 3 and later name the client's software; a name that is none is refused (KIP-511).
+ * - Version 3 and later name the client's software; an invalid name is rejected (KIP-511).
  * - A feature whose lowest level is 0 is left out below version 4: older Java clients fail on it.
  */
 import type { ApiVersionsRequest, ApiVersionsResponseInput } from '../../../protocol/messages/api-versions.ts'
@@ -34,7 +34,7 @@ const SUPPORTED = Array.from(FEATURES, ([name, { min, max }]) => ({ name, minVer
 
 export const apiVersionsApi = anyBroker<'ApiVersions'>(unrestricted, handleApiVersions, {
   limits: FIXED,
-  // It precedes authentication, so all clients would share one account.
+  // No quota applies: the request precedes authentication, so all clients would share one quota.
   quota: 'none',
   retryError: 'REQUEST_TIMED_OUT',
   ...READ_ONLY,

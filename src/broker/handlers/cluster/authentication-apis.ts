@@ -72,7 +72,7 @@ export const authenticationApis = {
       ...READ_ONLY,
     },
   ),
-  // A user who may replace every password may also copy the stored keys.
+  // Exporting the stored SCRAM keys needs ALTER on the cluster, which already allows replacing every password.
   ExportCredentials: anyBroker<'ExportCredentials'>(
     onCluster('ALTER', () => ({ ...CLUSTER_DENIED, credentials: [] })),
     ({ image, config }, { users }) => ({

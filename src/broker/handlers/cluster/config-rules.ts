@@ -67,7 +67,10 @@ interface Change extends Resource {
   }[]
 }
 
-/** Naming a dead-letter topic makes the group's consumers write to it, so it takes the right to write to it. */
+/**
+ * Denies a change that sets a group's dead-letter topic unless the client has WRITE on that topic, because the group's consumers
+ * will write to it.
+ */
 function denyDeadLetterTopic(
   access: Access,
   { resourceType, resourceName, configs }: Change,
@@ -86,8 +89,9 @@ function denyDeadLetterTopic(
 }
 
 /**
- * A dead-letter topic receives records of topics that the group may read only later, so READ cannot be checked here. The user is
- * stored with the setting, and the partition leader checks it before each copy. A restricted user cannot supply that entry.
+ * Adds an entry to the change that records which user set a group's dead-letter topic. The partition leader checks that user's
+ * READ permission before it copies each record. READ cannot be checked here, because the group may read other topics later. A
+ * restricted user cannot supply the entry itself.
  */
 function withSetter<C extends Change>({ context, services }: Call, change: C): C {
   if (change.resourceType !== GROUP_RESOURCE) return change
@@ -103,7 +107,7 @@ function withSetter<C extends Change>({ context, services }: Call, change: C): C
   return { ...change, configs }
 }
 
-/** The audit lines of both APIs that alter configs. They name keys, and never values. */
+/** Builds the audit lines of AlterConfigs and IncrementalAlterConfigs. They list config keys, never values. */
 export function configChanges(
   { resources }: RequestOf<'AlterConfigs'>,
   { responses }: ResponseInputOf<'AlterConfigs'>,

@@ -35,7 +35,7 @@ export const controllerApis = {
   ElectLeaders: anyBroker(
     onCluster<'ElectLeaders'>('ALTER', (request, call) => ({
       ...controllerDenial('ElectLeaders', request, call),
-      // Version 0 has errors for partitions only.
+      // Version 0 has no top-level error code, only one for each partition.
       errorCode: call.context.apiVersion === 0 ? 0 : CLUSTER_DENIED.errorCode,
     })),
     askController('ElectLeaders'),

@@ -1,6 +1,6 @@
 /**
- * APIs for features that Millrace lacks, answered as by a Kafka with one log directory and no delegation tokens. They are advertised
- * because tools take the oldest release whose APIs are incomplete as the broker's version.
+ * APIs for features that Millrace lacks. They respond as a Kafka broker with one log directory and no delegation tokens would.
+ * They are advertised because tools infer the broker's version from the first Kafka release with a missing API.
  */
 import { groupBy } from '../../../base/group-by.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
@@ -51,7 +51,7 @@ function answerMoves(
     groupBy(moves, ({ topic }) => topic),
     ([topicName, some]) => ({
       topicName,
-      // The last mention of a partition counts.
+      // If a partition is listed more than once, its last entry applies.
       partitions: Array.from(
         new Map(some.map((move) => [move.partition, move])),
         ([partitionIndex, move]) => ({
@@ -64,7 +64,7 @@ function answerMoves(
   return { results }
 }
 
-/** A replica can only stay where it is. */
+/** Returns the error for a requested move. A broker has one log directory, so only a move to that directory succeeds. */
 function findMoveError(services: BrokerServices, { topic, partition, path }: Move): ErrorName {
   if (path !== services.logs.directory) return 'LOG_DIR_NOT_FOUND'
   const replicas = services.image().topicsByName.get(topic)?.partitions[partition]?.replicas
@@ -72,7 +72,10 @@ function findMoveError(services: BrokerServices, { topic, partition, path }: Mov
   return replicas.includes(services.config.nodeId) ? 'NONE' : 'REPLICA_NOT_AVAILABLE'
 }
 
-/** Kafka takes these requests only from a client that has logged in, and not with a token. */
+/**
+ * Returns the error code for a delegation token request. Kafka accepts these requests only from a client that has logged in, and
+ * not with a token.
+ */
 function tokenErrorOf({ principal }: RequestContext): number {
   const isAllowed = principal.name !== ANONYMOUS.name && principal.scope === undefined
   return errorCode(isAllowed ? 'DELEGATION_TOKEN_AUTH_DISABLED' : 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED')

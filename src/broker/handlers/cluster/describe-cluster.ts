@@ -48,7 +48,8 @@ export function handleDescribeCluster(
   const isKnown = request.endpointType === BROKERS || request.endpointType === CONTROLLERS
   const error = isKnown ? 'MISMATCHED_ENDPOINT_TYPE' : 'UNSUPPORTED_ENDPOINT_TYPE'
   const nodes = isController ? listControllers(services, context) : listBrokers(services, request, context)
-  // Without a controller, Java's admin client waits for its next periodic refresh. This node forwards, so it stands in.
+  // If no controller is listed, report this node, which forwards requests. Java's admin client would otherwise wait for its next
+  // periodic metadata refresh.
   const listedLeaderId =
     nodes.find(({ brokerId }) => brokerId === leaderId)?.brokerId ?? services.config.nodeId
   return {

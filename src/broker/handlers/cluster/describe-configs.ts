@@ -1,5 +1,5 @@
 /**
- * DescribeConfigs (API key 32): the settings in force of topics, groups, this broker and its loggers, with where each comes from.
+ * DescribeConfigs (API key 32): the effective settings of topics, groups, this broker and its loggers, each with its source.
  *
  * A sensitive value is never sent. Another broker's settings cannot be described here, because only that
  * broker knows its static settings.

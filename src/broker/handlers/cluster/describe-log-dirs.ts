@@ -24,7 +24,10 @@ import { READ_ONLY } from '../api-declaration.ts'
 
 /** The lag of a replica that has had no response from its leader yet (Kafka's INVALID_OFFSET_LAG). */
 const UNKNOWN_LAG = -1
-/** A follower reports its new log start offset before it has deleted the segments below it. */
+/**
+ * How long to wait for a trim's segment deletions before measuring sizes. A follower reports its new log start offset before it
+ * has deleted the segments below it.
+ */
 const TRIM_WAIT_MS = 2000
 
 type TopicResponse = DescribeLogDirsResponseInput['results'][number]['topics'][number]
@@ -60,7 +63,7 @@ export async function handleDescribeLogDirs(
     return {
       results: [{ errorCode: errorCode('KAFKA_STORAGE_ERROR'), logDir: services.logs.directory, topics: [] }],
     }
-  // By topic and partition: the offset of a trim to describe, if any.
+  // The requested partitions by topic, each with the offset of the trim to describe, if any.
   const wanted =
     request.topics &&
     new Map(

@@ -1,6 +1,6 @@
 /**
- * DescribeQuorum (API key 55, KIP-595): how far each replica of the metadata log is, as the active controller knows it.
- * Addresses of nodes and ids of directories came with version 2 (KIP-853).
+ * DescribeQuorum (API key 55, KIP-595): the progress of each replica of the metadata log, as the active controller knows it.
+ * Version 2 added node addresses and directory IDs (KIP-853).
  */
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/apis.ts'

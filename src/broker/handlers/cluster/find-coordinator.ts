@@ -1,5 +1,5 @@
 /**
- * FindCoordinator (API key 10): the broker that coordinates a key of a service, and its address for this client.
+ * FindCoordinator (API key 10): finds the broker that coordinates a key, such as a group ID, and returns its address for this client.
  *
  * The first request creates the internal topic and waits for it. Until the feature level allows transactions, the error is
  * UNSUPPORTED_VERSION, which clients report instead of retrying.
@@ -19,7 +19,7 @@ type Request = RequestOf<'FindCoordinator'>
 type Response = ResponseInputOf<'FindCoordinator'>
 interface Found {
   readonly key: string
-  /** -1 on error, as the port. */
+  /** The coordinator's ID. On error it is -1, and so is `port`. */
   readonly nodeId: number
   readonly host: string
   readonly port: number
@@ -29,7 +29,7 @@ interface Found {
 
 const SHARE_KEY_TYPE = 2
 const NO_COORDINATOR = { nodeId: -1, host: '', port: -1 }
-/** Version from which several keys may be asked for (KIP-699). */
+/** The first version in which a request can have several keys (KIP-699). */
 const SEVERAL_SINCE_VERSION = 4
 /** The most keys in one request. It covers what tools request at once, and limits the response to 10 MB. */
 const KEYS_MAX = 10_000

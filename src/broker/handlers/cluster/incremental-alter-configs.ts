@@ -58,7 +58,7 @@ export async function handleIncrementalAlterConfigs(
     return { resourceType, resourceName, errorCode: errorCode(failure?.error ?? 'NONE'), errorMessage }
   })
   const resources = request.resources.filter((resource) => !isLogger(resource))
-  // Log levels must remain adjustable while there is no controller.
+  // Skip the controller if the request alters only loggers, so that log levels can be changed while there is no controller.
   if (resources.length === 0) return { responses: local }
   const remote = await alterOnController(services, { ...request, resources }, context)
   return { responses: [...local, ...(remote?.responses ?? [])] }

@@ -1,4 +1,7 @@
-/** A broker loads a new keystore or truststore before the controller stores the config, because only it has the files. */
+/**
+ * Validates changes to a broker's keystore or truststore config. That broker loads the new store before the controller records
+ * the config, because only the broker has the files.
+ */
 import { outcomeOf } from '../../../controller/operation.ts'
 import { ALL_BROKERS, BROKER_RESOURCE } from '../../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
@@ -24,10 +27,10 @@ type Alter<R> = (
   context: RequestContext,
 ) => Response | Promise<Response>
 
-/** Each may wait 30 s for a controller, so this also bounds the wait of the last. */
+/** The maximum number of queued keystore changes. Each may wait 30 s for a controller, so this also limits how long the last one waits. */
 const WAITING_CHANGES_MAX = 8
 
-/** Whether the named broker must get the request. Any broker accepts deletions, so that they work while that one is down. */
+/** Whether the request must be handled by the broker whose keystore it changes. While that broker is down, any broker accepts deletions. */
 export function needsKeystoreOwner(image: ClusterImage, resource: Resource): boolean {
   const isLive = image.brokers.get(Number(resource.resourceName))?.isFenced === false
   return isLive ? keystoreChanges(resource).length > 0 : setsKeystore(resource)
@@ -55,7 +58,7 @@ export function withKeystoreCheck<R extends Request>(alter: Alter<R>): Alter<R> 
       })
       return { responses: [...failures, ...(response?.responses ?? [])] }
     }
-    // If there are several, the controller rejects them all.
+    // Check only the first resource for this broker. If the request has several, the controller rejects them all.
     const own = changes.find(isOwn)
     if (own === undefined || certificates === undefined) return finish(null)
     if (certificates.changes.waitingCount >= WAITING_CHANGES_MAX)
@@ -83,7 +86,7 @@ async function findProblem(
     else after.set(change.name, change.value ?? '')
   }
   const keys = changes.map(({ name }) => name)
-  // Configs that are unusable already can be deleted in any order.
+  // If the current configs are already unusable, allow any deletion, so that they can be removed in any order.
   if (!setsKeystore(resource) && (await certificates.findProblem(before, keys)) !== null) return null
   return certificates.findProblem(after, keys)
 }

@@ -29,7 +29,7 @@ export interface Watching {
 }
 
 export class ChangedPartitions<Entry extends Watching> {
-  /** Rises whenever a resting entry becomes changed. */
+  /** Incremented whenever a resting entry (one that fetches skip) becomes changed. */
   wakeCount = 0
   /** The changed entries, in the order in which they are read. */
   readonly #changed = new SmallSet<Entry>()
@@ -68,7 +68,7 @@ export class ChangedPartitions<Entry extends Watching> {
     if (this.#waiters.size > 0) for (const waiter of this.#waiters.toArray()) waiter()
   }
 
-  /** Lets the other changed entries be read first. */
+  /** Moves the entry to the end of the read order, so that the other changed entries are read first. */
   moveToEnd(entry: Entry): void {
     this.#changed.delete(entry)
     this.mark(entry)

@@ -118,7 +118,7 @@ export function openFetch(
   mayKeep: (sessionId: number, session: FetchSession) => boolean,
 ): OpenedFetch | ErrorName {
   const { sessionId, sessionEpoch } = request
-  // A forwarded fetch has no connection on which a session could continue. It is served without a session, as
+  // A forwarded fetch has no client connection on which a session could continue. It is served without a session, as
   // if the session cache were full.
   if (apiVersion < SESSIONS_SINCE_VERSION || isForwarded) return withoutSession(request)
   const known = sessions.peek(sessionId)
@@ -141,7 +141,7 @@ export function openFetch(
     hasBadName ||
     !sessions.tryReserve(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0))
   ) {
-    // The consumer then sends a full fetch, which is served without a session if the cache is still full.
+    // End the session. The consumer then sends a full fetch, which is served without a session if the cache is still full.
     sessions.remove(sessionId)
     return 'FETCH_SESSION_ID_NOT_FOUND'
   }

@@ -116,7 +116,7 @@ async function deleteBefore(
   try {
     const untrimmed = partition.remoteLog && (await services.remote.deleteRecordsBefore(partition, offset))
     if (untrimmed !== null) return reply(wanted.partitionIndex, untrimmed)
-    // Leadership may have moved during the commit, and the next leader gets the offset from the metadata.
+    // Check leadership again, because it may have moved during the commit. The next leader gets the offset from the metadata.
     if (!partition.isLeader) return reply(wanted.partitionIndex, 'NOT_LEADER_OR_FOLLOWER')
     const failure = await partition.deleteRecordsBefore(offset, deadlineMs)
     if (failure !== null) return reply(wanted.partitionIndex, failure)

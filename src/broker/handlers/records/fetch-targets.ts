@@ -11,9 +11,9 @@ type PartitionRequest = Request['topics'][number]['partitions'][number]
 
 export const NONE = -1
 export const READ_COMMITTED = 1
-/** Version from which topics are named by id (KIP-516). */
+/** The first version that identifies topics by ID (KIP-516). */
 export const TOPIC_IDS_SINCE_VERSION = 13
-/** Version from which a consumer names its rack (KIP-392). */
+/** The first version in which a consumer sends its rack (KIP-392). */
 const RACKS_SINCE_VERSION = 11
 
 export interface Target {
@@ -80,8 +80,8 @@ export function resolve(
 }
 
 /**
- * Resolves the targets of an incremental fetch. A partition with nothing to report is left out, and rests
- * until it changes.
+ * Resolves the targets of an incremental fetch. A partition with nothing to report is left out, and later fetches skip it until
+ * it changes.
  */
 export function resolveChanged(
   services: BrokerServices,

@@ -59,7 +59,7 @@ type PartitionResponse = Response['responses'][number]['partitions'][number]
 
 /** A size limit that allows no records, not even the first batch. */
 const NO_RECORDS = -1
-/** Version from which a consumer knows KAFKA_STORAGE_ERROR (KIP-112). */
+/** The first version that supports KAFKA_STORAGE_ERROR (KIP-112). */
 const STORAGE_ERROR_SINCE_VERSION = 6
 /**
  * The first versions whose response has a field for the current leader, and for the leader's address
@@ -80,7 +80,7 @@ const COMMON_END_MS = 50
 /** The memory charged for each partition in the fetch's session. */
 const TARGET_BYTES = 256
 
-/** The memory charged for each partition of a waiting fetch, in addition to its bytes in the frame. */
+/** The memory charged for each partition of a waiting fetch, in addition to its bytes in the request frame. */
 const FETCH_ITEM_BYTES = 200
 
 export const fetchApi: ApiDeclaration<'Fetch'> = {
@@ -99,7 +99,7 @@ export const fetchApi: ApiDeclaration<'Fetch'> = {
   ...READ_ONLY,
   forwarding: {
     route(ports, request, apiVersion) {
-      // An incremental fetch continues a session, which exists on this broker or nowhere.
+      // Never forward an incremental fetch: its session can exist only on this broker.
       if (request.sessionEpoch > 0) return null
       const topics = request.topics.map(({ topic, topicId, partitions }) => ({
         name: topic,
@@ -140,7 +140,7 @@ async function handleFetch(
   const lease = context.exchange?.leaseFrom(services.readBuffers)
   const mayWait = (): boolean => clock.monotonicMs() < deadlineMs && !context.connection.isEnding
   const conclude = (targets: readonly Target[], results: ReadResults): Response | null => {
-    // Every read has ended here, and only `results` refers to the leased buffers.
+    // All reads have completed at this point and only `results` refers to the leased buffers, so they can be released before waiting.
     const awaitsBucket =
       remote.isWaiting &&
       results.bytes === 0 &&
@@ -423,7 +423,7 @@ function partitionAnswer(
   }
 }
 
-/** An older consumer gets an error that makes it look for the leader again. */
+/** Replaces KAFKA_STORAGE_ERROR with NOT_LEADER_OR_FOLLOWER for an older consumer, which then looks for the leader again. */
 function knownError(error: ErrorName, apiVersion: number): ErrorName {
   const isUnknown = error === 'KAFKA_STORAGE_ERROR' && apiVersion < STORAGE_ERROR_SINCE_VERSION
   return isUnknown ? 'NOT_LEADER_OR_FOLLOWER' : error

@@ -31,10 +31,10 @@ export class LeaderHints {
   readonly #image: ClusterImage
   readonly #config: BrokerServices['config']
   readonly #asker: Asker
-  /** Null until the first hint: most responses have none. */
+  /** The IDs of the leaders that the hints name. Null until the first hint, because most responses have none. */
   #leaders: Set<number> | null = null
 
-  /** @param asker - The client. It gets addresses that it can reach. */
+  /** @param asker - The client's listener and transport, which determine the addresses that it can reach. */
   constructor(services: Pick<BrokerServices, 'config' | 'image'>, asker: Asker) {
     this.#image = services.image()
     this.#config = services.config

@@ -34,7 +34,7 @@ const NONE = -1
 const DEBUGGING_REPLICA_ID = -2
 /** The first version whose response has the leader epoch (KIP-320). */
 const EPOCH_SINCE_VERSION = 4
-/** Version from which a client knows OFFSET_NOT_AVAILABLE (KIP-207). */
+/** The first version that supports OFFSET_NOT_AVAILABLE (KIP-207). */
 const NOT_AVAILABLE_SINCE_VERSION = 5
 const READ_COMMITTED = 1
 const TIMEOUT_MS_MAX = 300_000

@@ -87,7 +87,7 @@ function answer(
   const fault = partition.checkEpoch(wanted.currentLeaderEpoch)
   if (fault !== null) return reply(wanted.partition, fault)
   if (!partition.isLeader) return reply(wanted.partition, 'NOT_LEADER_OR_FOLLOWER')
-  // The current epoch has not ended: its end is where the next record goes.
+  // The current epoch is still open, so its end offset is the log end offset.
   const isCurrent = wanted.leaderEpoch === partition.leaderEpoch
   const end = isCurrent
     ? { epoch: partition.leaderEpoch, endOffset: partition.log.logEndOffset }

@@ -10,9 +10,9 @@ import type { Partition } from '../../../replication/partition.ts'
 export const REMOTE_RETRY_MS = 250
 
 export class RemoteWaits {
-  /** Some partition was skipped in this round. */
+  /** Whether a partition was skipped in this round because its records are not loaded from the bucket yet. */
   isWaiting = false
-  /** A load has ended since this round began. */
+  /** Whether a load from the bucket has completed since this round began. */
   hasNews = false
   onNews: (() => void) | null = null
   #loading: Set<Partition> | undefined

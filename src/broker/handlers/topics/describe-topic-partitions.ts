@@ -17,7 +17,7 @@ import { describeLeader } from './metadata.ts'
 type TopicResponse = DescribeTopicPartitionsResponseInput['topics'][number]
 type Cursor = NonNullable<DescribeTopicPartitionsResponseInput['nextCursor']>
 
-/** Partitions in one page, whatever the client asks for (Kafka's max.request.partition.size.limit). */
+/** The most partitions in one page, whatever the client requests (Kafka's max.request.partition.size.limit). */
 const PAGE_PARTITIONS_MAX = 2000
 
 export function handleDescribeTopicPartitions(

@@ -2,8 +2,8 @@
  * Metadata (API key 3): brokers, and topics with their partitions and leaders.
  *
  * - client-addresses.ts chooses the addresses. A broker that lacks the listener of the request is not listed.
- * - A partition that this broker leads and cannot serve, since its log failed or could not be opened, has no leader to be
- *   shown: LEADER_NOT_AVAILABLE, and the replica here is offline.
+ * - If this broker leads a partition whose log failed or could not be opened, the partition is reported with LEADER_NOT_AVAILABLE
+ *   and this replica as offline.
  * - Version 0 asks for all topics with an empty list, later ones with null.
  * - A topic that is named several times is listed once, as in Kafka.
  * - A missing topic is created when both the request and the configuration allow it. Kafka returns
@@ -34,15 +34,18 @@ type TopicResponse = Response['topics'][number]
 type Partitions = TopicResponse['partitions']
 type WantedTopic = NonNullable<Request['topics']>[number]
 
-/** Version from which a topic may be asked for by its id alone (KIP-516). */
+/** The first version in which a topic can be requested by its ID alone (KIP-516). */
 const TOPIC_IDS_SINCE_VERSION = 12
-/** Version from which a client says whether a missing topic may be created; older ones always want it. */
+/** The first version in which a client specifies whether a missing topic may be created. Older versions always allow it. */
 const CREATION_FLAG_SINCE_VERSION = 4
 const NO_LEADER = -1
 /** The timeout for creating missing topics, in ms. It equals the request timeout of clients. */
 const CREATION_TIMEOUT_MS = 30_000
 
-/** A topic's partitions are described and encoded once for each change of them or of a broker, however many clients ask. */
+/**
+ * Caches each topic's partition descriptions until the partitions or the brokers change, so that they are built and encoded once
+ * for all clients.
+ */
 const described = new WeakMap<
   TopicImage['partitions'],
   { brokers: ClusterImage['brokers']; partitions: Partitions }
@@ -87,8 +90,8 @@ export function clusterFields(
   })
   const controllerId = advertisedControllerId(services)
   if (services.isHeard()) return { brokers, clusterId, controllerId }
-  // An isolated broker cannot forward changes, so it must not attract them. Any other broker is a better
-  // guess.
+  // A broker without a controller session cannot forward admin requests, so it names another broker as the controller if it knows
+  // no quorum leader.
   const other =
     services.controller.leaderId === null ? brokers.find(({ nodeId }) => nodeId !== config.nodeId) : undefined
   return { brokers, clusterId, controllerId: other?.nodeId ?? controllerId, cutOffNodeId: config.nodeId }
@@ -127,7 +130,7 @@ async function createMissing(
   )
   const creatable = names.filter((name) => findTopicNameProblem(name) === null && !isInternalTopic(name))
   if (!allowsAutoCreation(services, request, context) || creatable.length === 0) return new Map()
-  // With the cluster's defaults.
+  // -1 selects the cluster's default partition count and replication factor.
   const given = { numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] }
   const creation = {
     topics: creatable.map((name) => ({ name, ...given })),
@@ -193,7 +196,7 @@ function describe(services: BrokerServices, image: ClusterImage, topic: TopicIma
 }
 
 function describePartitions(services: BrokerServices, image: ClusterImage, topic: TopicImage): Partitions {
-  // Only then does the description depend on more than the image.
+  // The description can be cached unless a partition may be offline on this broker, which the metadata image does not show.
   const isShared = !services.partitions.mayHaveOffline(topic.name)
   const known = described.get(topic.partitions)
   if (isShared && known?.brokers === image.brokers) return known.partitions
@@ -218,7 +221,7 @@ function describePartitions(services: BrokerServices, image: ClusterImage, topic
   return partitions
 }
 
-/** Who leads a partition, as far as this broker can tell, and which of its replicas cannot serve. */
+/** Returns a partition's leader as far as this broker knows, and its offline replicas. */
 export function describeLeader(
   {
     config,

@@ -11,7 +11,7 @@ const THROTTLED = outcomeOf(
   'Cannot change the topic: controller_mutation_rate is exceeded. Retry later',
 )
 
-/** The first versions that know the error. */
+/** The first version of each API that supports THROTTLING_QUOTA_EXCEEDED. */
 export const STRICT_SINCE_VERSION = { CreateTopics: 6, CreatePartitions: 3, DeleteTopics: 5 } as const
 
 export const handleCreateTopics: Handler<'CreateTopics'> = async (services, request, context) => {
@@ -78,7 +78,10 @@ export const handleDeleteTopics: Handler<'DeleteTopics'> = async (services, requ
 
 type Throttled = typeof THROTTLED & { readonly name: string; readonly topicId: string }
 
-/** The charges of one request. They are made in advance, so that concurrent requests cannot spend the same allowance. */
+/**
+ * The mutation quota charges of one request. They are made before the controller is called, so that concurrent requests cannot
+ * spend the same allowance.
+ */
 class Charges {
   readonly #charge: (count: number) => boolean
   readonly #counts = new Map<string | null | undefined, number>()
@@ -91,14 +94,14 @@ class Charges {
 
   admit(name: string, count: number, topicId = ZERO_UUID): boolean {
     if (this.#throttled.has(name)) return false
-    // The controller rejects these with errors of their own.
+    // Do not charge for an invalid count or a duplicate topic, which the controller rejects with its own error.
     if (count <= 0 || count > PARTITIONS_PER_TOPIC_MAX || this.#counts.has(name)) return true
     if (this.#charge(count)) this.#counts.set(name, count)
     else this.#throttled.set(name, { name, topicId, ...THROTTLED })
     return this.#counts.has(name)
   }
 
-  /** Refunds the topics that failed, and adds those that were throttled. */
+  /** Refunds the charges of the topics that failed, and adds the throttled topics to the results. */
   settle<R extends { readonly name?: string | null | undefined; readonly errorCode?: number | undefined }>(
     results: readonly R[],
   ): (R | Throttled)[] {

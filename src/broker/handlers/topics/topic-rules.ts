@@ -30,7 +30,7 @@ export const topicRules: Rules<
       return isAllowed ? null : hiddenTopic(name, ZERO_UUID)
     })
     const response = await next(isAll ? request : { ...request, topics: allowed })
-    // In version 0, the handler takes an empty list for all topics.
+    // Drop the response's topics if none was allowed: in version 0, the handler treats an empty list as a request for all topics.
     const described = isAll || allowed.length > 0 ? response.topics : []
     const topics = described.flatMap((topic): MetadataTopic[] => {
       const name = topic.name ?? ''
