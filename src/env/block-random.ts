@@ -1,6 +1,6 @@
 /**
- * The randomness port over a generator that fills bytes, drawn in blocks: a call into one costs some 500 ns whatever it
- * fetches.
+ * Implements the `Random` port with a generator of random bytes. Bytes are fetched in blocks, because each call to the generator
+ * costs about 500 ns regardless of size.
  */
 import type { Random } from './random.ts'
 import { drawBelow } from './uniform.ts'
@@ -31,7 +31,7 @@ export class BlockRandom implements Random {
     })
   }
 
-  /** Position of `count` bytes in the block that were never given out before. */
+  /** Takes `count` unused random bytes, and returns their position in the block. */
   #take(count: number): number {
     if (this.#position + count > BLOCK_BYTES) {
       this.#fill(this.#block)

@@ -1,13 +1,14 @@
-/** The port through which the client finds out whether a callback of the application is its caller. */
+/** The port through which the client detects that it is being called from within one of the application's own callbacks. */
 
 export interface CallContext<T> {
-  /** `get` returns `value` in `work` and in every asynchronous call that it starts, at least until `work` has settled. */
+  /** Runs `work`. `get` returns `value` within `work` and every asynchronous call that it starts, at least until `work` has settled. */
   run<R>(value: T, work: () => R | Promise<R>): Promise<R>
   /** As `run`, but `isAwaited` does not look for this work. */
   runUnmarked<R>(value: T, work: () => Promise<R>): Promise<R>
   get(): T | undefined
   /**
-   * Whether some `work` is seen to await the caller, which must await this directly. False in a callback that it only registered.
+   * Whether the caller is in a chain of `await`s that starts in a `work` passed to `run`. False in a callback that the work only
+   * registered. The caller must await the result directly.
    *
    * @param functionName - Looks for an async function of this name in place of `work`.
    */

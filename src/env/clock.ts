@@ -6,7 +6,7 @@
  * - Tasks run one at a time, never inside the call that scheduled them.
  * - A delay of any length is honoured: adapters split delays past 2^31-1 ms (faults.md ND-5).
  *
- * @see docs/development/simulation.md for why everything else about time is banned.
+ * @see docs/development/simulation.md for why all other sources of time are banned.
  */
 
 export interface Clock {
@@ -29,7 +29,7 @@ export interface Clock {
 
   /**
    * Runs `task` after the input that is ready in this turn of the event loop has been handled, before the loop
-   * sleeps. This is the place to gather what one turn produced: one write, one cork, one sync.
+   * sleeps. Use it to batch the work of one turn into a single write or sync.
    */
   endOfTurn(task: () => void): void
 
@@ -40,5 +40,5 @@ export interface Clock {
   nextTurn?(task: () => void): void
 }
 
-/** Undoes what returned it. Calling it twice is harmless. */
+/** Cancels the timer or subscription that returned it. Calling it twice is harmless. */
 export type Cancel = () => void

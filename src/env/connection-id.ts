@@ -1,6 +1,6 @@
 /**
- * Numbers for connections, unique within the process, for logs. The one counter that is shared by all adapters
- * but the simulated network, whose runs must not depend on what ran before them.
+ * Connection IDs for logs, unique within the process. All adapters share this counter except the simulated network, whose runs
+ * must not depend on earlier runs.
  */
 
 let lastId = 0

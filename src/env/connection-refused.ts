@@ -1,4 +1,7 @@
-/** The failure of a dial that a host answered: nothing listens on the port. Unlike a timeout, it is evidence about the process. */
+/**
+ * The error for a refused connection: the host is reachable, but nothing listens on the port. Unlike a timeout, it shows that the
+ * process is not running.
+ */
 import { NetworkError } from './network.ts'
 
 export class ConnectionRefusedError extends NetworkError {

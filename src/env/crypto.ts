@@ -25,7 +25,7 @@ export function hasWebCrypto(): boolean {
   return typeof crypto === 'object' && 'subtle' in crypto
 }
 
-/** Web Crypto rejects views of shared memory. */
+/** Copies bytes into a plain `ArrayBuffer`, because Web Crypto rejects views of shared memory. */
 function copy(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes)
 }

@@ -10,18 +10,18 @@
  *   bytes would land in the wrong place.
  * - After a rejected `sync` nothing about unsynced bytes is known and the file must never be synced again as if
  *   clean (faults.md ST-7, D4): close it, recover from a fresh open.
- * - What only looks (`read`, `stat`, `list`, `size`, opening to read) and fails with `FILE_UNREADABLE` has changed nothing.
+ * - A read-only operation (`read`, `stat`, `list`, `size`, opening to read) that fails with `FILE_UNREADABLE` has changed nothing.
  *
- * Paths are absolute, with `/` as separator. Buffers given to `append` are borrowed until it settles. A buffer got
- * from `read` belongs to the caller, who may have lent the memory for it.
+ * Paths are absolute, with `/` as separator. Buffers given to `append` are borrowed until it settles. A buffer that `read`
+ * returns belongs to the caller, and may be the memory that the caller passed in.
  */
 
 export interface File {
   /**
    * Reads up to `length` bytes from `position`.
    *
-   * @param memory - Lent for the result by who keeps none of it, `length` bytes or more: new memory for every read costs more than
-   *   the read. An adapter need not use it.
+   * @param memory - An optional buffer of at least `length` bytes for the result, because allocating one for every read costs
+   * more than the read. An adapter need not use it.
    * @returns A buffer of the bytes there; shorter than `length` only at the end of the file, empty past it.
    * @throws {FileError} `FILE_UNREADABLE` if the device fails.
    */
@@ -39,13 +39,14 @@ export interface File {
 
   /**
    * Writes at `position`, which is at most the file's size; the file grows if the bytes end beyond it. Returns, fails and becomes
-   * durable like `append`. After a power cut, each unsynced sector holds its old or its new bytes. Must not run beside another change.
+   * durable like `append`. After a power cut, each unsynced sector holds its old or its new bytes. Must not run concurrently with
+   * another change.
    *
    * Absent where overwriting is no cheaper than appending.
    */
   writeAt?(position: number, bytes: Uint8Array): Promise<void> | undefined
 
-  /** Truncates or (with zeros) extends the file to `size` bytes. Must not run beside an `append` or `sync`. */
+  /** Truncates or (with zeros) extends the file to `size` bytes. Must not run concurrently with an `append` or `sync`. */
   truncate(size: number): Promise<void>
 
   /**
@@ -69,7 +70,7 @@ export interface FileSystem {
   /** The limit on the process's file descriptors, sockets included. Undefined or Infinity: no known limit. */
   readonly openFilesMax?: number | undefined
 
-  /** The part of `openFilesMax` that sockets leave to files at the moment. Undefined: not known. @internal */
+  /** How many of the `openFilesMax` descriptors are currently available to files, after those of sockets. Undefined if unknown. @internal */
   readonly descriptorsLeft?: (() => number) | undefined
 
   /**
@@ -155,11 +156,11 @@ export type FileErrorCode =
   | 'FILE_UNREADABLE'
   | 'FILE_IO'
 
-/** @internal Ends the message of an operation that Windows kept rejecting. The command chooses its advice by it. */
+/** @internal The suffix of the error message when Windows keeps rejecting an operation. The CLI matches it to choose its advice. */
 export const FILE_BUSY_HINT =
   'another program, such as a virus scanner or a sync client, probably has it open'
 
-/** What a file operation fails with, in every adapter. */
+/** The error of a failed file operation, in every adapter. */
 export class FileError extends Error {
   override readonly name = 'FileError'
   readonly code: FileErrorCode

@@ -21,15 +21,15 @@ export interface Env {
   readonly files: FileSystem
   readonly network: Network
   readonly logger: Logger
-  /** Absent: Web Crypto. */
+  /** The cryptography adapter. If absent, Web Crypto is used. */
   readonly cryptography?: Cryptography
   /** Reads a small document, such as an OAuth provider's keys. */
   readonly readUrl?: (url: string) => Promise<string>
-  /** Validates large compressed batches for a broker. Absent: the event loop does. */
+  /** A worker thread that validates large compressed batches for a broker. If absent, they are validated on the event loop. */
   readonly recordsWorker?: WorkerThread
-  /** Parses and compares schemas for a broker. Absent: the event loop does. */
+  /** A worker thread that parses and compares schemas for a broker. If absent, that work runs on the event loop. */
   readonly schemaWorker?: WorkerThread
-  /** For a client of another schema registry. Absent on simulated machines. */
+  /** Sends HTTP requests, as needed to reach an external schema registry. Absent on simulated machines. */
   readonly sendHttp?: SendHttp
   /** Absent where there is no TLS. */
   readonly loadKeystores?: LoadKeystores

@@ -1,11 +1,11 @@
 /**
  * A `WeakMap` whose entries can be listed, in the order of their insertion. This is the only place where code can observe the garbage
- * collector. A run stays a function of its seed only if nothing depends on whether a dropped key is still listed.
+ * collector. To keep simulations deterministic, no behaviour may depend on whether an unreferenced key is still listed.
  */
 export class IterableWeakMap<K extends object, V> {
   readonly #entries = new WeakMap<K, { readonly reference: WeakRef<K>; readonly value: V }>()
   readonly #references = new Set<WeakRef<K>>()
-  /** The number of references at which those of collected keys are removed. */
+  /** The size of `#references` at which the references to collected keys are next removed. */
   #sweepAtCount = SWEEP_COUNT_MIN
 
   /** @internal */
@@ -36,5 +36,5 @@ export class IterableWeakMap<K extends object, V> {
   }
 }
 
-/** Fewer references are not worth a sweep. */
+/** The fewest references for which a sweep is worthwhile. */
 const SWEEP_COUNT_MIN = 64

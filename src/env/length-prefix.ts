@@ -1,12 +1,12 @@
 /**
- * Kafka's framing on a byte stream: how messages are found in what arrives, in any pieces.
+ * Kafka's framing on a byte stream: splits incoming chunks of any size into messages.
  *
  *   frame := length: int32, big-endian | message: that many bytes
  *
  * Invariants:
- * - A length that is negative, zero or over the bound ends the stream at its fourth byte, before anything is taken
- *   for it (faults.md X1): zero, too, since no message is empty and a flood of nothing costs its sender little.
- * - Memory is taken as bytes come (`message-assembler.ts`).
+ * - A length that is negative, zero or over the limit ends the stream at once, before any memory is allocated for it (faults.md
+ *   X1). Zero is rejected because no message is empty, and a flood of empty frames would be cheap to send.
+ * - Memory is allocated only as bytes arrive (`message-assembler.ts`).
  *
  * Data plane. Pure, so that the simulation runs the same code over its byte streams.
  */
@@ -21,11 +21,14 @@ const TLS_ALERT_PREFIX = 0x15030300
 
 export const LENGTH_PREFIX_BYTES = 4
 
-/** A legal first byte stays below 0x40, so that it cannot be taken for the ASCII letter that begins HTTP. */
+/**
+ * The upper limit on any configured message size. It keeps the first length byte below 0x40, so that the byte cannot be mistaken
+ * for the ASCII letter that begins an HTTP request.
+ */
 export const MESSAGE_BYTES_LIMIT = 2 ** 30
 
 export class LengthPrefixDecoder {
-  /** Bound on the messages that are announced from now on. */
+  /** The size limit for messages whose length prefix arrives from now on. */
   messageBytesMax: number
   readonly #onMessage: (message: Uint8Array) => void
   readonly #message: MessageAssembler
@@ -35,7 +38,7 @@ export class LengthPrefixDecoder {
   #isStopped = false
   #isFirst = true
 
-  /** @param allocate - As `MessageAssembler` wants it. */
+  /** @param allocate - See the `MessageAssembler` constructor. */
   constructor(
     messageBytesMax: number,
     onMessage: (message: Uint8Array) => void,
@@ -60,7 +63,7 @@ export class LengthPrefixDecoder {
     return this.#message.bufferedBytes
   }
 
-  /** As that of `MessageAssembler`. */
+  /** See `MessageAssembler.announcedBytes`. */
   get announcedBytes(): number {
     return this.#message.announcedBytes
   }
@@ -70,13 +73,13 @@ export class LengthPrefixDecoder {
     this.#message.pool = pool
   }
 
-  /** Nothing is delivered any more, also not from the chunk that is being looked at. */
+  /** Stops delivering messages, including the rest of the chunk that is being decoded. */
   stop(): void {
     this.#isStopped = true
     this.#message.drop()
   }
 
-  /** As that of `MessageAssembler`. */
+  /** See `MessageAssembler.room`. */
   room(spareBytes: number): Uint8Array | null {
     return this.#message.room(spareBytes)
   }
@@ -94,9 +97,9 @@ export class LengthPrefixDecoder {
   }
 
   /**
-   * Takes the next bytes, which are handed over, and delivers the messages they complete.
+   * Takes ownership of the next bytes, and delivers the messages that they complete.
    *
-   * @returns What is wrong with the stream, after which nothing more may be pushed; null when nothing is.
+   * @returns Null, or a description of a framing error, after which nothing more may be pushed.
    */
   push(chunk: Uint8Array): string | null {
     let position = 0

@@ -50,7 +50,7 @@ export class LogLevels {
     const threshold =
       this.#overrides.size > 0 && typeof event === 'string' ? this.get(event.split('.', 1)[0]!) : this.#root
     if (LEVEL_NAMES.indexOf(level) >= LEVEL_NAMES.indexOf(threshold)) return true
-    // No request can turn the audit log down.
+    // Audit events are always logged at the initial level, so that no request can suppress them.
     const isAudit = typeof event === 'string' && event.startsWith('audit.')
     return isAudit && LEVEL_NAMES.indexOf(level) >= LEVEL_NAMES.indexOf(this.#initial)
   }

@@ -1,11 +1,11 @@
 /**
- * Puts a message whose length was announced together from the pieces that it arrives in.
+ * Assembles a message of known length from the chunks in which it arrives.
  *
  * Invariants:
- * - Memory grows with bytes received, at most to four times them: an announcement alone costs nothing (faults.md X1). Beyond that a
- *   message takes only what its owner says it can spare.
+ * - Memory grows with bytes received, to at most four times their number, so a length prefix alone costs nothing (faults.md X1).
+ *   More is allocated only if the owner permits it (`spareBytes`).
  * - A message that lies whole in one piece is handed over as a view of it, without a copy; one that spans pieces is copied
- *   once into a buffer of its own, and now and then a part of it a second time as that grows.
+ *   once into a buffer of its own, and partly copied again whenever that buffer grows.
  * - A message in a pooled buffer is handed over with one hold on that buffer (`base/buffer-pool.ts`).
  *
  * Data plane. Pure, so that the simulation runs the same code over its byte streams.
@@ -13,15 +13,15 @@
 import { holdersOf } from '../base/buffer-pool.ts'
 import type { BufferPool } from '../base/buffer-pool.ts'
 
-/** First buffer for a message that spans pieces, unless more is there already. */
+/** The minimum size of the first buffer for a message that spans several chunks. */
 const FIRST_BUFFER_BYTES = 4096
 /** Factor by which a buffer grows. */
 export const GROWTH = 4
-/** Less than this is not worth a read of its own. */
+/** The fewest missing bytes for which a direct read into the message's buffer is worthwhile. */
 const ROOM_BYTES_MIN = 16 * 1024
 /**
- * Longest message that is given all its memory at once, which spares the copies of growing: the largest
- * response to our own fetches.
+ * The longest message whose whole buffer is allocated at once, which avoids copies as it grows. This covers the largest response
+ * to our own fetches.
  */
 const AT_ONCE_BYTES_MAX = 5 * 1024 * 1024
 const EMPTY = new Uint8Array(0)
@@ -30,12 +30,12 @@ export class MessageAssembler {
   /** If set, it replaces `allocate`. */
   pool: BufferPool | null = null
   readonly #allocate: (bytes: number) => Uint8Array
-  /** `#received` bytes of `#wanted` are in `#buffer`. */
+  /** The length of the message being received. `#buffer` holds its first `#received` bytes. */
   #wanted = 0
   #received = 0
   #buffer: Uint8Array = EMPTY
 
-  /** @param allocate - Gives memory, which need not be zeroed: none of it is handed over before it was written. */
+  /** @param allocate - Allocates a buffer. It need not be zeroed, because no byte is delivered before it is written. */
   constructor(allocate: (bytes: number) => Uint8Array = (bytes) => new Uint8Array(bytes)) {
     this.#allocate = allocate
   }
@@ -55,13 +55,13 @@ export class MessageAssembler {
     return this.#wanted
   }
 
-  /** A message of so many bytes follows, 1 or more; the one before it is whole. */
+  /** Starts a message of `bytes` bytes, at least 1. The previous message must be complete. */
   begin(bytes: number): void {
     this.#wanted = bytes
   }
 
   /**
-   * @param part - The next of the missing bytes, or all of them; handed over.
+   * @param part - The next bytes of the message, at most `missingBytes`. The assembler takes ownership.
    * @returns The message, once it is whole.
    */
   take(part: Uint8Array): Uint8Array | null {
@@ -89,7 +89,7 @@ export class MessageAssembler {
    * into it. The caller then passes the number of bytes read to `filled`. Returns null if there is no such
    * message, or little of it is missing.
    *
-   * @param spareBytes - Memory that may be taken although its bytes have not come.
+   * @param spareBytes - How much memory may be allocated before its bytes have arrived.
    */
   room(spareBytes: number): Uint8Array | null {
     if (this.#received === 0 || this.missingBytes < ROOM_BYTES_MIN) return null
@@ -113,7 +113,7 @@ export class MessageAssembler {
     this.#received = 0
   }
 
-  /** To the length of the message at most, so that the last buffer is the message. */
+  /** Grows the buffer, at most to the message's length, so that the final buffer is exactly the message. */
   #grow(bytes: number): void {
     const length = Math.min(this.#wanted, Math.max(FIRST_BUFFER_BYTES, bytes))
     const larger = this.pool?.take(length).subarray(0, length) ?? this.#allocate(length)

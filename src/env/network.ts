@@ -17,7 +17,7 @@ export interface Connection {
   /** Unique within the process, for logs. */
   readonly id: number
   readonly transport: Transport
-  /** What both ends agreed to speak when it opened. */
+  /** The subprotocol that both ends agreed on when the connection opened. */
   readonly subprotocol: Subprotocol
   /**
    * Whether both ends are on this machine, by the connection's own addresses, and no proxy header shows that
@@ -58,8 +58,9 @@ export interface Connection {
   resume(): void
 
   /**
-   * While set, reading stops at the start of a message above `SHORT_MESSAGE_BYTES`, which then holds none of the listener's
-   * memory. One that has already asked for memory is completed. Absent if messages share no such memory.
+   * While set, reading stops at the start of any message longer than `SHORT_MESSAGE_BYTES`, so that it takes none of the
+   * listener's shared memory. A message that has already requested memory is still completed. Absent if the adapter has no shared
+   * memory limit.
    * @internal
    */
   deferLargeMessages?(isDeferring: boolean): void
@@ -67,10 +68,10 @@ export interface Connection {
   /** Replaces bounds that the connection was opened with, from the next message on. */
   setBounds(bounds: ConnectionBounds): void
 
-  /** Closes after what was sent has left, or at once when `reason` names a fault of the peer. */
+  /** Closes the connection after the queued messages are sent, or at once if `reason` names a fault of the peer. */
   close(reason?: string): void
 
-  /** Set by the owner before its turn ends; a message is handed over and belongs to the receiver. */
+  /** Receives each message, and owns its bytes. The connection's owner must set it before the current event loop turn ends. */
   onMessage: (message: Uint8Array) => void
   /** Called when `bufferedBytes` fell to a quarter of the listener's or dialler's high-water mark or below. */
   onDrain: () => void
@@ -90,7 +91,7 @@ export type Transport = 'tcp' | 'websocket' | 'in-process'
  */
 export type Subprotocol = 'kafka' | 'kafka-by-address' | 'millrace-peer'
 
-/** Bounds that an owner knows better than the listener does, or the dialler. What is left out stays as it is. */
+/** Limits that a connection's owner can set in place of those it was opened with. Omitted fields stay unchanged. */
 export interface ConnectionBounds {
   /** Largest message in bytes that the peer may send; the bound the connection was opened with holds as well. */
   readonly messageBytesMax?: number
@@ -99,12 +100,12 @@ export interface ConnectionBounds {
    * connections never time out.
    */
   readonly idleMs?: number
-  /** It has proven to be a node of the cluster: it no longer waits for memory or counts towards connection limits. */
+  /** Marks the peer as an authenticated node of the cluster, which no longer waits for memory or counts towards connection limits. */
   readonly isTrusted?: true
 }
 
 export interface Network {
-  /** Host names go through a resolver, which may fail; see `ConnectOptions.fallbackAddress`. @internal */
+  /** Whether host names go through a resolver, which may fail (see `ConnectOptions.fallbackAddress`). @internal */
   readonly resolvesNames?: boolean | undefined
 
   /**
@@ -142,17 +143,20 @@ export interface ListenOptions {
    */
   readonly protocols: readonly PortProtocol[]
   readonly limits: ListenLimits
-  /** A socket or WebSocket that has sent nothing may stay for `idleMs`. After `handshakeMs` it gives way when connections run short. */
+  /**
+   * Whether a socket or WebSocket that has sent nothing may stay open for `idleMs`. After `handshakeMs`, it is closed if
+   * connections run short.
+   */
   readonly keepsUnusedConnections?: boolean
   /** How long an HTTP connection may stay idle between requests. Default: `limits.idleMs`. */
   readonly httpIdleMs?: number
-  /** The part of `socketLimits` that only nodes can use. Unused connections give way before it is reached. */
+  /** How many of the connections in `socketLimits` are reserved for nodes. Unused connections are closed before this reserve is reached. */
   readonly reservedConnections?: number
   /** Serves every protocol inside TLS, and rejects plaintext. */
   readonly tls?: ListenTls | undefined
   /** Replaces the connection counts of `limits`. Called for each new connection, so the result may change. */
   readonly socketLimits?: (address: string) => SocketLimits
-  /** Large messages are read from sockets only while they fit into this. */
+  /** The memory budget for requests. Large messages are read from sockets only while they fit into it. */
   readonly requestMemory?: RequestMemory
   /** Handles plain HTTP requests on the port. Absent: 404. */
   readonly http?: (request: HttpRequest) => HttpResponse | Promise<HttpResponse>
@@ -161,18 +165,18 @@ export interface ListenOptions {
    * request without `Origin` does not come from a page.
    */
   readonly origins: readonly string[]
-  /** Admits further pages. Called only if the `Host` header names this port; see `hosts`. */
+  /** Allows additional origins. Called only if the `Host` header names this port; see `hosts`. */
   readonly isOwnOrigin?: (origin: string, host: string) => boolean
   /**
-   * Host names by which a web page may address this port, beside `localhost`, `host` and IP addresses. A page that names
-   * another was led here by its own name server (DNS rebinding).
+   * Host names by which a web page may address this port, beside `localhost`, `host` and IP addresses. A page that uses any other
+   * name is treated as a DNS rebinding attack.
    */
   readonly hosts?: readonly string[]
   /** The one path at which a WebSocket may be opened; absent: `/`. */
   readonly path?: string
   /**
-   * Whether an upgrade may ask for `millrace-peer`; default: no. One with an `Origin` comes from a page and never may,
-   * whatever `origins` says.
+   * Whether a WebSocket upgrade may request the `millrace-peer` subprotocol. Default: no. An upgrade with an `Origin` header
+   * comes from a web page, and never may, regardless of `origins`.
    */
   readonly takesPeers?: boolean
 }
@@ -185,7 +189,10 @@ export type SocketLimits = Pick<
 /** Messages up to this length never wait for memory, so heartbeats, fetches and commits continue under load. */
 export const SHORT_MESSAGE_BYTES = 32 * 1024
 
-/** A WebSocket that is paused or inside a long message sends a pong after this part of its idle time. */
+/**
+ * The fraction of the idle timeout after which a WebSocket that is paused, or receiving a long message, sends a pong to show that
+ * it is alive.
+ */
 export const SIGN_OF_LIFE_FRACTION = 0.25
 
 /** The memory of delivered messages that their owner still holds. */
@@ -202,7 +209,7 @@ export type PortProtocol = 'kafka' | 'websocket' | 'http'
 export interface ListenLimits {
   /** Largest message in bytes that a peer may send. */
   readonly messageBytesMax: number
-  /** Memory of the messages that clients have begun to send, over all sockets, before those wait that need more; absent: any. */
+  /** The memory limit for partly received messages, over all sockets. Sockets that need more must wait. Absent: no limit. */
   readonly unfinishedBytesMax?: number
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
@@ -238,7 +245,7 @@ export interface ConnectOptions {
 export interface Listener {
   readonly host: string
   readonly port: number
-  /** With `addsIpv6Loopback`: another program has the port on `::1`. @internal */
+  /** Whether another program holds the port on `::1`, when `addsIpv6Loopback` is set. @internal */
   readonly isIpv6LoopbackTaken?: boolean
   /** Open connections now. */
   readonly connectionCount: number
@@ -266,9 +273,9 @@ export interface HttpRequest {
   /** As on `Connection`. */
   readonly remote?: string
   readonly tls?: TlsPeer | undefined
-  /** A browser sent it to a host name that is not this listener's, as after DNS rebinding. */
+  /** Whether a browser sent the request to a host name that is not this listener's, as after DNS rebinding. */
   readonly isFromForeignPage?: boolean
-  /** Its `Origin` is one of `ListenOptions.origins`. */
+  /** Whether the request's `Origin` is one of `ListenOptions.origins`. */
   readonly hasAllowedOrigin?: boolean
 }
 
@@ -284,7 +291,7 @@ export interface HttpResponse {
 
 /** The connection of a streamed response. */
 export interface HttpSink {
-  /** Unsent bytes are held without a copy, unlike with TLS. */
+  /** Whether unsent bytes are queued without being copied. With TLS they are copied. */
   readonly sharesBytes?: boolean
   /** @param bytes - Never changed afterwards. @returns False if the source should wait for `onDrain`. */
   write(bytes: Uint8Array): boolean
@@ -294,7 +301,7 @@ export interface HttpSink {
   abort(): void
 }
 
-/** Neither is called inside a call of the sink. */
+/** The callbacks of a streamed response's producer. Neither is called from within a call to the sink. */
 export interface HttpSource {
   onDrain(): void
   /** Called once, whichever side closed. */
@@ -360,7 +367,7 @@ export type NetworkErrorCode =
    */
   | 'NETWORK_FAILED'
 
-/** What a network operation fails with, in every adapter. */
+/** The error of a failed network operation, in every adapter. */
 export class NetworkError extends Error {
   static {
     brandErrorClass(this, 'NetworkError')

@@ -32,12 +32,15 @@ export function parseStoreUrl(text: string): StoreLocation {
   return { kind: 's3', url, bucket, prefix: parts.map((part) => `${part}/`).join('') }
 }
 
-/** Whether it can be a part of a key. Listings omit other names: those objects are not ours. */
+/** Whether a name is valid as one path component of a key. Listings omit objects with other names, which Millrace did not write. */
 export function isValidName(name: string): boolean {
   return /^[A-Za-z0-9._-]+$/.test(name) && name !== '.' && name !== '..'
 }
 
-/** Keys may come from stored manifests, and must not lead out of the store. @throws {ObjectStoreError} `STORE_INVALID_URL` */
+/**
+ * Validates a key. Keys may come from stored manifests, and must not point outside the store. @throws {ObjectStoreError}
+ * `STORE_INVALID_URL`
+ */
 export function checkKey(url: string, key: string): void {
   if (key.split('/').every(isValidName)) return
   throw new ObjectStoreError('STORE_INVALID_URL', `Cannot use ${JSON.stringify(key)} in ${url}: invalid key`)

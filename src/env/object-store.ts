@@ -53,7 +53,7 @@ export interface ObjectStoreOptions {
   /** The remaining options are for S3. Absent ones come from the SDK's environment variables and files. */
   readonly endpoint?: string | undefined
   readonly region?: string | undefined
-  /** Default: true with an endpoint. */
+  /** Whether the bucket name goes in the URL's path instead of its host name. Default: true if `endpoint` is set. */
   readonly usesPathStyle?: boolean | undefined
   readonly accessKeyId?: string | undefined
   readonly secretAccessKey?: string | undefined
@@ -61,7 +61,7 @@ export interface ObjectStoreOptions {
   readonly kmsKeyId?: string | undefined
 }
 
-/** Does no I/O. @throws {ObjectStoreError} `STORE_INVALID_URL` */
+/** Opens an object store, without any I/O. @throws {ObjectStoreError} `STORE_INVALID_URL` */
 export type OpenObjectStore = (options: ObjectStoreOptions) => ObjectStore
 
 export type ObjectStoreErrorCode =

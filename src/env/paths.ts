@@ -1,6 +1,6 @@
 /**
- * Paths of the file port: absolute (on Windows `C:/…`), `/` between the parts, no `.` or `..`. One place, so that every adapter
- * understands and refuses the same ones.
+ * Paths of the file port: absolute (on Windows `C:/…`), `/` between the parts, no `.` or `..`. They are validated here, so that
+ * every adapter accepts the same paths.
  */
 import { FileError } from './files.ts'
 
@@ -8,7 +8,7 @@ import { FileError } from './files.ts'
  * The parts of a path, none for the root.
  *
  * @throws {FileError} `FILE_NO_ACCESS` for a relative path or a `.`, `..`, NUL or backslash in it: nothing in the
- *   broker builds such a path, so one that shows up came from somewhere it must not (faults.md X21).
+ *   broker builds such a path, so it must come from untrusted input (faults.md X21).
  */
 export function pathParts(path: string): string[] {
   const parts = path.split('/').filter((part) => part !== '')

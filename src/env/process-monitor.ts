@@ -4,18 +4,18 @@ import type { Cancel } from './clock.ts'
 
 export interface ProcessUsage {
   readonly residentBytes: number
-  /** Of the JavaScript heap, including garbage that has not been collected yet. */
+  /** The used bytes of the JavaScript heap, including garbage that has not been collected yet. */
   readonly heapUsedBytes?: number
   /** User and system time of all threads. */
   readonly cpuMs: number
-  /** Wall clock. */
+  /** The wall clock time at which the process started. */
   readonly startedAtMs: number
 }
 
 export interface ProcessMonitor {
   /** The size of the JavaScript heap at which the process dies. */
   readonly heapLimitBytes?: number
-  /** Every file and directory sync of this environment, including its wait for a thread. */
+  /** The duration of every file and directory sync of this environment, including its wait for a thread. */
   readonly syncDurations: DurationHistogram
   /** How late a periodic timer fired, while `watchEventLoop` is in effect. */
   readonly eventLoopDelays: DurationHistogram

@@ -31,7 +31,10 @@ export interface TlsOptions {
   readonly ciphers?: string | undefined
 }
 
-/** Declared as a method, so that a function that takes Node's whole `PeerCertificate` fits too. */
+/**
+ * A custom check of the server's certificate. It is declared as a method, so that a function that takes Node's whole
+ * `PeerCertificate` is also assignable.
+ */
 export type ServerIdentityCheck = {
   check(hostname: string, certificate: ServerCertificate): Error | undefined
 }['check']
@@ -43,7 +46,7 @@ export interface ServerCertificate {
   /** Such as `DNS:broker-1, IP Address:10.0.0.1`. */
   readonly subjectaltname?: string | undefined
   readonly fingerprint256: string
-  /** In DER. */
+  /** The certificate in DER encoding. */
   readonly raw: Uint8Array
 }
 
@@ -103,7 +106,10 @@ export type LoadKeystores = (sources: KeystoreSources, previous?: LoadedKeystore
 export const TLS_FAILURE = 'TLS failed: '
 export const TLS_REQUIRED = `${TLS_FAILURE}the listener requires TLS, but the client sent plaintext`
 
-/** Node's TLS server verifies a client certificate after the handshake, and rejects it without an alert. */
+/**
+ * A hint that is appended when the server closes early, because Node's TLS server verifies a client certificate after the
+ * handshake and rejects it without an alert.
+ */
 export const CERTIFICATE_HINT = '; the server may not trust the CA of the client certificate'
 
 /** Whether a close reason means that reconnecting with the same TLS settings would fail again. */

@@ -1,8 +1,8 @@
-/** Draws for the randomness port that favour no number. */
+/** Unbiased random integers for the `Random` port. */
 import { broken } from '../base/assert.ts'
 
 /**
- * Uniform in `[0, bound)`: draws that fall into the incomplete last range are drawn again.
+ * Returns a uniform integer in `[0, bound)`, using rejection sampling to avoid modulo bias.
  *
  * @param bound - From 1 to 2^31.
  * @param drawUint32 - Uniform in `[0, 2^32)`.

@@ -1,5 +1,5 @@
 /**
- * Draws ids for the randomness port: 128 bits in Kafka's text form, 22 characters of unpadded base64url.
+ * Generates IDs for the randomness port: 128 bits in Kafka's text form, 22 characters of unpadded base64url.
  * The bits are uniform; unlike RFC 9562 no version bits are set, which Kafka does not look at either.
  */
 

@@ -9,12 +9,15 @@ export interface WorkerThread {
   run(job: unknown): Promise<unknown>
 }
 
-/** A job has exceeded the thread's time or memory, and was ended. The message continues a sentence about the job. */
+/**
+ * A job has exceeded the thread's time or memory, and was ended. The message is a phrase to append to a description of the job,
+ * such as "takes more than 64 MiB".
+ */
 export class WorkerLimitError extends Error {
   override readonly name = 'WorkerLimitError'
 }
 
-/** A job has had too little CPU time to finish or to exceed its limit, and was ended. That says nothing about the job. */
+/** A job timed out after getting too little CPU time either to finish or to exceed its CPU limit. The job itself may be valid. */
 export class WorkerStarvedError extends Error {
   override readonly name = 'WorkerStarvedError'
 }

@@ -1,5 +1,5 @@
 /**
- * The table of APIs: number, messages, and versions. What is not in it is not served.
+ * The table of APIs: number, messages, and versions. An API that is not listed here is not served.
  *
  * `versions` are those with codecs. `advertised` is what ApiVersions announces. They are the same but for
  * Produce: old librdkafka takes a broker that does not announce Produce v0 for one without compression and
@@ -8,9 +8,8 @@
  *
  * `audience` says who may send it. An API for peers is never advertised, and is not served on the connection
  * of a client, which could otherwise pose as a replica or a broker (faults.md X4). An API for clients is for
- * peers as well: brokers forward the requests that another broker must handle. To open one of Kafka's client
- * APIs that is for peers here, write its handler and take the mark away; the table of handlers does not
- * compile before.
+ * peers as well: brokers forward the requests that another broker must handle. To open a peer-only Kafka API to clients, declare
+ * it with `api` instead of `peerApi`, and write its handler; the handler table does not compile without one.
  */
 import { AlterConfigsRequest, AlterConfigsResponse } from './messages/alter-configs.ts'
 import { ApiVersionsRequest, ApiVersionsResponse } from './messages/api-versions.ts'
@@ -249,11 +248,11 @@ export interface Api<
   readonly audience: For
   /** Versions that are served. */
   readonly versions: VersionRange
-  /** Versions that ApiVersions announces. Invariant: holds `versions`; empty for an API of peers. */
+  /** The versions that ApiVersions announces. Invariant: they include `versions`, except for a peer-only API, where they are empty. */
   readonly advertised: VersionRange
 }
 
-/** The APIs that `millrace/protocol` exports. Closed: a new entry would widen its unions. Add to `extensionApis`. */
+/** The APIs that `millrace/protocol` exports. Do not add entries, which would widen the exported union types; add them to `extensionApis`. */
 export const publicApis = {
   Produce: api('Produce', 0, ProduceRequest, ProduceResponse, 0),
   Fetch: api('Fetch', 1, FetchRequest, FetchResponse),
@@ -412,7 +411,7 @@ export const publicApis = {
     DeleteShareGroupOffsetsRequest,
     DeleteShareGroupOffsetsResponse,
   ),
-  // Numbers from 1000 on are our own: Kafka gives its own out one by one.
+  // API keys from 1000 on are Millrace's own. Kafka assigns its keys consecutively, far below that.
   RenewLeaderEpochs: peerApi('RenewLeaderEpochs', 1000, RenewLeaderEpochsRequest, RenewLeaderEpochsResponse),
   DrainBroker: api('DrainBroker', 1001, DrainBrokerRequest, DrainBrokerResponse),
   Forward: peerApi('Forward', 1002, ForwardRequest, ForwardResponse),
@@ -516,7 +515,7 @@ export const apis = { ...publicApis, ...extensionApis } as const
 
 type Apis = typeof apis
 export type ApiName = keyof Apis
-/** What a client may send. */
+/** The names of the APIs that a client may use. */
 export type ClientApiName = { [N in ApiName]: Apis[N]['audience'] extends 'client' ? N : never }[ApiName]
 export type ApiKey = Apis[ApiName]['key']
 type NameByKey = { [N in ApiName as Apis[N]['key']]: N }
@@ -549,7 +548,7 @@ for (const entry of apiList) {
   byKey.push(entry)
 }
 
-/** The API with a number off the wire, or null. */
+/** The API with the given key, or null if there is none. */
 export function findApi(key: number): Apis[ApiName] | null {
   return key >= 0 && key < byKey.length ? byKey[key]! : null
 }
@@ -581,7 +580,10 @@ function peerApi<N extends string, K extends number, Q extends Message, R extend
   return declared(name, key, request, response, 'peer', parseVersions('none'))
 }
 
-/** One literal for all APIs, so that they have one shape: every message reads these fields. */
+/**
+ * Builds an API entry. All entries come from this one object literal, so that V8 gives them the same shape: every message reads
+ * these fields.
+ */
 function declared<
   N extends string,
   K extends number,

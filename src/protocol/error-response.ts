@@ -18,12 +18,15 @@ type Struct = Record<string, unknown>
 
 /** An item of a request, or the request itself. */
 interface Source {
-  /** Null for a string or a number. */
+  /** The item's schema, or null if the item is a string or a number. */
   readonly shape: Shape | null
   readonly value: unknown
 }
 
-/** Later results have only the code, because an item can be much smaller than the message. */
+/**
+ * How many results of one response carry the error message. Later ones have only the code, because the message can be much larger
+ * than the request item.
+ */
 const MESSAGES_MAX = 1000
 const CODE_FIELDS = ['errorCode', 'partitionErrorCode']
 /** The fields by which a client matches a result to an item, with the name that each has in the request if it differs. */
@@ -37,7 +40,10 @@ const KEY_FIELDS: ReadonlyMap<string, string | null> = new Map([
   ['partitionIndex', 'partition'],
   ['user', 'name'],
 ])
-/** Their own error field was added late, and many clients read only the results. */
+/**
+ * The APIs whose error always goes into each item's result. Their top-level error field was added late, and many clients read
+ * only the results.
+ */
 const ALWAYS_PER_ITEM: readonly ClientApiName[] = ['Fetch', 'Metadata']
 
 /**
@@ -112,7 +118,7 @@ function carriesError(shape: Shape): boolean {
   )
 }
 
-/** Offsets, timestamps and producer IDs are -1. */
+/** Builds a struct with default values. Offsets, timestamps and producer IDs are set to -1. */
 function blank(shape: Shape): Struct {
   const struct: Struct = {}
   for (const key in shape) {

@@ -1,8 +1,8 @@
 /**
- * The protocol's error codes: what a response says went wrong. Names and numbers are Kafka's, as of 4.3.
+ * The protocol's error codes: the errors that a response can report. Names and numbers are Kafka's, as of 4.3.
  *
- * Handlers return these as values; they are no exceptions. Retriable means that the same request may succeed
- * later, or after a look at fresh metadata, without any intervention.
+ * Handlers return these as values; they are not exceptions. Retriable means that the same request may succeed
+ * later, or after a metadata refresh, without any intervention.
  */
 import { assert } from '../base/assert.ts'
 
@@ -278,7 +278,7 @@ assert(
 /** All errors, by ascending code. */
 export const errors: readonly ProtocolError[] = [...byCode.values()]
 
-/** The row of an error. */
+/** Looks up an error by its name. */
 export function errorByName(name: ErrorName): ProtocolError {
   return byName.get(name)!
 }
@@ -288,7 +288,7 @@ export function errorCode(name: ErrorName): number {
   return byName.get(name)!.code
 }
 
-/** The row of a code off the wire; a code that a newer broker may have added is `UNKNOWN_SERVER_ERROR`. */
+/** Looks up an error by its code. An unknown code, as from a newer broker, gives `UNKNOWN_SERVER_ERROR`. */
 export function errorByCode(code: number): ProtocolError {
   return byCode.get(code) ?? byCode.get(-1)!
 }

@@ -6,14 +6,14 @@
  *   response v0  correlationId: int32 | body
  *   response v1  correlationId: int32 | tagged fields | body
  *
- * The later header goes with the flexible versions of an API (KIP-482), with two exceptions for ApiVersions,
+ * The flexible versions of an API (KIP-482) use request header v2 and response header v1. There are two exceptions for ApiVersions,
  * whose client does not yet know what the broker understands: its response always has header v0, and a broker
  * that does not serve the version responds in v0 with UNSUPPORTED_VERSION (KIP-511).
  *
  * An int64 may have any value. Beyond ±(2^53 - 1) it decodes to the nearest number, so 2^63 - 1 becomes 2^63, which encodes as
  * 2^63 - 1 again. A handler may compare such a value, but must not store it in a format that holds safe integers only.
  *
- * Hot path: every message passes here. Bytes behind a body are ignored, as Kafka ignores them.
+ * Hot path: every message passes here. Bytes after the body are ignored, as Kafka ignores them.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
@@ -37,26 +37,26 @@ import { readNullableString, skipTags, writeNullableString } from './schema/wire
 import { LONG_NAME_COST_MAX, longNameCost, PLAIN_NAME_LENGTH_MAX } from './schema/request-cost.ts'
 
 /**
- * Array items in one request: over twice the partitions that a cluster may have. An item of two bytes becomes an object of a
- * hundred; without this bound one request of the largest size would take all memory (docs/development/faults.md X2).
+ * The most array items in one request, which is over twice the partitions that a cluster may have. A two-byte item decodes to an
+ * object of a hundred bytes, so without this limit one maximum-size request could exhaust memory (docs/development/faults.md X2).
  */
 export const ITEMS_PER_REQUEST_MAX = 250_000
-/** Text in one request of a client: twice what a change of the metadata may have. */
+/** The most bytes of text in one client request, which is twice the limit on a metadata change. */
 const TEXT_BYTES_PER_REQUEST_MAX = 32 * 1024 * 1024
 
-/** `apis[name]` is a megamorphic load, which costs more than a lookup here. */
+/** The APIs by name. A `Map` lookup is cheaper than `apis[name]`, which is a megamorphic property load. */
 const API_BY_NAME = new Map<string, Api>(Object.entries(apis))
 
 const API_VERSIONS = apis.ApiVersions.key
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
 
 export interface RequestHeader {
-  /** As sent: perhaps of no API that is known. */
+  /** The API key as sent, which may be unknown. */
   readonly apiKey: number
-  /** As sent: perhaps not served. */
+  /** The API version as sent, which may not be served. */
   readonly apiVersion: number
   readonly correlationId: number
-  /** What the client calls itself; null and empty mean the same. */
+  /** The client's ID. Null and empty mean the same. */
   readonly clientId: string | null
 }
 
@@ -102,7 +102,7 @@ export function decodeRequestHeader(reader: ByteReader): RequestHeader {
   const correlationId = reader.int32()
   const clientId = readNullableString(reader)
   const api = findApi(apiKey)
-  // All versions from the first flexible one on are flexible, up to the last one.
+  // Only flexible versions have tagged fields in the header.
   if (api !== null && apiVersion >= api.request.flexible.first && apiVersion <= api.request.flexible.last) {
     skipTags(reader)
   }
@@ -121,7 +121,7 @@ export function decodeRequest(frame: Uint8Array): RequestFrame {
   return decodeFor('client', frame) as RequestFrame
 }
 
-/** As `decodeRequest`, of another broker: on a connection whose other end has proved to be one. */
+/** As `decodeRequest`, but also accepts peer-only APIs. For connections on which another broker has authenticated. */
 export function decodePeerRequest(frame: Uint8Array): RequestFrame<ApiName> {
   return decodeFor('peer', frame)
 }

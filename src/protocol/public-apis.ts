@@ -13,7 +13,7 @@ export const apis: Apis = publicApis
 /** Every API, by ascending number. */
 export const apiList: readonly Apis[ApiName][] = Object.values(apis).sort((a, b) => a.key - b.key)
 
-/** A request that was decoded, its body typed by `name`; or the header of one that is not served. */
+/** A decoded request, whose body is typed by `name`, or only the header if the request is not served. */
 export type RequestFrame<Served extends ApiName = Extract<ClientApiName, ApiName>> =
   | {
       [N in Served]: {
@@ -25,7 +25,7 @@ export type RequestFrame<Served extends ApiName = Extract<ClientApiName, ApiName
     }[Served]
   | { readonly kind: 'unserved'; readonly name: ApiName | null; readonly header: RequestHeader }
 
-/** The API with a number off the wire, or null. */
+/** Returns the public API with this API key, or null. */
 export function findApi(key: number): Apis[ApiName] | null {
   const name = findAnyApi(key)?.name
   return name !== undefined && isPublic(name) ? apis[name] : null
@@ -40,8 +40,8 @@ export function isServed(key: number, version: number, audience: Audience = 'cli
  * Reads a whole request of a client. APIs that only peers may use count as unserved.
  *
  * @param frame - Borrowed by the result: record batches in the body are views of it.
- * @returns `unserved` when the API or its version is not served: an ApiVersions request is then to be answered with
- *   UNSUPPORTED_VERSION, any other closes the connection, as with Kafka.
+ * @returns `unserved` when the API or its version is not served: an ApiVersions request must then be answered with
+ *   UNSUPPORTED_VERSION, and any other request closes the connection, as in Kafka.
  * @throws {DecodeError} `DECODE_FAILED`.
  */
 export function decodeRequest(frame: Uint8Array): RequestFrame {

@@ -7,7 +7,7 @@ const PRIORITY_NAME = /^\w{1,32}$/
 
 export const PRIORITIES_RULE = `up to ${PRIORITIES_MAX} different names of letters, digits and '_', most urgent first, one of which is ${DEFAULT_PRIORITY}`
 
-/** The topic of any priority but `DEFAULT_PRIORITY`. */
+/** The name of the topic for a priority other than `DEFAULT_PRIORITY`. */
 export function priorityTopic(groupId: string, priority: string): string {
   return `${groupId}-priority-${priority}`
 }
@@ -16,7 +16,11 @@ export function outcomeTopic(groupId: string): string {
   return `${groupId}-outcomes`
 }
 
-/** @param priorities - The queue's, most urgent first. */
+/**
+ * Returns the priority of the jobs in a topic.
+ *
+ * @param priorities - The queue's priorities, most urgent first.
+ */
 export function priorityOfTopic(groupId: string, priorities: readonly string[], topic: string): string {
   return priorities.find((priority) => priorityTopic(groupId, priority) === topic) ?? DEFAULT_PRIORITY
 }

@@ -1,6 +1,6 @@
 /**
- * What a simulated machine still has open. A real process ends by itself when nothing holds it any more; what was closed and
- * holds it all the same is a leak (docs/development/faults.md S1).
+ * The resources that a simulated machine still has open. A real process exits when nothing keeps it alive, so any resource that
+ * remains after a clean shutdown is a leak (docs/development/faults.md S1).
  */
 import type { SimNode } from '../env/sim/sim-node.ts'
 
@@ -8,7 +8,7 @@ export interface Leavings {
   readonly name: string
   readonly openFiles: readonly string[]
   readonly connections: readonly string[]
-  /** Labels of events that are still to come. */
+  /** The labels of the machine's pending events. */
   readonly timers: readonly string[]
 }
 

@@ -16,9 +16,9 @@ import { WorldError, checkNumber } from './world-error.ts'
 export interface MachineClock {
   /** Wall clock in ms since the Unix epoch, in place of `Date.now()`. */
   now(): number
-  /** Resolves after `ms` of this clock, in place of `setTimeout`; never if the process is killed before. */
+  /** Resolves after `ms` of this clock, in place of `setTimeout`; never resolves if the process is killed first. */
   sleep(ms: number): Promise<void>
-  /** Runs `task` once after `ms`, unless the process is killed before; returns its cancel. */
+  /** Runs `task` once after `ms`, unless the process is killed first. Returns a function that cancels it. */
   after(ms: number, task: () => void): Cancel
 }
 
@@ -79,7 +79,7 @@ export class Machine {
     return this.#node.env.random.uuid()
   }
 
-  /** `kill -9`: its clients, timers and requests stop where they are; the kernel resets its connections. */
+  /** Kills the process as `kill -9` does: its clients, timers and requests stop immediately, and its connections are reset. */
   kill(): void {
     this.#node.crash()
   }
@@ -99,12 +99,12 @@ export class Machine {
     this.#node.resume()
   }
 
-  /** Moves its wall clock by `ms`, back if negative. Timers keep their time. */
+  /** Moves the machine's wall clock by `ms`, backwards if negative. Timers are not affected. */
   jumpClock(ms: number): void {
     this.#node.time.jumpWall(ms)
   }
 
-  /** Makes its clock go fast, or slow if negative, by parts per million, up to 500,000. */
+  /** Makes the machine's clock run fast, or slow if `ppm` is negative, by up to 500,000 parts per million. */
   driftClock(ppm: number): void {
     this.#node.time.setDrift(checkNumber('the drift of a clock', ppm, -500_000, 500_000))
   }

@@ -12,10 +12,7 @@ export interface Said {
   readonly fields: LogFields
 }
 
-/**
- * A logger for all machines, which keeps everything but debug lines in `said`, and passes those lines to the
- * listeners.
- */
+/** Creates the logger for all machines. It appends every line above debug level to `said`, and passes all lines to the listeners. */
 export function keepSaid(said: Said[], listeners: readonly ((line: Said) => void)[]): Logger {
   const at =
     (level: keyof Logger) =>

@@ -1,7 +1,7 @@
 /**
- * A whole cluster on simulated machines in one network: real brokers, each controller and broker in one, and real clients.
+ * A whole cluster on simulated machines in one network: real brokers, each of which is also a controller, and real clients.
  *
- *   b1:9092  b2:9092  b3:9092 …     every one a voter of the metadata quorum; directory /data on a disk of its own
+ *   b1:9092  b2:9092  b3:9092 …     all voters of the metadata quorum; each has its own disk with /data
  *   any other name                  a client's machine
  *
  * Both `millrace/testing` (world.ts) and the project's own simulations are built on this class.
@@ -27,27 +27,27 @@ import type { Ended } from './sim-host.ts'
 export const CLUSTER_ID = 'simulated-cluster-0001'
 /** The default timeout of every wait, in virtual ms. */
 export const PATIENCE_MS = 60_000
-/** Brokers of a cluster unless the caller says otherwise, and replicas of a topic if there are as many brokers. */
+/** The default number of brokers, and the default replication factor if the cluster has enough brokers. */
 const BROKERS = 3
 const REPLICAS = 3
 
-/** A process that has closed everything ends within this, in virtual ms: it is what the command gives it (cli/main.ts). */
+/** The virtual time in which a process must exit after it has closed everything. The CLI allows the same time (cli/main.ts). */
 const END_MS = 5000
 const END_STEP_MS = 50
 
 export interface SimClusterOptions {
   readonly seed?: number | string
-  /** How many. Default 3. */
+  /** The number of brokers. Default 3. */
   readonly brokers?: number
   /** Settings of every broker. */
   readonly settings?: Settings
   /** Keeps a line for each event, for comparing two runs. */
   readonly keepsTrace?: boolean
-  /** Events after which a run is taken to be without end. Default: many million. */
+  /** The number of events after which a run is considered endless. Default: many million. */
   readonly eventsMax?: number
   /** Wall clock of every machine at the start, ms since the Unix epoch. Default: the first instant of 2026, UTC. */
   readonly startWallMs?: number
-  /** A second cluster in the same world, whose machines are named by the prefix instead of `b`. @internal */
+  /** Places this cluster in another cluster's simulation. Its machine names start with `prefix` instead of `b`. @internal */
   readonly beside?: { readonly simulation: Simulation; readonly prefix: string }
 }
 
@@ -57,9 +57,9 @@ export class SimCluster {
   readonly said: Said[] = []
   /** Called with every line as it is logged. */
   readonly listeners: ((line: Said) => void)[] = []
-  /** What held the process of a broker that was closed for too long: a leak, each. */
+  /** Leaks: the resources that kept a broker's process alive too long after the broker was closed. */
   readonly held: Leavings[] = []
-  /** A broker that stopped by itself, or could not start, is started again after this long, in ms; null: it is not. */
+  /** The delay in ms before restarting a broker that stopped by itself or could not start; null: no restart. */
   restartMs: number | null = null
   /** The starts that failed, and the brokers that stopped by themselves. */
   readonly ended: Ended[] = []
@@ -69,10 +69,10 @@ export class SimCluster {
     onHighWatermark(host: Host, partition: Parameters<BrokerObserver['onHighWatermark']>[0]): void
   } | null = null
   readonly settings: Settings
-  /** The image that `isWhole` looked at last, and what it found there. */
+  /** Caches the metadata image that `isWhole` checked last, and the result. */
   #judgedImage: ClusterImage | null = null
   #isFullImage = false
-  /** Those that were retired among them, by id from 1. */
+  /** All hosts, including retired ones, in ID order from 1. */
   readonly #hosts: Host[] = []
   readonly #prefix: string
   readonly #retired = new Set<Host>()
@@ -112,7 +112,7 @@ export class SimCluster {
     return this.#retired.size === 0 ? this.#hosts : this.#hosts.filter((host) => !this.#retired.has(host))
   }
 
-  /** One more machine, with an empty disk; its broker is to be begun. It has no vote. */
+  /** Adds a machine with an empty disk. Start its broker with `begin`. It is not a voter unless `controller.quorum.voters` lists it. */
   addHost(): Host {
     const id = this.#hosts.length + 1
     const host = new Host(id, this.simulation.node(`${this.#prefix}${id}`))
@@ -192,7 +192,7 @@ export class SimCluster {
     this.kill(host, how === 'power cut' ? how : 'crash')
   }
 
-  /** A process that has closed everything ends when nothing holds it. */
+  /** Waits until the process has released all its resources, and records a leak if that takes longer than `END_MS`. */
   async #letGo({ node }: Host): Promise<void> {
     const { generation } = node
     for (let waitedMs = 0; waitedMs < END_MS;) {
@@ -205,7 +205,11 @@ export class SimCluster {
     this.held.push(leavingsOf(node))
   }
 
-  /** @param modes - What a power cut leaves of what was not synced; default: drawn from the seed. */
+  /**
+   * Kills a broker's process, or cuts its machine's power.
+   *
+   * @param modes - How much unsynced data survives a power cut. Default: chosen by the seed.
+   */
   kill(host: Host, how: Exclude<Death, 'close'>, modes: PowerCutModes = {}): void {
     host.broker = null
     host.starting = null
@@ -227,7 +231,7 @@ export class SimCluster {
     return this.run(this.revive(host, settings))
   }
 
-  /** Nothing is left of the disk (docs/development/faults.md F-DISK). The machine must be off. */
+  /** Erases the machine's disk (docs/development/faults.md F-DISK). The machine must be off. */
   wipe(host: Host): void {
     const { image } = host.node.disk
     image.replace(newDirectory(this.simulation.nowMs))
@@ -257,7 +261,7 @@ export class SimCluster {
     })
   }
 
-  /** The newest image that is in effect on any broker that serves. */
+  /** The newest metadata image among the running brokers. */
   get image(): ClusterImage {
     let newest: ClusterImage | null = null
     for (const { broker } of this.hosts)
@@ -277,7 +281,7 @@ export class SimCluster {
     return found
   }
 
-  /** Who leads a partition, by the newest image. */
+  /** The host that leads a partition, according to the newest metadata image. */
   leader(topic: string, index = 0): Host | null {
     const { leader } = this.partition(topic, index)
     return leader === null ? null : this.host(leader)
@@ -292,7 +296,7 @@ export class SimCluster {
         .slice(index + 1)
         .some((later) => later.node === node && later.fields['event'] === 'controller.inactive')
       const host = this.#hosts.find(({ name }) => name === node)
-      if (host === undefined) continue // It belongs to a cluster beside this one.
+      if (host === undefined) continue // The node belongs to another cluster in the same simulation.
       return isOver || !host.node.isUp || atMs > this.simulation.nowMs ? null : host
     }
     return null
@@ -320,7 +324,7 @@ export class SimCluster {
     return this.said.filter((each) => each.atMs >= atMs && levels.includes(each.level))
   }
 
-  /** The state of it all, for the message of a failure. */
+  /** Describes the state of the brokers and partitions, for a failure message. */
   describe(): string {
     const hosts = this.hosts.map(({ name, node, broker, failure }) => {
       const state = !node.isUp ? 'down' : node.isPaused ? 'paused' : broker === null ? 'starting' : 'up'

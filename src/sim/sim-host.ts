@@ -1,4 +1,4 @@
-/** A simulated machine that brokers live on, one after another, and how one is started there. */
+/** A simulated broker machine, which outlives its broker processes, and the function that starts a broker on it. */
 import { Broker, type BrokerOptions } from '../server/broker.ts'
 import { flagsOf, loadBrokerConfig, type Settings } from '../broker/config/broker-config.ts'
 import type { Env } from '../env/index.ts'
@@ -23,14 +23,14 @@ export interface Ended {
 export class Host {
   readonly id: number
   readonly node: SimNode
-  /** While it serves. */
+  /** The broker while it is serving requests; otherwise null. */
   broker: Broker | null = null
   /** Settles when the current process has started. */
   starting: Promise<Broker> | null = null
   /** Why the last start failed, or why the broker stopped by itself. */
   failure: Error | null = null
   isClosing = false
-  /** Settings that its brokers have in place of the cluster's, from the next start on. */
+  /** Settings that override the cluster's for this machine's broker, from its next start. */
   settings: Settings = {}
   /** The feature levels that its broker supports from the next start on; undefined for those of this release. */
   features: BrokerOptions['features']

@@ -1,17 +1,16 @@
 /**
- * The virtual time of a world, as its users see it. Time advances while the test waits for something in the
- * world, and is paused otherwise.
+ * The virtual time of a simulated world, as tests see it. Time advances while the test waits for something in the world, and is paused
+ * otherwise.
  *
- * Waits may overlap: code that runs inside one may begin others. One loop serves them all. It stops when the last has
- * ended, at the very event that ended it, so that a run stays a function of the seed.
+ * Waits may overlap: code that runs inside one wait may start others. One event loop serves them all. It stops at exactly the event that
+ * ended the last wait, so that a run depends only on the seed.
  *
  * Invariant: the code that waited resumes before the next event happens.
  *
- * A promise of the world that is awaited outside of a wait would never settle. That cannot be seen in
- * general, but its signs can: a client's process schedules work on its machine while time is paused, and no
- * wait begins for a while of real time. Then a warning says what to do, and virtual time moves on by itself,
- * up to its usual limit: a test that failed with such an `await` pending (`await using` has them at the end
- * of a block) shows its own error and not a time-out.
+ * A promise from the world that is awaited outside a wait would never settle. That cannot be detected in general, but it has a symptom: a
+ * client schedules work while time is paused, and no wait starts for some real time. A warning then explains the fix, and virtual time
+ * advances by itself, up to the usual limit. So a test that failed with such an `await` pending (`await using` adds one at the end of a
+ * block) reports its own error instead of a timeout.
  */
 import type { Cancel, Clock } from '../env/clock.ts'
 import type { Logger } from '../env/logger.ts'
@@ -26,7 +25,7 @@ export interface VirtualTimeOptions {
   readonly limitMs: number
   /** How long the world may stay paused while it has work scheduled, in real ms. */
   readonly stallMs: number
-  /** The outside: the only place where real time counts. */
+  /** The real clock and logger. Nothing else here uses real time. */
   readonly real: RealPorts
   /** A counter that grows whenever a client's process schedules work on its machine. */
   readonly asked: () => number
@@ -34,7 +33,7 @@ export interface VirtualTimeOptions {
   readonly describe: () => string
 }
 
-/** What a world needs of the real process that it runs in. */
+/** The clock and logger that a world needs from the real process that it runs in. */
 export interface RealPorts {
   readonly clock: Pick<Clock, 'after'>
   readonly logger: Pick<Logger, 'warn'>
@@ -168,7 +167,7 @@ export class VirtualTime {
     return hasEnded
   }
 
-  /** Time is paused from now on. This watches for code that awaits the world outside a wait. */
+  /** Called when time pauses. Watches for code that awaits the world outside a wait. */
   #watch(): void {
     const { real, stallMs, limitMs, asked } = this.#options
     if (stallMs === Infinity) return

@@ -1,4 +1,4 @@
-/** A broker of a world and the machine it runs on, with what may become of them. */
+/** A broker in a simulated world, with the faults that a test can inject into it and its machine. */
 import type { DiskFailure, DiskOperation, DiskSlowness } from '../env/memory/troubled-files.ts'
 import { failing, SLOW_DISK } from '../env/memory/troubled-files.ts'
 import type { PowerCutModes } from '../env/sim/disk-image.ts'
@@ -22,7 +22,7 @@ const KINDS: Readonly<Record<DiskOperation, readonly DiskOperationKind[]>> = {
 
 export class WorldBroker {
   readonly nodeId: number
-  /** Of its machine: `b1` for broker 1. */
+  /** The name of the broker's machine: `b1` for broker 1. */
   readonly name: string
   readonly #cluster: SimCluster
   readonly #host: Host
@@ -152,12 +152,12 @@ export class WorldBroker {
     this.#cluster.wipe(this.#host)
   }
 
-  /** Moves its wall clock by `ms`, back if negative. Timers keep their time. */
+  /** Moves the machine's wall clock by `ms`, backwards if negative. Timers are not affected. */
   jumpClock(ms: number): void {
     this.#host.node.time.jumpWall(ms)
   }
 
-  /** Makes its clock go fast, or slow if negative, by parts per million, up to 500,000. */
+  /** Makes the machine's clock run fast, or slow if `ppm` is negative, by up to 500,000 parts per million. */
   driftClock(ppm: number): void {
     this.#host.node.time.setDrift(checkNumber('the drift of a clock', ppm, -500_000, 500_000))
   }

@@ -1,4 +1,4 @@
-/** What a simulated world fails with; failures of the code that runs in it pass through as they are. */
+/** The errors of a simulated world. Errors of the code under test pass through unchanged. */
 
 export type WorldErrorCode =
   /** An option or argument is invalid. */

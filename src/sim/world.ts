@@ -1,14 +1,12 @@
 /**
- * A whole cluster and the machines of its clients on virtual time, for the tests of applications that use
- * Millrace.
+ * A simulated cluster and its clients' machines on virtual time, for testing applications that use Millrace.
  *
- *   b1  b2  b3 …            brokers, each on a machine with a disk of its own
+ *   b1  b2  b3 …            brokers, each on a machine with its own disk
  *   any other name          a machine for the code under test
  *
- * The brokers and the clients are those of production; what they meet (timers, disks, connections, chance) is decided by a
- * seed. So the same seed gives the same run, a minute of the cluster takes some tenths of a second, and machines can be killed
- * between two instructions. What reads the real clock or waits for the real world is not part of it: code under test uses the
- * clock of its machine.
+ * The brokers and clients are the production code. A seed determines their whole environment: timers, disks, connections and randomness.
+ * So the same seed gives the same run, a minute of cluster time takes a few tenths of a second, and machines can be killed between two
+ * instructions. The real clock and real I/O are not simulated, so code under test must use its machine's clock.
  */
 import type { Settings } from '../broker/config/broker-config.ts'
 import type { Client } from '../client/client.ts'
@@ -69,7 +67,7 @@ const BROKERS_MAX = 9
 const STALL_MS = 1000
 
 const SETTINGS: Settings = {
-  // Fifty logs of groups on each of three brokers are most of what a short test would spend its time with.
+  // With the default of 50, a short test would spend most of its time on the offsets topic's logs.
   'offsets.topic.num.partitions': '4',
   // So that `fullDisk(freeBytes)` leaves exactly that much for records.
   'log.disk.reserve.bytes': '0',
@@ -78,7 +76,7 @@ const SETTINGS: Settings = {
 export class World {
   readonly seed: number | string
   readonly clock: WorldClock
-  /** In the order of their ids, from 1. */
+  /** The brokers, in ID order from 1. */
   readonly brokers: readonly WorldBroker[]
   readonly #cluster: SimCluster
   readonly #time: VirtualTime
@@ -134,7 +132,7 @@ export class World {
    * @throws {WorldError} `WORLD_BAD_ARGUMENT`. @throws {ConfigError} if a setting is unknown or invalid.
    */
   static async start(options: SimulateOptions, real: RealPorts): Promise<World> {
-    // Loading takes real time, which must not be part of a run.
+    // Load the codecs first: loading takes real time, which must not affect a run.
     for (const name of CODEC_NAMES)
       if (name !== 'none') await Promise.all([loadCodec(name), loadCodec(name, { canWrite: false })])
     const world = new World(options, real)
@@ -285,7 +283,11 @@ export class World {
     await this.close()
   }
 
-  /** All pairs of the two sides. @throws {WorldError} `WORLD_BAD_ARGUMENT` for a machine that does not exist. */
+  /**
+   * Returns every pair of a machine from one side and a machine from the other.
+   *
+   * @throws {WorldError} `WORLD_BAD_ARGUMENT` for a machine that does not exist.
+   */
   #links(side: readonly string[], other: readonly string[]): (readonly [string, string])[] {
     this.#time.checkOpen()
     for (const name of [...side, ...other]) {
@@ -300,5 +302,5 @@ export class World {
   }
 }
 
-/** Lines of the logs that `describe` ends with. */
+/** The number of log lines at the end of `describe`. */
 const SAID_LAST = 20

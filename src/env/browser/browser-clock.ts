@@ -1,24 +1,23 @@
 /**
- * The clock port over a browser's timers. The end of a turn is a message to oneself: `MessageChannel` comes right
- * after what is ready now, where `setTimeout(0)` is held back to 4 ms once it is nested, and to a second in a
- * page in the background.
+ * The clock port over a browser's timers. `endOfTurn` posts a message through a `MessageChannel`, which is delivered right after
+ * the pending events. A `setTimeout(0)` would be delayed by 4 ms when nested, and by a second in a background page.
  */
 import { assert } from '../../base/assert.ts'
 import type { Cancel, Clock } from '../clock.ts'
 
-/** Longer timers fire at once (faults.md ND-5 holds in browsers too). */
+/** The longest delay that `setTimeout` supports. A longer one fires at once, in browsers as in Node (faults.md ND-5). */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 interface Port {
   onmessage: ((event: unknown) => void) | null
   postMessage(message: unknown): void
   close?(): void
-  /** Node's, for tests: an open port keeps its process alive. */
+  /** Present only on Node, where tests run this code and an open port keeps the process alive. */
   unref?(): void
   ref?(): void
 }
 
-/** The part of the platform that is used. */
+/** The browser timer APIs that this clock uses. */
 export interface BrowserTimers {
   setTimeout(task: () => void, delayMs: number): unknown
   clearTimeout(timer: unknown): void
@@ -68,7 +67,7 @@ export class BrowserClock implements Clock {
     this.#ports.port2.postMessage(null)
   }
 
-  /** A new channel each time: Node delivers up to 1,000 messages of one port before it runs anything else. */
+  /** Uses a new channel each time, because Node delivers up to 1,000 messages of one port before it runs anything else. */
   nextTurn(task: () => void): void {
     const { port1, port2 } = new this.#timers.MessageChannel()
     port1.onmessage = () => {
@@ -97,7 +96,7 @@ export class BrowserClock implements Clock {
         task()
       }
     } finally {
-      // One task that throws must not take the others with it; they run in the next turn.
+      // If a task threw, run the remaining tasks in the next turn.
       for (const task of tasks.slice(count)) this.endOfTurn(task)
     }
   }

@@ -2,8 +2,8 @@
  * The environment a browser (or a worker in one) gives: its clock, Web Crypto and WebSocket. There are no files, and
  * connections can only be opened, not accepted.
  *
- * The few names used of the platform are declared here by their shape, so that the project needs no DOM library and
- * tests can hand in their own.
+ * The few platform APIs that it uses are declared here structurally, so that the project needs no DOM type library and tests can
+ * supply their own.
  */
 import type { Env } from '../index.ts'
 import type { File, FileSystem } from '../files.ts'
@@ -24,7 +24,7 @@ import type { WebSocketPairConstructor } from './workerd-clock.ts'
 export interface BrowserEnvOptions {
   /** Receives the client's log events. By default they are discarded. */
   readonly logger?: Logger | undefined
-  /** For platforms and tests that do not have it as a global. */
+  /** The `WebSocket` constructor, for platforms and tests that have no global one. */
   readonly WebSocket?: WebSocketConstructor | undefined
 }
 
@@ -35,7 +35,10 @@ interface Platform extends BrowserTimers {
   readonly navigator?: { readonly userAgent?: string }
 }
 
-/** Captured when the module loads, so that a test's fake timers cannot stall a client. `Date` follows the fake, as on Node. */
+/**
+ * The timer functions, captured when the module loads so that a test's fake timers cannot stall a client. `Date` is not captured,
+ * so it can be faked, as on Node.
+ */
 const TIMERS = captureTimers(globalThis as unknown as Platform)
 
 function captureTimers(platform: BrowserTimers): BrowserTimers {
@@ -43,7 +46,7 @@ function captureTimers(platform: BrowserTimers): BrowserTimers {
     setTimeout: platform.setTimeout.bind(platform),
     clearTimeout: platform.clearTimeout.bind(platform),
     performance: { now: platform.performance.now.bind(platform.performance) },
-    // By its bare name, which the CommonJS bundle supplies under jsdom.
+    // Refer to `MessageChannel` by its bare name, because under jsdom the CommonJS bundle supplies it that way.
     MessageChannel: (typeof MessageChannel === 'function' ? MessageChannel : undefined) as never,
     Date: { now: () => platform.Date.now() },
   }

@@ -1,9 +1,9 @@
 /**
  * The network port over the browser's `WebSocket`: `ws://` and `wss://`, one binary message per Kafka message.
  *
- * Two things a browser does not offer are made up for. It cannot stop reading, so a paused connection keeps
- * what arrives, up to a bound, past which it closes; a client pauses only while its user is busy and asks for
- * no more than it can hold. It also has no drain event, so `bufferedAmount` is polled while it is high.
+ * It works around two limits of browsers. A `WebSocket` cannot stop reading, so a paused connection buffers incoming messages,
+ * and closes if they exceed a limit; a client never requests more than it can hold. A `WebSocket` also has no drain event, so
+ * `bufferedAmount` is polled while it is high.
  */
 import { assert } from '../../base/assert.ts'
 import { onAbort } from '../../base/on-abort.ts'
@@ -27,11 +27,11 @@ export interface WebSocketLike {
 export type WebSocketConstructor = new (url: string, protocols: string[]) => WebSocketLike
 
 const SUBPROTOCOL = 'kafka'
-/** What a paused connection may hold, in largest messages. */
+/** How much a paused connection may buffer, as a multiple of the largest message size. */
 const PAUSED_MESSAGES_MAX = 4
 const DRAIN_CHECK_MS = 10
 const CLOSE_NORMAL = 1000
-/** The first code that is left to applications. */
+/** The close code for a faulty peer. It is the first code that the WebSocket standard leaves to applications. */
 const CLOSE_FAULT = 4000
 const CLOSE_REASON_CHARACTERS = 100
 
@@ -82,7 +82,7 @@ export class BrowserNetwork implements Network {
         fail('NETWORK_TIMED_OUT', `timed out after ${timeoutMs} ms`),
       )
       const forget = onAbort(signal, () => fail('NETWORK_ABORTED', 'aborted'))
-      // Browsers keep the reason from the page on purpose; all that is known is that it did not open.
+      // Browsers deliberately hide why a connection failed, so the message lists the likely causes.
       socket.onclose = () =>
         fail(
           'NETWORK_UNREACHABLE',
@@ -116,7 +116,7 @@ class BrowserConnection implements Connection {
   readonly id = nextConnectionId()
   readonly transport = 'websocket'
   readonly subprotocol = SUBPROTOCOL
-  /** A web page cannot find this out. */
+  /** Always false, because a web page cannot find out whether the peer is local. */
   readonly isLoopback = false
   readonly remote: string
   onMessage: (message: Uint8Array) => void = () => undefined
@@ -129,7 +129,10 @@ class BrowserConnection implements Connection {
   #messageBytesMax: number
   #state: 'open' | 'closing' | 'closed' = 'open'
   #closeReason: string | null = null
-  /** Until the turn in which the owner sets its callbacks has ended, and while paused, messages wait here. */
+  /**
+   * Whether incoming messages are still buffered because the owner may not have set its callbacks yet. They are also buffered
+   * while paused.
+   */
   #isHolding = true
   #isPaused = false
   #held: Uint8Array[] = []
@@ -164,7 +167,7 @@ class BrowserConnection implements Connection {
 
   send(message: readonly Uint8Array[]): void {
     if (this.#state !== 'open') return
-    // `WebSocket.send` takes one buffer, and may read it later: a copy in any case, so that of joining costs nothing more.
+    // Join the pieces: `WebSocket.send` takes one buffer and may read it later, so a copy is needed anyway.
     let bytes = 0
     for (const piece of message) bytes += piece.length
     assert(bytes > 0, 'A message has at least one byte')
@@ -209,7 +212,7 @@ class BrowserConnection implements Connection {
     }
     const text = reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_CHARACTERS)
     closeSocket(this.#socket, CLOSE_FAULT, text)
-    // The peer may never answer the close; to the owner the connection is over now.
+    // Report the close without waiting for the peer, which may never complete the closing handshake.
     this.#clock.endOfTurn(() => this.#finish())
   }
 
@@ -273,7 +276,7 @@ function closeSocket(socket: WebSocketLike, code = CLOSE_NORMAL, reason?: string
   }
 }
 
-/** Of any realm, as under jsdom. */
+/** Whether the data is an `ArrayBuffer` of any realm, as needed under jsdom. */
 function isArrayBuffer(data: unknown): data is ArrayBuffer {
   return Object.prototype.toString.call(data) === '[object ArrayBuffer]'
 }

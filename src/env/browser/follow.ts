@@ -34,7 +34,7 @@ export interface StreamReset {
 export interface FollowOptions {
   /** Gets each record, and the ID from which a later stream can resume. */
   readonly onRecord: (record: StreamRecord, eventId: string) => unknown
-  /** Gets each gap. Without it, a gap rejects. */
+  /** Gets each gap. Without this handler, a gap makes `follow` reject. */
   readonly onReset?: ((reset: StreamReset) => unknown) | undefined
   /** Called for each connection, once its position is fixed. */
   readonly onReady?: (() => unknown) | undefined
@@ -48,7 +48,7 @@ export interface FollowOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Over two of the broker's keep-alives. */
+/** How long a connection may be silent before it is reopened. This is more than two of the broker's keep-alive intervals. */
 const SILENCE_MS = 60_000
 const RETRY_MS_MIN = 250
 const RETRY_MS_MAX = 5000
@@ -91,7 +91,7 @@ export async function follow(url: string | URL, options: FollowOptions): Promise
     let isFinal = false
     try {
       token ??= await within(SILENCE_MS, signal, options.token?.())
-      // Such as an error page. `fetch` would throw for it at every attempt.
+      // Reject text that cannot be a token, such as an error page, because `fetch` would throw for it on every attempt.
       if (/[^ -~]/.test(token?.trim() ?? '')) {
         token = undefined
         throw new Error('Cannot follow a stream: the token function returned no token')
@@ -107,7 +107,8 @@ export async function follow(url: string | URL, options: FollowOptions): Promise
         const isDenied = status === 401 || status === 403
         if (isDenied) token = undefined
         const text = await within(SILENCE_MS, signal, response.text())
-        // The URL has worked, so this is a proxy without a route, its maintenance page, or a broker whose gateway is off.
+        // If the URL has worked before, treat this as a temporary outage: a proxy without a route, its maintenance page, or a
+        // broker whose gateway is off.
         const isOutage = wasOpen && (status === 404 || !text.startsWith('{"error_code":'))
         isFinal = isDenied ? isNewToken : !isOutage && status < 500 && status !== 408 && status !== 429
         throw Object.assign(new Error(`Cannot follow a stream: HTTP ${status}: ${text.slice(0, 300)}`), {
@@ -135,7 +136,7 @@ export async function follow(url: string | URL, options: FollowOptions): Promise
     } finally {
       connection.abort()
     }
-    // Only the time or the signal can end this wait.
+    // Back off: wait on a promise that never settles, until the timeout or the signal.
     await within(retryMs * (1 + Math.random()), signal, new Promise(() => undefined)).catch(() => undefined)
     retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)
   }

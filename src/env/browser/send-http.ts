@@ -4,7 +4,7 @@ import type { SendHttp } from '../http-client.ts'
 export const sendHttp: SendHttp = async ({ url, method, headers, body, signal, responseBytesMax }) => {
   const response = await fetch(url, { method, headers, body, signal, redirect: 'manual' }).catch(
     (error: unknown) => {
-      // Node's outer message is always "fetch failed".
+      // Throw the cause if there is one, because Node's outer message is always "fetch failed".
       throw error instanceof Error && error.cause instanceof Error && error.cause.message !== ''
         ? error.cause
         : error

@@ -18,7 +18,7 @@ export type WebSocketPairConstructor = new () => { readonly 0: RequestBound }
 
 interface Request {
   readonly marker: RequestBound
-  /** When its next timer fires, on the monotonic clock. */
+  /** When this request's next timer fires, on the monotonic clock. */
   wakesAtMs: number
 }
 
@@ -55,7 +55,10 @@ export class WorkerdClock implements Clock {
     this.after(0, task)
   }
 
-  /** A call may rely on a task from an earlier request, and only read the time. */
+  /**
+   * Starts a timer in the current request if tasks are pending. A caller may depend on a task from an earlier request, although
+   * it only reads the time.
+   */
   #resume(): void {
     if (this.#tasks.size > 0 && this.#findRequest() === null) this.#wakeAt(0)
   }
@@ -88,7 +91,7 @@ export class WorkerdClock implements Clock {
     try {
       for (const task of due) if (this.#tasks.delete(task)) task.run()
     } finally {
-      // One task that throws must not take the others with it.
+      // Schedule the remaining tasks even if one has thrown.
       const nextMs = [...this.#tasks].reduce((earliest, { dueMs }) => Math.min(earliest, dueMs), Infinity)
       if (this.#tasks.size > 0) this.#wakeAt(nextMs)
     }

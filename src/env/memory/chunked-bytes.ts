@@ -11,9 +11,12 @@
  */
 import { broken } from '../../base/assert.ts'
 
-/** Most files of a small log are indexes and snapshots of some dozen bytes, made and removed by the thousand. */
+/**
+ * The size of the first chunk. It is small because most files of a small log are indexes and snapshots of a few dozen bytes,
+ * created by the thousand.
+ */
 const FIRST_CHUNK_BYTES = 256
-/** 2^12 times the first: chunks 0 to 11 double, so they hold 4095 first chunks in all. */
+/** The largest chunk size, which is 2^12 times the first. Chunks 0 to 11 double in size, and together hold 4,095 times the first chunk. */
 const CHUNK_BYTES_MAX = 1024 * 1024
 const DOUBLING_CHUNKS = 12
 const DOUBLING_BYTES = FIRST_CHUNK_BYTES * (2 ** DOUBLING_CHUNKS - 1)

@@ -22,7 +22,10 @@ export class Gate {
     return this.#isShut
   }
 
-  /** @param isMessage - It comes over a connection, so it dies with the process. */
+  /**
+   * Runs an event now, or queues it while the gate is shut. @param isMessage - The event comes over a connection, so it is
+   * dropped if the process ends.
+   */
   pass(run: () => void, isMessage = false): void {
     if (this.#isShut || this.#held.length > 0) this.#held.push({ run, isMessage })
     else run()
@@ -37,13 +40,13 @@ export class Gate {
     this.#drain()
   }
 
-  /** Opens for the end of the process: messages that waited are lost with it. */
+  /** Opens the gate for a process that is ending, and drops its queued messages. */
   openForTheEnd(): void {
     this.#held = this.#held.filter(({ isMessage }) => !isMessage)
     this.open()
   }
 
-  /** One a turn, so that the promises of each settle before the next. */
+  /** Delivers the queued events, one per turn, so that the promises of each settle before the next. */
   #drain(): void {
     if (this.#isDraining || this.#isShut || this.#held.length === 0) return
     this.#isDraining = true

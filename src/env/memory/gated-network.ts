@@ -1,4 +1,4 @@
-/** The network of a process that may be paused (gate.ts): connections and messages that come to it wait while it is. */
+/** The network of a process that may be paused (gate.ts). Incoming connections and messages wait during a pause. */
 import type { Connection, ConnectionBounds, Network } from '../network.ts'
 import type { Gate } from './gate.ts'
 

@@ -1,12 +1,12 @@
 /**
  * Connections between parts of one process: an embedded broker and the clients beside it, by `in-process://name`.
  *
- * - Messages are handed over at the end of the sender's turn, never inside `send`; not in a microtask, since two
- *   parts that answer each other would then keep timers and sockets from ever having their turn.
+ * - Messages are handed over at the end of the sender's turn, never inside `send`; not in a microtask, since two parts that keep
+ *   responding to each other would then starve timers and sockets.
  * - A message is copied once, from its pieces into the receiver's own buffer: the receiver may change it (a broker
  *   patches offsets in place) while the sender's pieces may be long-lived.
  * - What a paused receiver has not taken counts as the sender's `bufferedBytes`; so back-pressure works as on a socket.
- * - Bounds on size and count hold as on a socket; those in time do not, for both ends are our own code.
+ * - Size and count limits apply as on a socket. Timeouts do not, because both ends are our own code.
  */
 import type { Clock } from '../clock.ts'
 import { nextConnectionId } from '../connection-id.ts'
@@ -117,14 +117,14 @@ class InProcessConnection implements Connection {
   #messageBytesMax: number
   readonly #highWaterBytes: number
   #peer!: InProcessConnection
-  /** What the peer sent and this side has not taken. */
+  /** The messages that the peer has sent and that are not yet delivered to this side. */
   #inbox: Uint8Array[] = []
   #inboxBytes = 0
   #isDelivering = false
   #isPaused = false
   #isOverHighWater = false
   #state: 'open' | 'closed' = 'open'
-  /** Set when the peer closed in good order: what it sent before is still delivered, then this side closes. */
+  /** Set when the peer closed cleanly. Its earlier messages are still delivered, and then this side closes. */
   #peerHasEnded = false
 
   constructor(
@@ -218,7 +218,7 @@ class InProcessConnection implements Connection {
     if (this.#peerHasEnded && this.#inbox.length === 0 && this.#isOpen()) this.#stop('closed by the peer')
   }
 
-  /** A method, so that the compiler does not take the state for unchanged by a callback. */
+  /** A method rather than a getter, so that TypeScript does not keep a narrowed result across a callback. */
   #isOpen(): boolean {
     return this.#state === 'open'
   }

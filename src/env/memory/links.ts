@@ -1,9 +1,9 @@
 /**
- * Links between processes in this process, by name, that can be cut and delayed; and connections that obey them.
+ * Links between named emulated processes, on which tests inject partitions and delays, and connections that are subject to them.
  *
- * The dialler's end of a connection holds both directions back: what is sent over a cut link waits in order and comes when the
- * link heals, as TCP's retransmission makes it; a connection cannot be made over it. A connection that is closed meanwhile is
- * closed for that side at once, and for the other when the link heals.
+ * The connecting side holds back both directions. Messages sent over a cut link wait in order, and arrive when the link heals, as
+ * with TCP retransmission. No new connection can be made over a cut link. If one side closes a connection meanwhile, the other
+ * side sees the close only when the link heals.
  */
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cancel, Clock } from '../clock.ts'
@@ -97,7 +97,7 @@ export class Links {
   }
 }
 
-/** One direction of a connection: what goes through comes out in order, when the link lets it. */
+/** One direction of a connection. It delivers messages in order, after the link's delay and unless the link is cut. */
 class Pipe {
   readonly #links: Links
   readonly #clock: Ports['clock']
@@ -106,7 +106,7 @@ class Pipe {
   readonly #onClosed: () => void
   #waiting: { readonly atMs: number; readonly run: () => void; readonly bytes: number }[] = []
   #cancel: Cancel | null = null
-  /** Sent and not come out. */
+  /** The bytes that were sent and are not yet delivered. */
   bytes = 0
 
   constructor(links: Links, clock: Ports['clock'], from: string, to: string, onClosed: () => void) {
@@ -236,7 +236,7 @@ class LinkedConnection implements Connection {
     this.#in.close()
     if (this.#isClosed) return
     this.#isClosed = true
-    // What was sent to a peer that is gone, and not what was sent before this side closed.
+    // Discard outgoing messages if the peer closed. If this side closed, they must still be delivered.
     if (isByPeer) this.#out.close()
     this.onClose(reason)
   }

@@ -15,7 +15,7 @@ import { pathParts } from '../paths.ts'
 import { ChunkedBytes } from './chunked-bytes.ts'
 
 /**
- * The default capacity, which spares test brokers a setting. It is half of Node's usual heap limit, and is
+ * The default capacity, so that test brokers need no setting. It is half of Node's usual heap limit, and is
  * allocated outside that heap.
  */
 const CAPACITY_BYTES_DEFAULT = 2 * 1024 ** 3
@@ -226,7 +226,7 @@ class MemoryFile implements File {
   readonly #contents: MemoryContents
   readonly #path: string
   readonly #mode: OpenMode
-  /** Set by a failed append until `truncate`, as the port asks. */
+  /** The error of a failed append. As the `File` port requires, later appends fail with it until `truncate`. */
   #failure: FileError | null = null
   #isClosed = false
 

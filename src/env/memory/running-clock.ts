@@ -8,14 +8,17 @@ import type { Cancel, Clock } from '../clock.ts'
 
 /** How often the time is read while a timer is pending, so that an idle process does not look paused. */
 const SAMPLE_INTERVAL_MS = 25
-/** The most that one gap between two samples counts, however often the time is read in it. Well below any timeout between brokers. */
+/**
+ * The most that the clock advances between two samples, however often it is read in between. This is well below any timeout
+ * between brokers.
+ */
 const GAP_MS_MAX = 100
 
 export class RunningClock implements Clock {
   readonly #base: Clock
   #readAtMs: number
   #runningMs: number
-  /** The time stops here until the next sample. */
+  /** The monotonic time cannot pass this value until the next sample. */
   #limitMs = Infinity
   #timerCount = 0
   #cancelSample: Cancel | null = null

@@ -1,9 +1,9 @@
 /**
  * Wraps a healthy file system and injects disk faults for tests: slow, stuck, full or failing.
  *
- * An operation has its effect when it is called, and ends later: after those on the same file that were
- * called before it. So the operations in progress of a process that dies are in the files, as with a page
- * cache. The losses of a power cut are not simulated here, because memory has no sync (`src/env/sim/` does).
+ * An operation takes effect when it is called, but completes later, after earlier operations on the same file. If a process dies,
+ * its operations in progress have therefore reached the files, as with a page cache. The losses of a power cut are not simulated
+ * here, because memory has no sync (`src/env/sim/` does).
  */
 import type { Clock } from '../clock.ts'
 import type { File, FileSystem, OpenMode } from '../files.ts'
@@ -11,7 +11,7 @@ import { FileError } from '../files.ts'
 import type { Random } from '../random.ts'
 import type { Gate } from './gate.ts'
 
-/** How long operations of a slow disk take, in ms: the least and the most; what is left out is as `SLOW_DISK` has it. */
+/** The minimum and maximum duration of a slow disk's operations, in ms. Omitted fields default to `SLOW_DISK`. */
 export interface DiskSlowness {
   readonly readMs?: readonly [number, number] | undefined
   readonly writeMs?: readonly [number, number] | undefined
@@ -22,15 +22,15 @@ export interface DiskSlowness {
 export interface DiskFailure {
   /** Default: `write` and `sync`. */
   readonly operations?: readonly DiskOperation[] | undefined
-  /** Only those on files of this topic. Default: on all files. */
+  /** Restricts the failure to the files of this topic. Default: all files. */
   readonly topic?: string | undefined
-  /** Only the first of them fails. Default: all do, until `healDisk`. */
+  /** Whether only the first matching operation fails. Default: all fail, until `healDisk`. */
   readonly once?: boolean | undefined
 }
 
 export type DiskOperation = 'read' | 'write' | 'sync'
 
-/** A disk in trouble: a hundred times what a good one takes. */
+/** The default latencies of a slow disk, about a hundred times those of a healthy one. */
 export const SLOW_DISK: Record<keyof DiskSlowness, readonly [number, number]> = {
   readMs: [1, 20],
   writeMs: [1, 20],
@@ -43,7 +43,7 @@ function slownessOf(given: DiskSlowness): typeof SLOW_DISK {
 }
 
 const FAILING: readonly DiskOperation[] = ['write', 'sync']
-/** Of a slow disk, by the name of the operation. */
+/** Maps each operation to its field in `DiskSlowness`. */
 const LAWS = { read: 'readMs', write: 'writeMs', sync: 'syncMs' } as const
 
 /** Whether a path is one of a topic's files: every partition has a directory `<topic>-<partition>`. */
@@ -53,7 +53,7 @@ export function isOfTopic(path: string, topic: string): boolean {
     .some((part) => part.startsWith(`${topic}-`) && /^\d+$/.test(part.slice(topic.length + 1)))
 }
 
-/** Whether an operation fails, for the disk that failure describes. */
+/** Returns a predicate for whether an operation on a path fails under the given `DiskFailure`. */
 export function failing({ operations = FAILING, topic, once = false }: DiskFailure) {
   let isSpent = false
   return (operation: DiskOperation, path: string): boolean => {
@@ -67,7 +67,7 @@ export function failing({ operations = FAILING, topic, once = false }: DiskFailu
 interface Ports {
   readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
   readonly random: Pick<Random, 'below'>
-  /** What the ends of operations pass. */
+  /** The gate through which completions pass, so that they wait while the process is paused. */
   readonly gate: Gate
 }
 
@@ -105,7 +105,7 @@ export class DiskTrouble {
     for (const end of stalled) end()
   }
 
-  /** While a process dies its operations end at once, so that its remains can be cleared away. */
+  /** Completes all operations at once until `death` settles, so that a dying process can be cleaned up despite a stalled disk. */
   async whileDying(death: Promise<void>): Promise<void> {
     this.#isDying = true
     const stalled = this.#stalled ?? []
@@ -125,7 +125,10 @@ export class DiskTrouble {
     throw new FileError(code, `Cannot perform ${operation} on ${path}: the device failed`, path)
   }
 
-  /** Null if an operation may end at once. @param afterMs - When the one before it on its file ends. */
+  /**
+   * The time at which an operation completes, or null for at once. @param afterMs - When the previous operation on the same file
+   * completes.
+   */
   endMs(operation: DiskOperation, afterMs: number): number | null {
     const nowMs = this.#ports.clock.monotonicMs()
     if (this.#isDying) return null
@@ -154,7 +157,7 @@ export class DiskTrouble {
   }
 }
 
-/** `files` as they are on a disk in trouble. */
+/** Wraps `files` so that its operations suffer the faults in `trouble`. */
 export function troubledFiles(files: FileSystem, trouble: DiskTrouble): FileSystem {
   const perform = async <T>(operation: DiskOperation, path: string, work: () => Promise<T>): Promise<T> => {
     trouble.check(operation, path)
@@ -196,7 +199,7 @@ class TroubledFile implements File {
   readonly #trouble: DiskTrouble
   readonly #path: string
   readonly #mode: OpenMode
-  /** When the last operation that changes it ends. */
+  /** When the last operation that changes this file completes. */
   #endMs = 0
   /** Set by a failed append, until `truncate` defines the file's length again. */
   #failure: FileError | null = null

@@ -1,4 +1,4 @@
-/** From a path as a person writes it to one as the file port wants it. */
+/** Converts a user-supplied path to the form that the file port requires. */
 import { resolve, sep } from 'node:path'
 
 /** @param path - Absolute, or relative to where the process was started. @returns Absolute, with `/` between names. */

@@ -19,14 +19,23 @@ const GROWTH_PERCENT = 250
  * wait for replication, and are promoted. V8's own limit is larger from Node 24, and takes more memory for no gain.
  */
 const SEMI_SPACE_BYTES_MAX = 16 * MIB
-/** Little enough that V8 does not double the young generation twice between two checks. */
+/**
+ * The bytes read between two checks of the young generation's size. It is small enough that V8 does not double that size twice in
+ * between.
+ */
 const BYTES_BETWEEN_CHECKS = MIB / 4
-/** Growth is allowed only this long after a check: work that reads nothing would not stop it. */
+/**
+ * How long after a check the young generation may grow. Checks are triggered by reads, so work that reads nothing would otherwise
+ * grow it without limit.
+ */
 const GROWTH_WINDOW_MS = 100
 
 /** From V8 13 (Node 24), buffers cause a full collection for every 64 MB received, unless young collections are requested. */
 export const NEEDS_YOUNG_COLLECTIONS = Number.parseInt(process.versions.v8, 10) >= 13
-/** More than a producer's requests in flight plus a log's tail cache: what survives two young collections is left to the full ones. */
+/**
+ * The bytes read between two requested young collections. It exceeds a producer's requests in flight plus a log's tail cache,
+ * because buffers that survive two young collections are freed only by full ones.
+ */
 export const BYTES_BETWEEN_COLLECTIONS = 16 * MIB
 
 /**
@@ -35,7 +44,7 @@ export const BYTES_BETWEEN_COLLECTIONS = 16 * MIB
  */
 const LARGEST_BLOCK_BYTES = 12 * MIB
 
-// Process-wide, like the heap.
+// The young generation's current growth factor. This and the following state are process-wide, like the heap.
 let growthFactor: number | null = null
 let collectYoung: (() => void) | null = null
 let bytesSinceCheck = 0
@@ -48,7 +57,7 @@ export function tuneBrokerHeap(): void {
   // Up to Node 22, the start of a worker thread resets the growth factor.
   if (growthFactor === null) process.on('worker', (worker) => worker.once('online', applyGrowthFactor))
   setGrowthFactor(1)
-  // On busy cores, waiting for the helper threads takes longer than the collection: up to 9 ms.
+  // Collect on one thread: on busy cores, waiting for the helper threads takes longer than the collection (up to 9 ms).
   setFlagsFromString('--no-parallel-scavenge')
   if (collectYoung !== null || !NEEDS_YOUNG_COLLECTIONS) return
   // V8 offers no other way to request a collection. It exposes `gc` to contexts that are created while the
@@ -71,14 +80,17 @@ export function readIntoBuffers(bytes: number): void {
   bytesSinceCollection += bytes
   if (bytesSinceCollection < BYTES_BETWEEN_COLLECTIONS) return
   bytesSinceCollection = 0
-  setImmediate(collectYoung) // After this turn, which may still need them.
+  setImmediate(collectYoung) // Collect after this turn, which may still need the buffers.
 }
 
-/** V8 reads its size limit only at startup, but the growth factor at each growth. It also shrinks the young generation when idle. */
+/**
+ * Caps the young generation by adjusting its growth factor. V8 reads its size limit only at startup, but reads the factor at each
+ * growth. V8 also shrinks the young generation when idle.
+ */
 function limitYoungGeneration(): void {
   const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')
   if (space === undefined) return
-  // V8 has collected by itself. Another collection soon afterwards would promote every request in progress.
+  // Restart the count if V8 has collected by itself: another collection soon afterwards would promote every request in progress.
   if (space.space_used_size < youngBytesAtCheck) bytesSinceCollection = 0
   youngBytesAtCheck = space.space_used_size
   setGrowthFactor(2 * (space.space_used_size + space.space_available_size) <= SEMI_SPACE_BYTES_MAX ? 2 : 1)

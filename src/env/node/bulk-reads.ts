@@ -1,13 +1,17 @@
 /**
- * The bytes of large messages that all connections of a node may read in one turn of the event loop, beyond their own shares
- * (`socket-connection.ts`). Requests that are read in one turn share their file writes, their sync and their replica fetch.
+ * A shared allowance of bytes of large messages that a node's connections may read in one event loop turn, in addition to each
+ * connection's own limit (`socket-connection.ts`). Requests that are read in one turn share their file writes, their sync and
+ * their replica fetch.
  *
  * Data plane.
  */
 import { Turns } from '../../base/turns.ts'
 import type { Clock } from '../clock.ts'
 
-/** The requests that a few producers have in flight. It lengthens a turn as much as 32 more busy connections would. */
+/**
+ * The allowance per turn, which covers the requests that a few producers have in flight. It lengthens a turn as much as 32 more
+ * busy connections would.
+ */
 const TURN_BYTES_MAX = 8 * 2 ** 20
 
 const byClock = new WeakMap<Clock, BulkReads>()
@@ -26,7 +30,7 @@ export class BulkReads {
     return reads
   }
 
-  /** @returns False if the bytes exceed this turn's allowance. There is none while small writes would wait for it. */
+  /** Takes bytes from this turn's allowance. @returns False if they exceed it, or if small writes are competing for the event loop. */
   take(bytes: number): boolean {
     if (Turns.of(this.#clock).isContended) return false
     if (this.#bytes === 0) this.#clock.endOfTurn(() => (this.#bytes = 0))

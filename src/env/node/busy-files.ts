@@ -18,17 +18,23 @@ import type { Logger } from '../logger.ts'
 import { errnoOf } from './file-errors.ts'
 import { NodeClock } from './node-clock.ts'
 
-/** Long enough to scan a large segment. A broker stops if it cannot replace a checkpoint, so waiting is the smaller harm. */
+/**
+ * How long an operation is retried, which is long enough for a virus scan of a large segment. Waiting does less harm than
+ * failing, because a broker stops if it cannot replace a checkpoint.
+ */
 export const BUSY_MS_MAX = 30_000
-/** Most scans end sooner, and are not worth a line in the log. */
+/** The wait after which a warning is logged. Most virus scans end sooner. */
 const WARN_AFTER_MS = 1000
 const PAUSE_MS_MIN = 5
 const PAUSE_MS_MAX = 200
-/** What libuv makes of ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION and a file that is mapped into memory. */
+/** The error codes to which libuv maps ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION and a memory-mapped file. */
 const REJECTIONS = ['EPERM', 'EBUSY', 'EACCES']
-/** What the name of a deleted file can cause while that file is still open. */
+/** The error codes that a deleted file's name can cause while the file is still open. */
 const NAME_CONFLICTS = ['ENOTEMPTY', 'EEXIST']
-/** Far more files than other programs have open. A conflict with a forgotten name fails without waiting. */
+/**
+ * The most delete-pending names to remember, which is far more files than other programs have open. A conflict with a forgotten
+ * name fails without a retry.
+ */
 const DELETE_PENDING_COUNT_MAX = 4096
 
 export interface BusyFilesOptions {
@@ -42,7 +48,7 @@ type BusyTest = (errno: string) => boolean | Promise<boolean>
 
 interface Change {
   readonly keys: readonly string[]
-  /** Never rejects. */
+  /** Resolves when the operation has ended. Never rejects. */
   readonly ended: Promise<unknown>
 }
 
@@ -64,7 +70,7 @@ export class BusyFiles {
   /** Runs an operation that renames `from` to `to`. */
   rename<T>(from: string, to: string, operation: () => Promise<T>): Promise<T> {
     if (!this.#isWindows) return operation()
-    // Windows never replaces a directory, and reports that with the same code.
+    // Do not retry if the target is a directory: Windows never replaces one, and reports that with the same codes.
     const isBusy: BusyTest = async (errno) =>
       REJECTIONS.includes(errno) && (this.#deletePending.has(keyOf(to)) || !(await isDirectory(to)))
     return this.#change([to, from], () => this.#takeName(to, operation), isBusy)
@@ -98,7 +104,7 @@ export class BusyFiles {
     busyMsMax = BUSY_MS_MAX,
   ): Promise<T> {
     const keys = paths.map(keyOf)
-    // A directory also waits for changes inside it, which would otherwise be repeated in its successor.
+    // A change of a directory also waits for changes inside it, which could otherwise be retried in a new directory of the same name.
     const earlier = [...this.#changes].filter((change) =>
       change.keys.some((other) => keys.some((key) => key.startsWith(other) || other.startsWith(key))),
     )
@@ -170,7 +176,10 @@ export class BusyFiles {
   }
 }
 
-/** Windows ignores case and has two separators. The final slash makes a prefix mean "this path or a directory above it". */
+/**
+ * Normalizes a path for comparison, since Windows ignores case and has two separators. With the final slash, one key is a prefix
+ * of another only for the same path or a parent directory.
+ */
 function keyOf(path: string): string {
   return `${path}/`.replace(/[\\/]+/g, '/').toLowerCase()
 }

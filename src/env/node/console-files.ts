@@ -35,7 +35,10 @@ async function load(name: string): Promise<ConsoleFile> {
   }
 }
 
-/** This module runs as source, as compiled by tsc, or in a bundle in dist/lib or dist/cjs. */
+/**
+ * The relative path from this module to dist/console. It depends on whether the module runs as source, as compiled by tsc, or in
+ * a bundle in dist/lib or dist/cjs.
+ */
 function directoryFrom(moduleUrl: string): string {
   if (moduleUrl.endsWith('/env/node/console-files.ts')) return '../../../dist/console/'
   if (moduleUrl.endsWith('/env/node/console-files.js')) return '../../../console/'

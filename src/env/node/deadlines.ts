@@ -1,7 +1,7 @@
 /**
- * One sweep over all connections in place of a timer for each and every bound: at 5,000 connections a sweep takes
- * well under a millisecond, and receiving a message need not touch a timer. A deadline is thus found at most a
- * quarter of itself late. The sweep does not keep the process alive; the sockets do.
+ * Checks the timeouts of all connections in one periodic sweep, instead of with a timer for each. At 5,000 connections a sweep
+ * takes well under a millisecond, and receiving a message touches no timer. A timeout is detected at most a quarter of its
+ * duration late. The sweep does not keep the process alive; the sockets do.
  */
 import type { Clock } from '../clock.ts'
 
@@ -27,7 +27,7 @@ export class Deadlines {
 
   add(watched: Watched): void {
     this.#watched.add(watched)
-    // After the sockets are read: what arrived while this process was busy is not late.
+    // Sweep only after the sockets have been read, so that data which arrived while this process was busy does not count as late.
     this.#timer ??= setInterval(() => setImmediate(() => this.#sweep()), this.#sweepMs).unref()
   }
 

@@ -1,16 +1,19 @@
 /**
  * Divides the process's file descriptors between files, peers and clients, so that clients cannot take the last ones.
  *
- * Nothing is set aside in advance, because a broker with few partitions can serve more connections. Instead:
+ * Nothing is set aside in advance, so a broker with few partitions can serve more connections. Instead, clients are admitted only
+ * while three equal reserves of descriptors stay free:
  *
- *   clients     are admitted while three reserves stay free beyond what is open
- *   newcomers   may use one of them until they turn out to be clients; so nodes and probes still get in
- *   files       may use another, and beyond that close each other's descriptors
- *   the third   is for the connections that this process opens, and for new peers
+ * - One is for new connections that are not yet known to be clients, so that nodes and probes can still connect.
+ * - One is for files. Beyond it, opening a file closes the descriptor of another.
+ * - One is for the connections that this process opens, and for new peers.
  */
 import { openFileLimit } from './file-limit.ts'
 
-/** For what is not counted: the event loop, worker threads, listening sockets and locks. An idle broker has about 25. */
+/**
+ * An allowance for descriptors that are not counted: the event loop, worker threads, listening sockets and locks. An idle broker
+ * has about 25.
+ */
 const RUNTIME_DESCRIPTORS = 32
 /** One reserve is this share of the limit, within these bounds. */
 const RESERVE_SHARE = 1 / 32
@@ -53,7 +56,10 @@ export class Descriptors {
     socket.once('close', () => this.remove(socket))
   }
 
-  /** As `add`. If descriptors are short, the socket is provisional, and may displace the oldest such socket. */
+  /**
+   * Counts an accepted socket. If descriptors are short, the socket is provisional, and the oldest provisional socket may be
+   * closed for it.
+   */
   accept(socket: CountedSocket): void {
     if (this.isShort) this.#provisional.add(socket)
     this.add(socket)
@@ -70,12 +76,12 @@ export class Descriptors {
     return true
   }
 
-  /** The accepted socket is not displaced from now on. */
+  /** Makes an accepted socket permanent, so that newer connections cannot displace it. */
   keep(socket: CountedSocket): void {
     this.#provisional.delete(socket)
   }
 
-  /** For a socket that is being destroyed: its descriptor is free before its `close` event. */
+  /** Stops counting a socket. Call it when destroying one, because its descriptor is free before its `close` event. */
   remove(socket: CountedSocket): void {
     this.#sockets.delete(socket)
     this.#provisional.delete(socket)
@@ -86,5 +92,5 @@ export class Descriptors {
   }
 }
 
-/** The limit is the process's, so all brokers in it share the counts. */
+/** The counts for the whole process. All brokers in it share them, because the limit is per process. */
 export const processDescriptors = new Descriptors(openFileLimit)

@@ -1,6 +1,7 @@
 /**
- * A request for an event stream, served without Node's HTTP server. That keeps a parser, a request and a response for as long as the
- * socket, which nearly doubles the heap of a stream. It lets go of them at an upgrade, so such a request claims to be one.
+ * Serves an event stream request outside Node's HTTP server. The server would keep a parser, a request and a response object for
+ * the life of the socket, nearly doubling the heap used per stream. It releases them on an upgrade, so these requests are
+ * presented to it as upgrades.
  *
  * Invariant: it is the only request of its connection, and has no body. Any other stream is served by http-exchange.ts.
  */
@@ -10,7 +11,7 @@ import type { HttpRequest, HttpResponse } from '../network.ts'
 import { hasBody, hasExchanged, SocketSink } from './http-exchange.ts'
 import type { SocketOwner } from './http-exchange.ts'
 
-/** Node's server reads `upgrade` to choose between its `upgrade` and `request` events. */
+/** A request that can present itself as an upgrade. Node's server reads `upgrade` to choose between its `upgrade` and `request` events. */
 export class DetachableRequest extends IncomingMessage {
   // Not a private field: the base constructor sets it.
   declare isUpgrade: boolean | null
@@ -24,7 +25,10 @@ export class DetachableRequest extends IncomingMessage {
   }
 }
 
-/** Any other offer of an upgrade is ignored (RFC 9110, 7.8). Java's clients offer HTTP/2 or TLS with ordinary requests. */
+/**
+ * Whether the request is a WebSocket upgrade. Other upgrade offers are ignored (RFC 9110, 7.8), because Java clients offer HTTP/2
+ * or TLS with ordinary requests.
+ */
 export function asksForWebSocket(request: IncomingMessage): boolean {
   return (
     request.method === 'GET' && request.headers.upgrade?.toLowerCase() === 'websocket' && !hasBody(request)

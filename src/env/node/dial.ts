@@ -24,10 +24,10 @@ import type * as WebSocketConnections from './websocket-connection.ts'
 import { fillMaskKey, needsRandomMask } from './websocket-mask.ts'
 
 const KEEP_ALIVE_MS = 60_000
-/** Of `ws:` without a port. */
+/** The default port of a `ws:` URL. */
 const HTTP_PORT = 80
 const HTTPS_PORT = 443
-/** This machine cannot dial the address at all, for example `::1` without IPv6. */
+/** Error codes which mean that this machine cannot use the address at all, such as `::1` without IPv6. */
 const UNUSABLE_ADDRESS: ReadonlySet<string> = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'ENETUNREACH'])
 
 type OpenSocket = () => DirectReads
@@ -86,7 +86,10 @@ export function dial(
     : connecting
 }
 
-/** A `wss:` address without TLS options keeps its established error code. `isTlsFailure` recognizes the message. */
+/**
+ * Rethrows a TLS failure as `NETWORK_UNREACHABLE`, the code that earlier releases gave for a `wss:` address without TLS options.
+ * `isTlsFailure` still recognizes the message.
+ */
 function throwAsUnreachable(error: unknown): never {
   const isTls = error instanceof NetworkError && error.code === 'NETWORK_TLS_FAILED'
   throw isTls ? new NetworkError('NETWORK_UNREACHABLE', error.message, { cause: error.cause }) : error
@@ -239,7 +242,7 @@ function dialWebSocket(
       socket = response.socket
     })
     webSocket.once('open', () => {
-      if (socket === null) return // Cannot be: `upgrade` comes first.
+      if (socket === null) return // Unreachable: the `upgrade` event comes first and sets the socket.
       const masksRandomly = subprotocol !== 'millrace-peer' && needsRandomMask(socket)
       const side = { isClient: true, isProxied: false, masksRandomly }
       const connection = new WebSocketConnection(webSocket, socket, side, clock, limits, deadlines, reads)
@@ -284,7 +287,7 @@ function tlsFailed(target: URL, reason: string, cause?: Error): NetworkError {
   )
 }
 
-/** A name with several addresses counts as refused only if none of the addresses was unresponsive. */
+/** Whether the connection was refused. For a name with several addresses, every usable address must have refused it. */
 function isRefusal(error: Error): boolean {
   const attempts: readonly unknown[] =
     'errors' in error && Array.isArray(error.errors) ? error.errors : [error]
@@ -311,7 +314,7 @@ function unreachable(target: URL, error: Error, resetHint = ''): NetworkError {
         cause: error,
       })
     default: {
-      // Of several addresses that all failed, Node gives an error without a message of its own.
+      // When several addresses have all failed, Node's error has an empty message, so use its code.
       const reason = error.message === '' ? errnoOf(error) : error.message
       return new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${at}: ${reason}`, { cause: error })
     }

@@ -1,5 +1,5 @@
 /**
- * Reads of a socket, past its stream.
+ * Reads from a socket directly, bypassing its stream.
  *
  * Node makes a buffer of 64 KiB for every read, and what belongs to a larger message is then copied out of
  * it. V8 counts the buffers, and starts a marking pass over its heap for every few of them: 40 times while a
@@ -10,7 +10,7 @@
  *           └─ else ───────────────> scratch ──> a copy of it ──> reader.push(), or the stream
  *
  * Invariants:
- * - Bytes keep their order. What is in the stream, as during the handshake of a WebSocket, is looked at before anything is read past it.
+ * - Bytes keep their order. Bytes that are already in the stream, as after a WebSocket handshake, are delivered before any direct read.
  * - The reader gets no bytes while the socket is paused: what is read then waits in the stream, which bounds
  *   it.
  * - Nothing writes zero bytes to a TLS socket once a reader has started. Node then decrypts within the write, which may be within a read.
@@ -26,35 +26,39 @@ import type { ConnectionOptions } from 'node:tls'
 import { holdersOf } from '../../base/buffer-pool.ts'
 import type { BufferPool } from '../../base/buffer-pool.ts'
 
-/** Of all sockets of the thread: what is read is copied out before anything else happens. */
+/** The read buffer that all sockets of this thread share. Bytes are copied out of it before anything else runs. */
 const scratch = new Uint8Array(64 * 1024)
 
 /**
- * Short reads are copied end to end into blocks that grow to this: a buffer of its own costs 1 µs, a part of one 0.1. Each socket has
- * its own, not Node's pool, so that a message which waits keeps no bytes of other connections alive.
+ * The largest block into which short reads are copied consecutively. A separate buffer per read would cost 1 µs, against 0.1 µs
+ * for part of a block. Each socket has its own block rather than Node's pool, so that a waiting message keeps no bytes of other
+ * connections alive.
  */
 const BLOCK_BYTES_MAX = 8 * 1024
 
 /** The fields in which a socket keeps its `onread` option: the current buffer, its source, and the callback. */
 const ONREAD_FIELDS = ['kBuffer', 'kBufferGen', 'kBufferCb']
 
-/** Other runtimes only imitate it: Bun 1.3 reports bytes that it has not put into the buffer. */
+/**
+ * Whether the runtime implements the `onread` socket option correctly. Bun and Deno only imitate it: Bun 1.3 reports bytes that
+ * it has not put into the buffer.
+ */
 function supportsOnread(): boolean {
   return !('bun' in process.versions || 'deno' in process.versions)
 }
 
-/** Who looks at the bytes. */
+/** The consumer of a socket's bytes. */
 export interface Reader {
-  /** Takes the next bytes, which are handed over. */
+  /** Receives the next bytes, and takes ownership of them. */
   push(chunk: Uint8Array): void
-  /** Memory that the next bytes may be read into; null: they are to be pushed. */
+  /** Returns a buffer into which the next bytes may be read directly, or null if they must go through `push`. */
   room(): Uint8Array | null
   /** Records that this many bytes were read into the buffer from `room`. */
   filled(bytes: number): void
 }
 
 export class DirectReads {
-  /** Until `start` a stream like any other. */
+  /** The socket, which behaves as an ordinary stream until `start`. */
   readonly socket: Socket
   /** If set, long reads are copied into its buffers. The reader must then hold what it uses after `push`. */
   pool: BufferPool | null = null
@@ -80,7 +84,8 @@ export class DirectReads {
   }
 
   /**
-   * Node ignores `onread` for a TLS socket that wraps another, so this sets the fields of that option. Without them, it stays a stream.
+   * Enables direct reads on an accepted TLS socket. Node ignores `onread` for a TLS socket that wraps another, so this sets the
+   * option's internal fields. If they do not exist, the socket stays an ordinary stream.
    *
    * @param secure - Has just completed its handshake.
    */
@@ -107,8 +112,8 @@ export class DirectReads {
    * Moves an accepted connection to a new socket. Node's server has no option for the read buffer of its
    * sockets, but a new socket has.
    *
-   * @param accepted - Paused since it was made, and handed over. On a runtime whose sockets are not made as Node's are, it stays the
-   *   socket, and all its bytes go by way of the stream.
+   * @param accepted - Must have been paused since it was created, and must not be used afterwards. On a runtime whose socket
+   * internals differ from Node's, it remains the socket, and all its bytes go through the stream.
    */
   static adopt(accepted: Socket & { _handle?: { useUserBuffer?: unknown } | null }): DirectReads {
     const handle = accepted._handle
@@ -121,7 +126,8 @@ export class DirectReads {
 
   start(reader: Reader): void {
     this.#reader = reader
-    // Node begins to read a tick after `resume`, even if `pause` came between, and however much the stream holds.
+    // Pause again if needed: Node starts reading a tick after `resume`, even if `pause` was called in between, and however much
+    // the stream has buffered.
     this.socket.on('resume', () => {
       if (this.socket.isPaused() && this.socket.readableLength > 0) this.socket.pause()
     })
@@ -132,7 +138,7 @@ export class DirectReads {
     return this.#place
   }
 
-  /** @returns Whether to read on. */
+  /** Handles the bytes of one read. @returns Whether to continue reading. */
   #take(bytes: number): boolean {
     const reader = this.socket.isPaused() ? null : this.#direct()
     if (reader !== null && this.#place !== scratch) reader.filled(bytes)
@@ -156,7 +162,7 @@ export class DirectReads {
     return this.#block.subarray(this.#blockEnd, (this.#blockEnd += bytes))
   }
 
-  /** Null while bytes go by way of the stream. */
+  /** The reader for direct reads, or null while bytes must go through the stream. */
   #direct(): Reader | null {
     // Node requests a read buffer while the socket is still being constructed.
     return this.#reader === null || this.socket.readableLength > 0 ? null : this.#reader

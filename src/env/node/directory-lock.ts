@@ -7,18 +7,18 @@
  * that connects.
  *
  * - Linux: first an abstract socket named after the directory's device and inode, so that every path to it gives
- *   the same name. It leaves nothing behind, and of two starters one binds. Abstract names belong to a network
+ *   the same name. It leaves nothing behind, and only one of two starting processes can bind it. Abstract names belong to a network
  *   namespace, though, and two containers may share a volume. So second, a socket file `.lock` in the
- *   directory, which is seen across namespaces of one kernel. It does stay behind after a kill; the next starter
- *   connects, is refused, and replaces it.
+ *   directory, which is seen across namespaces of one kernel. That file stays behind after a kill; the next process to start
+ *   connects to it, is refused, and replaces it.
  * - macOS and the BSDs: `open` with O_EXLOCK | O_NONBLOCK on `.lock`, which is `flock` in the same call.
  * - Windows: a named pipe, of which libuv only ever makes the first instance.
  *
  * Limits. Two machines that share a directory over a network file system are not kept apart; Millrace wants a local
- * disk. Two containers that both take over the same stale `.lock` within the same millisecond are kept apart by
- * moving it aside under a name of one's own and looking at what was moved; a third that comes into that very
- * moment could slip in. On a file system without sockets (exFAT, some FUSE ones) only abstract names protect. Any
- * local user can bind the abstract name first and so keep a broker from starting; that harms no data.
+ * disk. Two containers that both take over the same stale `.lock` within the same millisecond are kept apart, because each
+ * renames the file to a unique name and then checks which file it renamed. A third container starting at that same moment could
+ * still get the lock. On a file system without sockets (exFAT, some FUSE ones) only abstract names protect. Any local user can
+ * bind the abstract name first and so keep a broker from starting; that harms no data.
  */
 import { createHash, randomUUID } from 'node:crypto'
 import * as fs from 'node:fs/promises'
@@ -36,13 +36,13 @@ const LOCK_NAME = '.lock'
  */
 const HOLDER_ANSWER_MS = 500
 const HOLDER_TEXT_MAX = 200
-/** `sun_path` holds 108 bytes with its final zero. */
+/** The longest socket path: `sun_path` holds 108 bytes, including the terminating zero. */
 const SOCKET_PATH_BYTES_MAX = 107
 /** From `<fcntl.h>` of macOS and the BSDs; Node does not name it. */
 const O_EXLOCK = 0x20
 
 export interface DirectoryLock {
-  /** Gives the right back. Calling it twice is harmless. */
+  /** Releases the lock. Calling it twice is harmless. */
   release(): Promise<void>
 }
 
@@ -78,7 +78,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   }
 }
 
-/** The same for every spelling of the directory's path. */
+/** A hash of the directory's real path, which is the same for every spelling of that path. */
 async function digestOf(directory: string): Promise<string> {
   const real = (await fs.realpath(directory)).toLowerCase()
   return createHash('sha256').update(real).digest('hex')
@@ -120,12 +120,13 @@ async function takeSocketFile(directory: string): Promise<DirectoryLock> {
     } catch (error) {
       if (!(await hasNoSockets(error, ownPath))) throw error
       await fs.rm(ownPath, { force: true })
-      // Such a file system may ignore case, and report another inode for each spelling of a path.
+      // Lock by a hash of the path instead: a file system without sockets may ignore case, and report a different inode for each
+      // spelling.
       const named = await listen(`\0millrace-lock-${await digestOf(directory)}`, directory)
       return once(() => closeServer(named))
     }
     const ownInode = await inodeOf(ownPath)
-    // `link` fails when the name exists, so of two that found nothing one gets it.
+    // `link` fails if the name exists, so only one of two racing processes gets the lock.
     await fs.link(ownPath, path).catch((error: unknown) => {
       throw errnoOf(error) === 'EEXIST' ? locked(directory, '') : error
     })
@@ -144,7 +145,7 @@ async function takeSocketFile(directory: string): Promise<DirectoryLock> {
   }
 }
 
-/** Removes a stale lock, provided that what is at `path` is still what was found dead. */
+/** Removes a stale lock file, provided that `path` still has the inode that was found to be stale. */
 async function moveAside(path: string, ownPath: string, found: bigint, directory: string): Promise<void> {
   const asidePath = `${ownPath}-stale`
   try {
@@ -157,13 +158,16 @@ async function moveAside(path: string, ownPath: string, found: bigint, directory
     await fs.unlink(asidePath)
     return
   }
-  // Another starter was faster and this is its live socket: put it back.
+  // Another starting process was faster, and this is its live socket, so put it back.
   await fs.link(asidePath, path).catch(() => undefined)
   await fs.unlink(asidePath)
   throw locked(directory, '')
 }
 
-/** A short name for a directory, for socket paths: long ones do not fit, but Linux names open directories too. */
+/**
+ * Returns a path to the directory that is short enough for a socket address. For a long path, it opens the directory and uses
+ * `/proc/self/fd`.
+ */
 async function openForSocket(directory: string): Promise<{ readonly path: string; close(): Promise<void> }> {
   const longest = `${directory}/${LOCK_NAME}-00000000-0000-0000-0000-000000000000`
   if (Buffer.byteLength(longest) <= SOCKET_PATH_BYTES_MAX) {
@@ -173,7 +177,7 @@ async function openForSocket(directory: string): Promise<{ readonly path: string
   return { path: `/proc/self/fd/${handle.fd}`, close: () => handle.close() }
 }
 
-/** @param path - Of the socket that could not be bound. */
+/** Whether a bind error means that the file system does not support sockets. @param path - The socket that could not be bound. */
 async function hasNoSockets(error: unknown, path: string): Promise<boolean> {
   // A FUSE driver such as that of exFAT creates a regular file instead, and Linux then reports EIO. A failed disk creates none.
   if (errnoOf(error) === 'EIO') return (await fs.lstat(path).catch(() => null))?.isFile() === true
@@ -242,7 +246,7 @@ function describeSelf(): string {
 }
 
 function locked(directory: string, holder: string): FileError {
-  // The text comes from a socket or file that others can write.
+  // Sanitize the text, which comes from a socket or file that other processes can write.
   const plain = holder.replace(/[^\x20-\x7e]/g, '?').slice(0, HOLDER_TEXT_MAX)
   const who = plain === '' ? 'another process holds it' : `${plain} holds it`
   return new FileError('FILE_LOCKED', `Cannot lock ${directory}: ${who}`, directory)

@@ -6,39 +6,45 @@
  * synchronous call stalls every connection of the broker.
  *
  *   on the main thread ── calls are slow on average, or one stalls ──> through the threadpool
- *           ▲                                                               │ so many calls later
+ *           ▲                                                               │ after N calls
  *           └────────── fast ────────── one call on the main thread <───────┘
- *                                            └─ slow: twice as many calls later the next
+ *                                            └─ slow: back to the threadpool, N doubles
  *
- * Only the main thread can tell how fast the disk is: a call through the threadpool also waits for a processor, which on a
+ * Only calls on the main thread measure the disk's speed: a call through the threadpool also waits for a CPU, which on a
  * busy machine takes longer than the disk does. For the same reason one slow call proves nothing: the process may have been
- * off the processor for those milliseconds.
+ * descheduled for those milliseconds.
  */
 
-/** Calls above this size count in proportion: bytes cost time on any disk. */
+/** The duration of a call larger than this is scaled down to this size, because large transfers take longer on any disk. */
 const UNIT_BYTES = 256 * 1024
-/** ms per call (of up to 256 KiB) from which the loop is left free: ten times what new pages cost at their worst. */
+/**
+ * The average duration per call (of up to 256 KiB) above which calls move to the threadpool. It is ten times the worst cost of
+ * allocating new pages.
+ */
 const SLOW_MS = 2
-/** ms per call below which a disk that was slow has made up for it. */
+/** The average duration per call below which a slow disk counts as having recovered. */
 const FAST_MS = 1
-/** Of the last call against all before it. */
+/** The weight of the latest call in the moving average. */
 const WEIGHT = 1 / 8
-/** A longer call counts as this long: it takes three of them in a row to be slow. */
+/** The cap on one sample, so that it takes three long calls in a row to make the disk count as slow. */
 const SAMPLE_MS_MAX = 8
-/** A call that takes this long is the disk's doing, and one is enough. */
+/** A single call that takes this long marks the disk as slow, because scheduling alone cannot explain it. */
 const STALL_MS = 100
 
-/** Calls through the threadpool until the main thread tries one again: at first, and at the most. */
+/** The initial number of threadpool calls before the main thread is tried again. It doubles up to `AWAY_CALLS_MAX`. */
 const AWAY_CALLS_MIN = 8
 const AWAY_CALLS_MAX = 1024
-/** A call through the threadpool that took longer, in ms, brings that no nearer: not even a busy machine explains it. */
+/**
+ * A threadpool call that takes longer than this does not count towards trying the main thread again, because even a busy machine
+ * cannot explain it.
+ */
 const AWAY_MS_MAX = 20
 
 export class DiskGauge {
   #averageMs = 0
-  /** Calls through the threadpool until one is tried on the main thread; 0: calls are made there. */
+  /** The threadpool calls that remain before the main thread is tried again. 0 while calls run on the main thread. */
   #awayCount = 0
-  /** How many they will be the next time. */
+  /** The value of `#awayCount` after the next slow period begins. */
   #awayCountNext = AWAY_CALLS_MIN
 
   /** Whether the next call may be made on the main thread. */
@@ -46,18 +52,18 @@ export class DiskGauge {
     return this.#awayCount === 0
   }
 
-  /** Takes the time of a call on the main thread. */
+  /** Records the duration of a call on the main thread. */
   recordHere(elapsedMs: number, bytes: number): void {
     this.#averageMs += (Math.min(SAMPLE_MS_MAX, msPerUnit(elapsedMs, bytes)) - this.#averageMs) * WEIGHT
     if (this.#averageMs > SLOW_MS || elapsedMs >= STALL_MS) {
       this.#awayCount = this.#awayCountNext
       this.#awayCountNext = Math.min(AWAY_CALLS_MAX, this.#awayCountNext * 2)
-      // The call that is tried then decides alone, and those after it until they have made up for this.
+      // Put the average at the threshold, so that the next trial on the main thread decides by itself whether the disk is still slow.
       this.#averageMs = SLOW_MS
     } else if (this.#averageMs < FAST_MS) this.#awayCountNext = AWAY_CALLS_MIN
   }
 
-  /** Takes the time of a call through the threadpool. */
+  /** Records the duration of a call through the threadpool. */
   recordAway(elapsedMs: number, bytes: number): void {
     if (this.#awayCount > 0 && msPerUnit(elapsedMs, bytes) <= AWAY_MS_MAX) this.#awayCount--
   }

@@ -1,6 +1,6 @@
 /**
- * Resolves a host name that has a fallback address, which is used while the resolver does not answer. An answer always wins,
- * also the answer that the name is unknown.
+ * Resolves a host name that has a fallback address, which is used while the resolver does not respond. A response always takes
+ * precedence, even one that the name is unknown.
  *
  * A lookup cannot be cancelled and blocks a thread of the pool, so each name has at most one in progress.
  */
@@ -19,11 +19,14 @@ type Answer = LookupAddress[] | NodeJS.ErrnoException
 
 interface Host {
   pending: { readonly sinceMs: number; readonly answer: Promise<Answer | null> } | null
-  /** An answer that came too late for its connection. Without it, a slow resolver could never replace the fallback. */
+  /**
+   * A result that arrived too late for its connection, kept for the next one. Without it, a slow resolver could never replace the
+   * fallback.
+   */
   late: Answer | null
 }
 
-/** By name, while a lookup is in progress or its answer was late. Only the nodes of a cluster have fallbacks. */
+/** The lookup state by host name, kept while a lookup is in progress or its result was late. Only cluster nodes have fallback addresses. */
 const hosts = new Map<string, Host>()
 
 export function fallbackLookup(clock: Clock, fallbackAddress: string): LookupFunction {

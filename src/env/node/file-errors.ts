@@ -1,6 +1,4 @@
-/**
- * What the operating system's error numbers mean in terms of the file port.
- */
+/** Maps the operating system's error codes to those of the file port. */
 import { constants } from 'node:os'
 import { FileError } from '../files.ts'
 import type { FileErrorCode } from '../files.ts'
@@ -24,21 +22,21 @@ const CODES: ReadonlyMap<string, FileErrorCode> = new Map<string, FileErrorCode>
 export function errnoOf(error: unknown): string {
   // Not `instanceof Error`: under Jest, Node's errors come from another realm.
   if (typeof error !== 'object' || error === null) return ''
-  // Node has no name for a used up quota, only the system's number, negated.
+  // Compare the number, because Node has no name for an exceeded quota and reports only the negated errno.
   if ('errno' in error && error.errno === -constants.errno.EDQUOT) return 'EDQUOT'
   return 'code' in error && typeof error.code === 'string' ? error.code : ''
 }
 
 /**
  * @param prefix - The start of the message, such as `Cannot open`.
- * @returns The port's error; one that is of the port already comes back as it is.
+ * @returns The error as a `FileError`. A `FileError` is returned unchanged.
  */
 export function toFileError(error: unknown, prefix: string, path: string): FileError {
   if (error instanceof FileError) return error
   return because(error, CODES.get(errnoOf(error)) ?? 'FILE_IO', prefix, path)
 }
 
-/** As `toFileError`, for what only looks at the disk: what the device does not give is as it was. */
+/** As `toFileError`, for read-only operations. A device error becomes `FILE_UNREADABLE`, because a failed read changes nothing. */
 export function toReadError(error: unknown, prefix: string, path: string): FileError {
   if (error instanceof FileError) return error
   return because(error, CODES.get(errnoOf(error)) ?? 'FILE_UNREADABLE', prefix, path)

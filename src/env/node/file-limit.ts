@@ -25,7 +25,7 @@ function readSoftLimit(): unknown {
 function reportedSoftLimit(): unknown {
   const report: { excludeNetwork?: boolean | undefined; getReport(): object } = process.report
   const { excludeNetwork } = report
-  // Otherwise the report blocks on a reverse DNS lookup for every socket.
+  // Exclude network details, for which the report would block on a reverse DNS lookup for every socket.
   report.excludeNetwork = true
   try {
     const { userLimits } = report.getReport() as { userLimits?: Record<string, { soft: unknown }> }

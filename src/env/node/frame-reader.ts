@@ -1,20 +1,20 @@
 /**
  * The receiving side of a WebSocket (RFC 6455 section 5.2), for the frames that carry nearly all of its bytes: a binary
- * message in one frame, not masked or masked with the key 0. It takes these off the stream; all others go to `ws` byte by
- * byte as they came: fragments, other keys, control frames, text, and what breaks the protocol.
+ * message in one frame, not masked or masked with the key 0. It parses those itself, and forwards all other frames unchanged to
+ * `ws`: fragments, other keys, control frames, text and protocol violations.
  *
  *   frame := FIN, RSV: 4 bits, opcode: 4 bits | masked: 1 bit, length: 7 bits | length: 0, 2 or 8 bytes
  *          | masking key: 4 bytes if masked | payload
  *
- * `ws` alone would do. But it is a stream behind a stream: each chunk of 64 KiB stops the socket and starts it again, and each
- * message walks through events of both. Past it a record at 1,000/s is acknowledged by three replicas after 1.0 to 1.5 ms (p50)
- * instead of 2.1 to 2.2 on a slow machine.
+ * `ws` alone would work, but it adds a second stream: each 64 KiB chunk pauses and resumes the socket, and each message passes
+ * through the events of both streams. With this bypass, a record at 1,000/s is acknowledged by three replicas after 1.0 to 1.5 ms
+ * (p50) instead of 2.1 to 2.2 on a slow machine.
  *
  * Invariants:
  * - `onMessage` and `passOn` are called in the order of the stream, so that a control frame takes effect at
  *   its place in the stream.
- * - A message over the bound ends the stream at its header, also when it is the last of several fragments that is too much.
- * - After a close frame, which ends the conversation, nothing is looked at.
+ * - A message over the size limit ends the stream at the frame header that exceeds the limit, even in its last fragment.
+ * - Nothing is parsed after a close frame.
  */
 import { keepBuffer } from '../../base/buffer-pool.ts'
 import type { BufferPool } from '../../base/buffer-pool.ts'
@@ -23,7 +23,7 @@ import { MessageAssembler } from '../message-assembler.ts'
 const FINAL = 0x80
 const OPCODE_BITS = 0x0f
 const OPCODE_CONTINUATION = 0
-/** From here on opcodes are of control frames. */
+/** The close opcode. This and all higher opcodes denote control frames. */
 const OPCODE_CLOSE = 8
 /** First byte of a binary message that is one frame. */
 const BINARY_MESSAGE = FINAL | 2
@@ -47,11 +47,11 @@ export interface FrameReaderOptions {
 }
 
 export class FrameReader {
-  /** Bound on the messages that are announced from now on. */
+  /** The size limit for messages whose header arrives from now on. */
   messageBytesMax: number
   readonly #options: FrameReaderOptions
   readonly #message = new MessageAssembler((bytes) => Buffer.allocUnsafeSlow(bytes))
-  /** The beginning of a header that is cut by the end of a chunk. */
+  /** The first bytes of a frame header that is split across chunks. */
   readonly #header = new Uint8Array(HEADER_BYTES_MAX)
   #headerCount = 0
   /** The missing bytes of a frame that is being forwarded to `ws`. */
@@ -80,7 +80,7 @@ export class FrameReader {
     return this.#message.bufferedBytes + this.#passedBytes
   }
 
-  /** What that will be when it is whole; Infinity while more fragments are to come. */
+  /** The size that `bufferedBytes` will reach when the message is complete. Infinity while more fragments are to come. */
   get announcedBytes(): number {
     if (this.#fragmentedBytes !== null) return Infinity
     return this.#message.announcedBytes + this.#passedBytes + this.#passingBytes
@@ -96,13 +96,13 @@ export class FrameReader {
     this.#isMuted = true
   }
 
-  /** Nothing is looked at any more. */
+  /** Stops parsing, and discards any partial message. */
   stop(): void {
     this.#isOver = true
     this.#message.drop()
   }
 
-  /** As that of `MessageAssembler`. */
+  /** See `MessageAssembler.room`. */
   room(spareBytes: number): Uint8Array | null {
     return this.#message.room(spareBytes)
   }
@@ -207,7 +207,7 @@ function readUint32(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0
 }
 
-/** @param end - Of the header, whose last bytes are the key. */
+/** Whether the masking key is 0. @param end - The end of the frame header, whose last four bytes are the key. */
 function isZeroKey(bytes: Uint8Array, end: number): boolean {
   return (bytes[end - 4]! | bytes[end - 3]! | bytes[end - 2]! | bytes[end - 1]!) === 0
 }

@@ -1,12 +1,12 @@
 /**
- * Keeps a process from taking another directory for the one that it has locked.
+ * Detects that a locked directory has been removed or replaced.
  *
  * An operator may remove the data directory of a running broker and start a new broker there. The old broker
  * keeps its open files, but its paths now lead to the new broker's logs of the same names. Two brokers would
  * then write the same files. So every use of a name in a locked directory first checks that the path still
  * leads to the directory that was locked.
  *
- * Limit: between that look and the use there are microseconds, since Node cannot open a name relative to an open directory.
+ * Limit: microseconds pass between the check and the use, since Node cannot open a name relative to an open directory.
  */
 import { closeSync, constants, openSync, statSync } from 'node:fs'
 import { FileError } from '../files.ts'
@@ -52,7 +52,7 @@ export class HeldDirectories {
     }
   }
 
-  /** @throws {FileError} `FILE_LOCK_LOST` if `path` is that of a held directory, or leads through it, and another or none is there. */
+  /** @throws {FileError} `FILE_LOCK_LOST` if `path` is or lies in a locked directory that has been removed or replaced. */
   check(path: string): void {
     for (const { prefix, device, inode } of this.#held) {
       if (!withSlash(path).startsWith(prefix)) continue
@@ -69,7 +69,7 @@ export class HeldDirectories {
   }
 }
 
-/** Kernels keep what is in use at hand, so this takes microseconds and no disk. */
+/** Stats a locked directory. This takes microseconds and no disk I/O, because the kernel caches an open directory. */
 function identify(directory: string) {
   try {
     return statSync(directory, { bigint: true, throwIfNoEntry: false })

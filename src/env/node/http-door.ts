@@ -4,10 +4,9 @@
  * Node's HTTP server is used without listening: sockets whose first byte is a letter are given to it. http-exchange.ts
  * bounds plain requests. An upgrade may follow other requests, as on a proxy's pooled connection, but cannot be pipelined.
  *
- * An upgrade is refused unless it asks for a subprotocol that is spoken here and comes either from no page at all or
- * from a welcome `Origin` that addressed this port by a name of its own (faults.md X16). The page's own host is not welcome
- * by itself: by DNS rebinding any host name can be made to mean this machine. An IP address cannot: a page that names one
- * meant this machine. Nodes of the cluster are not pages: one with an `Origin` is none.
+ * An upgrade must request a supported subprotocol. If it comes from a web page, its `Origin` must be allowed and its `Host` must
+ * be one of this port's known names or an IP address (faults.md X16). A matching `Origin` and `Host` are not enough, because DNS
+ * rebinding can point any host name at this machine. A request with an `Origin` is never accepted as a cluster node.
  */
 import { createServer } from 'node:http'
 import type { IncomingMessage } from 'node:http'
@@ -33,7 +32,7 @@ const ROOT = '/'
 const TOO_MANY_HEADERS = '431 Request Header Fields Too Large'
 
 export interface HttpDoor {
-  /** Takes over a socket with what was read from it. */
+  /** Takes over a socket, including the bytes already read from it. */
   accept(socket: Socket): void
 }
 
@@ -60,7 +59,7 @@ export function openHttpDoor(
     ),
   )
   server.keepAliveTimeout = httpIdleMs
-  server.maxHeadersCount = HEADERS_MAX + 1 // Node drops those above without a word; one more shows that there are.
+  server.maxHeadersCount = HEADERS_MAX + 1 // Node silently drops headers above its limit, so allow one more to detect that there are too many.
   // A malformed or oversized request gets only Node's own short response.
   server.on('clientError', (error, socket) => {
     const status =
@@ -98,7 +97,8 @@ export function openHttpDoor(
     stream.on('error', () => undefined) // 'close' follows.
     owner.guard(request.socket, () => {
       if (stream instanceof Socket) return onUpgrade(request, stream, head)
-      // Node 26 passes another stream while a body is outstanding. A header that it has dropped can announce one.
+      // Node 26 passes a stream other than the socket while a request body is outstanding. That can happen here only if a dropped
+      // excess header announced a body.
       if (!hasTooManyHeaders(request))
         throw new TypeError('Cannot upgrade: the runtime did not pass a socket')
       refuse(request.socket, TOO_MANY_HEADERS)
@@ -112,7 +112,7 @@ export function openHttpDoor(
   }
 }
 
-/** The status line an upgrade is refused with, or null when it is welcome. */
+/** The status line with which an upgrade is rejected, or null if it is allowed. */
 function refusalOf(request: IncomingMessage, options: ListenOptions): string | null {
   if (hasTooManyHeaders(request)) return TOO_MANY_HEADERS
   if (!options.protocols.includes('websocket')) return '404 Not Found'
@@ -147,7 +147,7 @@ function isProxied(request: IncomingMessage): boolean {
   return FORWARDING_HEADERS.some((name) => request.headers[name] !== undefined)
 }
 
-/** Whether a page of `origin` is meant by one entry of `ListenOptions.origins`. */
+/** Whether `origin` matches one entry of `ListenOptions.origins`. */
 function isWelcome(origin: string, welcome: string): boolean {
   if (welcome === '*' || welcome === origin) return true
   if (!welcome.endsWith(':*')) return false
@@ -155,7 +155,7 @@ function isWelcome(origin: string, welcome: string): boolean {
   return origin === site || (origin.startsWith(`${site}:`) && /^\d{1,5}$/.test(origin.slice(site.length + 1)))
 }
 
-/** Whether a page that sent this `Host` header addressed this port on purpose. */
+/** Whether the `Host` header is an IP address or a known name of this port, which rules out DNS rebinding. */
 function isOurHost(header: string, { host, hosts = [] }: ListenOptions): boolean {
   const name = header.replace(/:\d{1,5}$/, '').toLowerCase()
   if (name.startsWith('[') && name.endsWith(']')) return isIP(name.slice(1, -1)) === 6
@@ -163,9 +163,10 @@ function isOurHost(header: string, { host, hosts = [] }: ListenOptions): boolean
 }
 
 /**
- * Scrapers and probes use any name that resolves, and send none of these headers. A page can replace its User-Agent and omit
- * Referer, but cannot remove Accept-Language. Node's `fetch` sends that too, but with Sec-Fetch-Mode, which a page cannot set
- * and a browser sends only over HTTPS, where a rebound name fails the certificate check.
+ * Whether the request's headers show that a browser sent it. Metrics scrapers and probes, which may use any host name, send none
+ * of these headers. A page can replace its User-Agent and omit Referer, but cannot remove Accept-Language. Node's `fetch` sends
+ * that too, but with Sec-Fetch-Mode, which a page cannot set and a browser sends only over HTTPS, where a rebound name fails the
+ * certificate check.
  */
 function isFromBrowser({ headers }: IncomingMessage): boolean {
   return (

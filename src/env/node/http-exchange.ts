@@ -14,13 +14,16 @@ import type { HttpRequest, HttpResponse, HttpSink, HttpSource } from '../network
 
 /** Added to the announced idle time, so that a client which heeds it never writes to a closing connection. */
 const IDLE_GRACE_MS = 5000
-/** A connection that has been idle for this long is closed when another needs its place. */
+/** A connection that has been idle for this long may be closed to admit a new one. */
 const UNUSED_AFTER_MS = 30_000
-/** For a body to arrive, and for the handler and the response. */
+/** The time limit for a request body to arrive, and again for handling the request and sending the response. */
 const EXCHANGE_MS = 40_000
-/** Closing a socket with unread bytes resets it, and the client may then lose the response. */
+/**
+ * How long a socket stays open after its last response. Closing it with unread bytes would reset it, and the client could lose
+ * the response.
+ */
 export const LINGER_MS = 2000
-/** A client that leaves more unread is not waiting for its responses. */
+/** The most unsent response bytes on a connection. A client that leaves more unread is not waiting for its responses, and is disconnected. */
 const UNSENT_BYTES_MAX = 1024 * 1024
 
 /** The listener that accepted the socket. */
@@ -67,7 +70,7 @@ export async function exchange(
   const previous = lastResponses.get(socket)
   if (previous !== undefined && !(previous.writableEnded && previous.shouldKeepAlive)) {
     previous.shouldKeepAlive = false
-    // Node queues each pipelined request, and no deadline would end that.
+    // Close a streaming connection that pipelines: Node would queue each request, and such a connection has no deadline.
     if (streaming.has(socket)) socket.destroy()
     return
   }
@@ -152,7 +155,10 @@ export class SocketSink implements HttpSink {
   }
 }
 
-/** A response that is queued behind another gets no `close` event from its socket. */
+/**
+ * Resolves when the response is sent or the socket closes. Both are watched, because a response that is queued behind another
+ * gets no `close` event from its socket.
+ */
 function whenSent(socket: Socket, response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {

@@ -15,11 +15,11 @@ import { openObjectStore } from './object-store/open-object-store.ts'
 import { readUrl } from './read-url.ts'
 
 export interface NodeEnvOptions {
-  /** The least that is logged; `info` by default. */
+  /** The lowest level that is logged; `info` by default. */
   readonly logLevel?: LogLevel
   /** `text` by default. */
   readonly logFormat?: LogFormat
-  /** Gets each line, without its end; standard error by default, which leaves standard output to commands. */
+  /** Receives each log line, without the line ending. By default lines go to standard error, which leaves standard output to commands. */
   readonly logTo?: (line: string) => void
   /**
    * Whether the environment runs inside another program's process, such as a test's, which should end when

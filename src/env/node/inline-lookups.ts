@@ -7,17 +7,23 @@
  */
 import { DiskGauge } from './disk-gauge.ts'
 
-/** After this long, lookups use the pool until the event loop has turned, so that timers and signals are handled. */
+/**
+ * The longest time that lookups may block one event loop turn. Later lookups in that turn use the pool, so that timers and
+ * signals are handled.
+ */
 const TURN_MS_MAX = 25
-/** The pool's four threads overlap their waits, so a slow lookup moves there at a quarter of the time of a slow read. */
+/**
+ * The factor applied to a lookup's duration for the `DiskGauge`. The pool's four threads overlap their waits, so lookups move
+ * there at a quarter of the usual threshold.
+ */
 const SLOWNESS = 4
-/** Makes a read slow from 50 µs, which only the page cache achieves. */
+/** The factor applied to a first read's duration. It makes a read count as slow from 50 µs, which only the page cache can beat. */
 const FIRST_READ_SLOWNESS = 40
 
 export class InlineLookups {
   readonly #gauge = new DiskGauge()
   readonly #firstReads = new DiskGauge()
-  /** Several brokers may share a process. */
+  /** The number of running `during` tasks. There can be several, because brokers may share a process. */
   #taskCount = 0
   /** When the first lookup of this event loop turn began. */
   #turnStartMs: number | null = null
@@ -31,14 +37,14 @@ export class InlineLookups {
     }
   }
 
-  /** Calls one of two equivalent functions. */
+  /** Runs a lookup, either inline or through the thread pool. The two functions must be equivalent. */
   run<T>(inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
     return this.#taskCount === 0 ? pooled() : this.runCached(inline, pooled)
   }
 
   /**
-   * The first read of a file. A startup reads several small files for each partition; if they are not cached, the pool overlaps
-   * waits that are too short for the gauge of all reads to notice.
+   * Runs the first read of a file, with its own speed gauge. A startup reads several small files for each partition; if they are
+   * not cached, the pool overlaps waits that are too short for the gauge of all reads to notice.
    */
   firstRead<T>(bytes: number, inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
     if (this.#taskCount === 0) return inline()
@@ -52,7 +58,7 @@ export class InlineLookups {
     return result
   }
 
-  /** As `run`, at any time, for a call that needs only an inode that was just used. */
+  /** As `run`, but inline even while the broker serves clients. For calls that need only an inode that was just used. */
   runCached<T>(inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
     const startMs = performance.now()
     if (this.#turnStartMs === null) {

@@ -21,9 +21,12 @@ interface CodecPackage {
 const SAMPLE = Buffer.from('123456789'.repeat(9))
 /** XXH32 of `123456789`. */
 const XXH32_CHECK = 0x937bad67
-/** `lz4-napi` puts the uncompressed size before a block. On reading, it allocates that much and accepts less. */
+/**
+ * The size of the prefix in which `lz4-napi` stores a block's uncompressed size. When decompressing, it allocates that much and
+ * accepts a smaller result.
+ */
 const SIZE_BYTES = 4
-/** Otherwise the result keeps a larger allocation alive, which the garbage collector does not count. */
+/** Makes the package copy its output. An uncopied result keeps a larger allocation alive, which the garbage collector does not count. */
 const COPIED = { copyOutputData: true }
 
 export function loadNativeLz4(): NativeBlocks | null {
@@ -33,7 +36,7 @@ export function loadNativeLz4(): NativeBlocks | null {
     '@node-rs/xxhash',
     ({ xxh32 }: { xxh32: (bytes: Uint8Array) => number }) => xxh32(SAMPLE.subarray(0, 9)) === XXH32_CHECK,
   )
-  // Reused, and at most as long as the format's largest block, 4 MiB.
+  // A reused input buffer, at most as long as the format's largest block, 4 MiB.
   let input = Buffer.alloc(0)
   return {
     compress: (bytes) => lz4.compressSync(bytes).subarray(SIZE_BYTES),
@@ -77,7 +80,7 @@ function orNull<T>(work: () => T): T | null {
   }
 }
 
-/** `slice` of a `Buffer` would not copy. */
+/** Views the bytes as a plain `Uint8Array`, because `slice` of a `Buffer` would not copy. */
 function plain({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
   return new Uint8Array(buffer, byteOffset, length)
 }

@@ -1,7 +1,7 @@
 /**
- * What is faster in native code than in JavaScript and is there or not: CRC-32C by `@node-rs/crc32` (an optional
- * dependency, 11 to 16 GB/s against 1.9) and the compressors of `node:zlib`. The public surface hands these to the
- * folders that use them; nothing else in `src/` may load them.
+ * Optional native implementations that are faster than JavaScript: CRC-32C from `@node-rs/crc32` (11 to 16 GB/s, against 1.9) and
+ * the compressors of `node:zlib`. The public entry points pass them to the folders that use them; nothing else in `src/` may load
+ * them.
  */
 import * as zlib from 'node:zlib'
 import { requireOptional } from './require-optional.ts'
@@ -14,26 +14,32 @@ export type Crc32c = (bytes: Uint8Array, seed?: number) => number
 export function loadNativeCrc32c(): Crc32c | null {
   try {
     const native = requireOptional('@node-rs/crc32') as { crc32c: Crc32c }
-    // A wrong checksum would call every good batch corrupt: the check value of RFC 3720's polynomial decides.
+    // Verify the package with RFC 3720's check value, because a wrong checksum would make every valid batch look corrupt.
     const isRight = native.crc32c(new TextEncoder().encode('123456789')) === 0xe3069283
     return isRight ? native.crc32c : null
   } catch {
-    // Optional by design: `crc-32` takes over.
+    // The package is optional, so fall back to `crc-32`.
     return null
   }
 }
 
-/** A compressor and its bounded inverse, both synchronous: threadpool order would be nondeterministic. */
+/**
+ * A native compressor and its size-limited decompressor. Both are synchronous, because threadpool completion order would be
+ * nondeterministic.
+ */
 export interface NativeCodec {
   compress(bytes: Uint8Array, level?: number): Uint8Array
   /** @throws {RangeError} When the output would pass `sizeMax` bytes. @throws {Error} When the input is damaged. */
   decompress(bytes: Uint8Array, sizeMax: number, sizeHint?: number): Uint8Array
-  /** A faster `decompress` for small blocks. @returns Borrowed until the next call; null if `decompress` must decide. @internal */
+  /**
+   * A faster `decompress` for small blocks. @returns Bytes that are valid until the next call, or null if the caller must fall
+   * back to `decompress`. @internal
+   */
   tryBorrow?(bytes: Uint8Array, sizeMax: number, sizeHint?: number): Uint8Array | null
 }
 
 const gzipDecoder = new ReusedDecoder(() => zlib.createGunzip(), true)
-/** A gzip member ends with the size of its content. */
+/** The size of the field at the end of a gzip member that holds its content size. */
 const GZIP_SIZE_BYTES = 4
 
 export const nativeGzip: NativeCodec = {
@@ -42,7 +48,10 @@ export const nativeGzip: NativeCodec = {
   tryBorrow: (bytes, sizeMax) => (isSmallGzip(bytes) ? gzipDecoder.tryDecode(bytes, sizeMax) : null),
 }
 
-/** Only a hint, which saves decoding the start of a large block twice. */
+/**
+ * Whether the size field suggests that the content fits the reused buffer. This is only a hint, which avoids decoding the start
+ * of a large block twice.
+ */
 function isSmallGzip({ buffer, byteOffset, length }: Uint8Array): boolean {
   if (length < GZIP_SIZE_BYTES) return false
   return new DataView(buffer).getUint32(byteOffset + length - GZIP_SIZE_BYTES, true) <= REUSED_BYTES_MAX
@@ -51,12 +60,15 @@ function isSmallGzip({ buffer, byteOffset, length }: Uint8Array): boolean {
 /** `ZSTD_c_compressionLevel`, which the types of Node 20 lack. */
 const ZSTD_LEVEL_PARAMETER = 100
 const ZSTD_DEFAULT_LEVEL = 3
-/** A call costs about as much as decoding this much, so the limit of the output also limits the calls. */
+/**
+ * One decoder call costs about as much as decoding this many bytes. The number of calls is limited to the output limit divided by
+ * this value.
+ */
 const ZSTD_CALL_BYTES = 16 * 1024
 const ZSTD_CALLS_MIN = 64
 const RETAINED_RATIO_MAX = 4
 
-/** From Node 22.15 on; null before. */
+/** Node's zstd codec, or null before Node 22.15. */
 export function loadNativeZstd(): NativeCodec | null {
   const { zstdCompressSync, zstdDecompressSync, createZstdDecompress } = zlib as typeof zlib &
     Partial<ZstdFunctions>
@@ -72,7 +84,7 @@ export function loadNativeZstd(): NativeCodec | null {
   }
 }
 
-/** Some versions of Node stop after one frame, and report no error. */
+/** Decompresses one frame per call, because some versions of Node stop after the first frame without an error. */
 function decompressFrames(
   decompress: ZstdFunctions['zstdDecompressSync'],
   bytes: Uint8Array,
@@ -85,7 +97,8 @@ function decompressFrames(
   let size = 0
   do {
     if (parts.length >= callsMax) throw new RangeError(`It has more than ${parts.length} frames`)
-    // One chunk with room to spare. By default, Node decodes 16 KiB per call and then joins the chunks.
+    // Decode into one chunk that is slightly larger than the expected size. By default, Node decodes 16 KiB at a time and then
+    // joins the chunks.
     const chunkSize = position === 0 ? sizeHint + zlib.constants.Z_MIN_CHUNK : ZSTD_CALL_BYTES
     const part = bounded(sizeMax - size, (options) => {
       const { buffer, engine } = decompress(bytes.subarray(position), { ...options, chunkSize, info: true })
@@ -95,11 +108,11 @@ function decompressFrames(
     parts.push(part)
     size += part.length
   } while (position < bytes.length)
-  // A record keeps its whole chunk alive.
+  // Copy a result that is much smaller than its chunk, because each record would keep the whole chunk alive.
   return parts.length === 1 && sizeHint <= RETAINED_RATIO_MAX * size ? parts[0]! : Buffer.concat(parts, size)
 }
 
-/** Node takes no bound of 0, which is what nothing at all fits into. */
+/** Runs a decompression with an output limit. Node does not accept a limit of 0, so the size is checked again afterwards. */
 function bounded(
   sizeMax: number,
   inflate: (options: { readonly maxOutputLength: number }) => Uint8Array,

@@ -2,10 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { CallContext } from '../call-context.ts'
 
-/**
- * A function that returns a promise propagates its result within this many microtasks, even through several
- * layers.
- */
+/** How many microtasks `isAwaited` waits for the chain of awaiting promises to be linked, which suffices even through several layers. */
 const LINK_TURNS = 8
 const FRAMES_MAX = 100
 
@@ -22,7 +19,8 @@ export class NodeCallContext<T> implements CallContext<T> {
     try {
       return await this.#storage.run(value, work)
     } finally {
-      // Before Node 24, an enabled storage adds a hook to every promise of the process. Other runtimes may lack `disable`.
+      // Disable the storage when idle: before Node 24, an enabled one adds a hook to every promise of the process. Other runtimes
+      // may lack `disable`.
       if (--this.#runningCount === 0) (this.#storage as { disable?: () => void }).disable?.()
     }
   }

@@ -4,21 +4,21 @@
  * Timers keep the process alive on purpose: code that waits for a retry or a linger expects it to happen even
  * while no socket is open. So an owner cancels its timers when it closes; a process that does not end after
  * `close` has a leaked timer. Listeners and pending file work keep it alive as usual; the directory lock does
- * not. A guest is another matter: see `NodeEnvOptions.isGuest`.
+ * not. For an embedded broker that must not keep its host process alive, see `NodeEnvOptions.isGuest`.
  */
 import { runInThisContext } from 'node:vm'
 import type { Cancel, Clock } from '../clock.ts'
 
-/** Node fires longer timers after 1 ms (faults.md ND-5). */
+/** The longest delay that `setTimeout` supports. Node fires a longer timer after 1 ms (faults.md ND-5). */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** A timer that fires this many ms late shows that the process was stalled: suspended, swapped out or busy. */
 const STOOD_STILL_MS = 20
 
-/** The most rounds in one turn. It is more than any request needs, and stops tasks that keep adding tasks. */
+/** The most rounds of `endOfTurn` tasks in one turn. This is more than any request needs, and bounds tasks that keep adding tasks. */
 const ROUNDS_MAX = 8
 
-/** For microtasks: `queueMicrotask` makes an `AsyncResource` for each. */
+/** A resolved promise for scheduling microtasks, which is cheaper than `queueMicrotask` with its `AsyncResource` per call. */
 const SETTLED = Promise.resolve()
 
 /**
@@ -32,7 +32,7 @@ export class NodeClock implements Clock {
   #turnTasks: (() => void)[] = []
   /** Rounds run in this turn; 0 between turns. */
   #round = 0
-  /** Until sockets have been read in this turn. */
+  /** Whether timers are held back, after a stall, until this turn has read the sockets. */
   #isReadingFirst = false
 
   constructor({ isGuest = false }: { readonly isGuest?: boolean } = {}) {
@@ -65,7 +65,7 @@ export class NodeClock implements Clock {
       timer = setTimeout(onTimer, Math.min(Math.ceil(leftMs), TIMER_MS_MAX))
       if (isInBackground) timer.unref()
     }
-    // Timers count from the loop's own time of the turn, so they may be early by what the turn had already taken.
+    // Wait again if the timer fired early. Node measures timers from the start of the current loop turn, not from the call.
     const onTimer = () => {
       const leftMs = dueMs - performance.now()
       if (leftMs > 0) wait(leftMs)
@@ -92,9 +92,9 @@ export class NodeClock implements Clock {
   }
 
   /**
-   * After the poll phase: every socket that was readable in this turn has been read by then. What the tasks
-   * and the promises they settle add runs in the same turn, in rounds: responses are built in one and sent in
-   * the next, with no poll between.
+   * Runs `task` after the poll phase, when every readable socket has been read. Tasks that are added by these tasks, or by the
+   * promises that they settle, run in further rounds of the same turn. A response is thus built in one round and sent in the
+   * next, with no poll in between.
    */
   endOfTurn(task: () => void): void {
     this.#turnTasks.push(task)
@@ -118,7 +118,10 @@ export class NodeClock implements Clock {
     }
   }
 
-  /** Microtasks run to the end before the next tick does: a round sees all that the promises of the one before led to. */
+  /**
+   * Schedules the next round with `nextTick`, which runs only after all microtasks, so that the round sees everything that the
+   * previous round's promises led to.
+   */
   readonly #scheduleRound = (): void => nextTick(this.#runRound)
 
   #runTurnTasks(): void {
@@ -128,7 +131,7 @@ export class NodeClock implements Clock {
     try {
       for (; index < tasks.length; index++) tasks[index]!()
     } finally {
-      // One task that throws must not take the others with it; they run in the next turn.
+      // If a task threw, requeue the remaining tasks.
       while (++index < tasks.length) this.endOfTurn(tasks[index]!)
     }
   }

@@ -1,9 +1,10 @@
 /**
  * The file port over `node:fs`.
  *
- * Names (open, rename, list…) go through the threadpool: they are rare, and any of them may wait for the journal.
+ * Operations on paths (open, rename, list…) go through the threadpool: they are rare, and any of them may wait for the file
+ * system's journal.
  * `inline-lookups.ts` has the exception.
- * Bytes: see `node-file.ts`. Files are made with mode 0600 and directories with 0700 (faults.md X33).
+ * For reads and writes, see `node-file.ts`. Files are made with mode 0600 and directories with 0700 (faults.md X33).
  *
  * Windows has no fsync for directories and refuses to open them; NTFS journals names itself, so there
  * `syncDirectory` only checks that the directory is there. Windows also rejects operations on a file that another program has open:
@@ -40,7 +41,10 @@ const sync = promisify(timedSync)
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
 
-/** Not O_APPEND: a handle keeps its own end, and Windows refuses to truncate a file opened for appending. */
+/**
+ * The open flags for each mode. O_APPEND is not used, because a handle tracks its own end position, and Windows cannot truncate a
+ * file that is opened for appending.
+ */
 const FLAGS: Readonly<Record<OpenMode, number>> = {
   read: constants.O_RDONLY,
   append: constants.O_RDWR | constants.O_CREAT,
@@ -48,8 +52,8 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
 }
 
 /**
- * Linux begins to hold up who writes at 15 % of the memory that is free, and holds up the event loop with it. Several brokers on one
- * machine stay below that together.
+ * The fraction of memory that may hold unsynced data. Linux starts to throttle writers, and with them the event loop, at 15 % of
+ * free memory. Several brokers on one machine together stay below that.
  */
 const UNSYNCED_SHARE = 1 / 40
 /** The limit on unsynced bytes: several seconds of a slow disk. A sync of another file waits that long, once. */
@@ -240,12 +244,12 @@ export class NodeFileSystem implements FileSystem {
     try {
       return await body()
     } catch (error) {
-      this.#held.check(path) // A directory that was removed during the operation is the cause to report.
+      this.#held.check(path) // If the directory was removed during the operation, report that as the cause.
       throw toFileError(error, prefix, path)
     }
   }
 
-  /** Whether a path may be used at all. */
+  /** Throws if the path is malformed, or lies in a locked directory that was removed or replaced. */
   #check(path: string): void {
     pathParts(path)
     this.#held.check(path)
@@ -273,7 +277,7 @@ async function makeDirectories(path: string, isParentMade = false): Promise<void
   }
 }
 
-/** What this process may use: a container may have less than its machine. */
+/** The memory that this process may use, which in a container may be less than the machine has. */
 function memoryBytes(): number {
   const bytes = process.constrainedMemory()
   return bytes > 0 ? Math.min(bytes, totalmem()) : totalmem()

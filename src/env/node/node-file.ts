@@ -1,10 +1,10 @@
 /**
  * One open file of the operating system.
  *
- * Appends are gathered writes at a position this handle keeps, in call order: on the main thread while the disk
- * is fast and nothing waits, else one after the other through the threadpool, where all that waits meanwhile is
- * gathered into the next call. A short count is not an error (faults.md ND-6): the rest is written by further calls
- * until all is there or one fails. Syncs always go to the threadpool.
+ * Appends are gathered writes at a position this handle keeps, in call order: on the main thread while the disk is fast and no
+ * append is queued, and otherwise one at a time through the threadpool, with all queued appends combined into the next call. A
+ * short write is not an error (faults.md ND-6): further calls write the rest, until it is complete or one fails. Syncs always go
+ * to the threadpool.
  *
  * `fdatasync` also makes a grown size durable; on Apple's systems libuv turns it into F_FULLFSYNC, which is
  * the call that reaches durable storage there.
@@ -31,7 +31,7 @@ const PIECES_MAX = 1024
 const SYNC_READ_BYTES_MAX = 1088 * 1024
 /** Larger gathered writes are not made on the main thread: 4 MiB of new pages may take 10 ms. */
 const SYNC_WRITE_BYTES_MAX = 4 * 1024 * 1024
-/** One block, as checkpoints and snapshots usually have. */
+/** The largest written file that is closed on the main thread: one block, the usual size of checkpoints and snapshots. */
 const INLINE_CLOSE_BYTES_MAX = 4096
 
 export interface DiskGauges {
@@ -67,7 +67,7 @@ export class NodeFile implements File {
   #onIdle: (() => void) | null = null
   #closed: Promise<void> | null = null
 
-  /** @param size - Of the file, in bytes, when it was opened. */
+  /** @param size - The file's size in bytes when it was opened. */
   constructor(fd: number, path: string, mode: OpenMode, size: number, gauges: DiskGauges) {
     this.#fd = fd
     this.#path = path
@@ -148,7 +148,7 @@ export class NodeFile implements File {
           if (error === null) resolve()
           else reject(toSyncError(error, 'Cannot sync', this.#path))
         })
-      // Earlier appends may still wait for the threadpool. They report their own failure.
+      // Start the sync only after the appends that are still queued for the threadpool. They report their own failures.
       if (this.#isWriting) this.#waiting.push({ chunks: [], resolve: start, reject: start })
       else start()
     })
@@ -173,7 +173,8 @@ export class NodeFile implements File {
   async #close(): Promise<void> {
     while (this.#pendingCount > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
     try {
-      // Closing a removed file frees its blocks, which can take long. Only this handle's own writes tell that it is small.
+      // Close inline only a file known to be small, because closing a removed file frees its blocks, which can take long. The
+      // size is known only for a writable handle.
       const isSmall = this.#mode !== 'read' && this.#endPosition <= INLINE_CLOSE_BYTES_MAX
       await this.#gauges.lookups[isSmall ? 'runCached' : 'run'](
         () => fs.closeSync(this.#fd),
@@ -186,7 +187,10 @@ export class NodeFile implements File {
     }
   }
 
-  /** All of it is one piece of work for `close` to wait for: between two, the descriptor could become another file's. */
+  /**
+   * Reads through the threadpool. `close` waits for all steps together, because the descriptor could otherwise be reused for
+   * another file between two of them.
+   */
   async #readByPool(position: number, length: number, memory: Uint8Array | undefined): Promise<Uint8Array> {
     let wanted = length
     if (memory === undefined && length > SYNC_READ_BYTES_MAX && position + length > this.#endPosition) {
@@ -199,7 +203,7 @@ export class NodeFile implements File {
     return readPart(buffer, await this.#fillByPool(position, buffer), memory)
   }
 
-  /** @returns How many bytes were there. */
+  /** Fills the buffer synchronously. @returns The number of bytes read. */
   #fillNow(position: number, buffer: Uint8Array): number {
     const startMs = performance.now()
     let count = 0
@@ -216,7 +220,7 @@ export class NodeFile implements File {
     return count
   }
 
-  /** As `fillNow`. */
+  /** As `#fillNow`, through the threadpool. */
   async #fillByPool(position: number, buffer: Uint8Array): Promise<number> {
     const startMs = performance.now()
     let count = 0
@@ -249,7 +253,7 @@ export class NodeFile implements File {
     this.#gauges.writes.recordHere(performance.now() - startMs, bytes)
   }
 
-  /** Writes all that waits, through the threadpool, until nothing does. */
+  /** Writes the queued appends through the threadpool until the queue is empty. */
   async #writeWaiting(): Promise<void> {
     this.#isWriting = true
     while (this.#waiting.length > 0) {
@@ -260,7 +264,7 @@ export class NodeFile implements File {
           this.#endPosition,
         )
       } catch (error) {
-        // None of the batch is acknowledged, though the first may be whole: a rejected append promises nothing.
+        // Reject all appends of this write. The first may be complete, but a rejected append guarantees nothing either way.
         for (const append of batch) append.reject(error)
         continue
       }
@@ -299,7 +303,7 @@ export class NodeFile implements File {
     }
   }
 
-  /** Remembers what `close` has to wait for. */
+  /** Counts an operation as pending, so that `close` waits for it. */
   async #track<T>(promise: Promise<T>): Promise<T> {
     this.#pendingCount++
     try {
@@ -331,14 +335,14 @@ function withoutFirst(chunks: readonly Uint8Array[], count: number): readonly Ui
   return rest
 }
 
-/** The part of a buffer that was read. @param memory - If it is the caller's. */
+/** The part of a buffer that was read. @param memory - Set if the caller supplied the buffer. */
 function readPart(buffer: Uint8Array, count: number, memory: Uint8Array | undefined): Uint8Array {
   if (memory !== undefined) return buffer.subarray(0, count)
   readIntoBuffers(count)
   return firstOf(buffer, count)
 }
 
-/** The bytes that were read; not as a view when that would keep much more memory than it shows. */
+/** The first `count` bytes of a buffer. They are copied if a view would keep much more memory alive. */
 function firstOf(buffer: Uint8Array, count: number): Uint8Array {
   if (count === buffer.length) return buffer
   return count < buffer.length / 2 ? new Uint8Array(buffer.subarray(0, count)) : buffer.subarray(0, count)

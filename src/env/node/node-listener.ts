@@ -7,10 +7,10 @@
  *
  * A TLS port accepts only a TLS hello, and then applies the same rule to the first decrypted byte.
  *
- * Connections are counted from their first moment, also those that have not sent a byte, in all and by
- * address; one over a bound is closed before anything is spent on it. A connection that has not sent a whole
- * message in `handshakeMs` is closed, on whatever path it got stuck (faults.md X1, X18). See
- * `keepsUnusedConnections` for the exception. Clients are also refused when file descriptors run short (descriptors.ts).
+ * Connections are counted from the accept, in total and per address, even before they send a byte. One that exceeds a limit is
+ * closed at once. A connection that has not sent a whole message in `handshakeMs` is closed, on whatever path it got stuck
+ * (faults.md X1, X18). See `keepsUnusedConnections` for the exception. Clients are also refused when file descriptors run short
+ * (descriptors.ts).
  */
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
@@ -42,25 +42,28 @@ const TLS_HANDSHAKE_RECORD = 0x16
 const TLS_ALERT = Uint8Array.of(0x15, 3, 3, 0, 2, 2, 10)
 const USE_HTTPS = 'Cannot serve the request: this port requires TLS. Use https://\n'
 const HTTP_TLS_REQUIRED = `HTTP/1.1 400 TLS Required\r\nConnection: close\r\nContent-Type: text/plain\r\nContent-Length: ${USE_HTTPS.length}\r\n\r\n${USE_HTTPS}`
-/** Any plaintext makes a TLS client fail with a definite error. A bare close would look like a restart. */
+/**
+ * The reply to a TLS hello on a plaintext port. Any plaintext makes a TLS client fail with a definite error, whereas a bare close
+ * would look like a restart.
+ */
 const HTTP_BAD_REQUEST = 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n'
 /** Minimum interval between warnings with the same cause. */
 const WARNING_INTERVAL_MS = 60_000
-/** The kernel then notices peers that vanished without a word, also on connections that are rightly quiet. */
+/** The TCP keep-alive delay, with which the kernel detects vanished peers even on connections that are legitimately idle. */
 const KEEP_ALIVE_MS = 60_000
 const SECOND_MS = 1000
-/** Connections that wait for accept; the kernel caps it at its own bound. */
+/** The length of the queue of connections that wait to be accepted. The kernel caps it at its own limit. */
 const BACKLOG = 4096
 
-/** A socket between accept and its first message as a connection. */
+/** An accepted socket that has not yet become a Kafka or WebSocket connection. */
 interface Newcomer extends Watched {
   /** Null until a TLS handshake is complete. */
   reads: DirectReads | null
   /** The TCP socket, which is the one that is counted. */
   readonly raw: Socket
-  /** Monotonic. For HTTP, it moves with each request. */
+  /** The monotonic deadline for the first message. For HTTP, it moves with each request. */
   firstMessageByMs: number
-  /** Monotonic. From then on, an idle HTTP connection counts as unused. */
+  /** The monotonic time from which an idle HTTP connection counts as unused. */
   unusedFromMs: number
 }
 
@@ -153,7 +156,7 @@ export class NodeListener implements Listener {
     return listener
   }
 
-  /** Neither it nor the connections that it takes from now on keep the process alive. */
+  /** Stops this listener, and the connections that it accepts from now on, from keeping the process alive. */
   unref(): void {
     this.#isUnreferenced = true
     this.#server.unref()
@@ -174,7 +177,7 @@ export class NodeListener implements Listener {
   }
 
   async close(): Promise<void> {
-    // `close` calls back only when the last connection has ended; that it listens no more is so at once.
+    // Do not wait for the callback of `close`, which comes only after the last connection has ended. Listening stops at once.
     this.#server.close()
     this.#ipv6Server?.close()
     for (const socket of this.#newcomers.keys()) socket.destroy()
@@ -202,7 +205,10 @@ export class NodeListener implements Listener {
     )
   }
 
-  /** On macOS and Windows, `localhost` is `::1` first. A failure stops no start, because many machines have no IPv6. */
+  /**
+   * Also listens on `::1`, to which `localhost` resolves first on macOS and Windows. A failure does not fail startup, because
+   * many machines have no IPv6.
+   */
   async #addIpv6Loopback(): Promise<void> {
     const { port } = this
     const server = this.#createServer()
@@ -293,7 +299,7 @@ export class NodeListener implements Listener {
       if (--this.#connectionCount === 0) this.#deadlines.remove(this.#unfinished)
       this.#uncount(socket)
     })
-    socket.on('error', () => undefined) // 'close' follows, and a connection takes the reason with a listener of its own.
+    socket.on('error', () => undefined) // 'close' follows, and an established connection records the reason with its own listener.
     socket.once('data', (chunk: Buffer) => {
       if (unusedUntilMs !== null) this.#setDeadline(socket, limits.handshakeMs)
       unusedUntilMs = null
@@ -323,7 +329,8 @@ export class NodeListener implements Listener {
     if (chunk[0] === TLS_HANDSHAKE_RECORD) {
       socket.pause()
       socket.unshift(chunk)
-      // A handshake takes the thread for a millisecond or more. The wait for it is not held against the client.
+      // Queue the handshake, which blocks the thread for a millisecond or more. The time in the queue does not count towards the
+      // client's deadline.
       this.#setDeadline(socket, Infinity)
       Turns.of(this.#clock).run('TLS handshake', () => {
         if (socket.destroyed) return
@@ -336,7 +343,7 @@ export class NodeListener implements Listener {
     }
   }
 
-  /** The TLS socket inherits the deadline of the TCP socket. */
+  /** Continues after a TLS handshake. The TLS socket inherits the deadline of the TCP socket. */
   #onSecure(secure: Socket, raw: Socket): void {
     const newcomer = this.#newcomers.get(raw)
     if (newcomer === undefined) {
@@ -359,7 +366,10 @@ export class NodeListener implements Listener {
     socket.destroy()
   }
 
-  /** Only counted sockets are marked, so `#closeOldest` always makes progress. */
+  /**
+   * Marks a socket as unused, so that it may be closed for a new one. Only counted sockets are marked, so `#closeOldest` always
+   * makes progress.
+   */
   #markUnused(socket: Socket): void {
     const address = this.#counted.get(socket)
     if (address !== undefined)
@@ -381,7 +391,7 @@ export class NodeListener implements Listener {
     else this.#countByAddress.set(address, left)
   }
 
-  /** Counts a connection in; false when there were too many in this second (X18: an accept costs more than a close). */
+  /** Counts a new connection, and returns false if this second already had too many (X18: an accept costs more than a close). */
   #isInRate(connectionsPerSecondMax: number): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs >= this.#secondEndMs) {
@@ -414,7 +424,10 @@ export class NodeListener implements Listener {
     }
   }
 
-  /** Limits warnings: a misconfigured client retries forever, and would fill the disk. */
+  /**
+   * The log level for a cause: `warn` at most once per interval, and `debug` otherwise. A misconfigured client retries forever,
+   * and its warnings would fill the disk.
+   */
   #levelOf(cause: string): 'warn' | 'debug' {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - (this.#warnedAtMs.get(cause) ?? -Infinity) < WARNING_INTERVAL_MS) return 'debug'
@@ -457,7 +470,7 @@ export class NodeListener implements Listener {
     )
   }
 
-  /** Closes the socket instead if its descriptor is needed for logs and peers. */
+  /** Admits a socket as a client's, or closes it and returns false if its descriptor is needed for logs and peers. */
   #admitClient(socket: Socket): boolean {
     if (processDescriptors.admitClient(this.#newcomers.get(socket)?.raw ?? socket)) return true
     this.#logger[this.#levelOf('descriptors')](
@@ -468,11 +481,11 @@ export class NodeListener implements Listener {
     return false
   }
 
-  /** A newcomer becomes a connection, whose own deadline takes over. */
+  /** Stops tracking a new socket, and returns the limits for the connection that takes it over. */
   #admit(socket: Socket): { limits: ConnectionLimits; reads: DirectReads | null } {
     const { firstMessageByMs = 0, reads = null, raw = socket } = this.#newcomers.get(socket) ?? {}
     this.#forgetNewcomer(socket)
-    // Not the whole object, which can be the broker's config with hundreds of fields.
+    // Copy only these fields, because the object can be the broker's whole config with hundreds of fields.
     const { messageBytesMax, sendHighWaterBytes, idleMs, messageMs, sendStallMs } = this.#options.limits
     const onTrusted = (): void => {
       this.#uncount(raw)

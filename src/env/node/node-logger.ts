@@ -85,7 +85,7 @@ function quote(text: string): string {
   return `"${escape(text.replace(/[\\"]/g, '\\$&'))}"`
 }
 
-// C0, DEL, C1, line and paragraph separators, direction marks and overrides, lone surrogates' neighbours excepted.
+// The characters to escape: C0 and C1 controls, DEL, line and paragraph separators, text direction marks and the byte order mark.
 
 const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g
 

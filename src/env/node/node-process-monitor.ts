@@ -8,7 +8,10 @@ import { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { Cancel } from '../clock.ts'
 import type { ProcessMonitor, ProcessUsage } from '../process-monitor.ts'
 
-/** Every longer stall is seen, at most this much too short; an idle broker wakes 20 times a second for it. */
+/**
+ * The sampling interval for event loop delay. Every longer stall is detected, and underestimated by at most this much. It wakes
+ * an idle broker 20 times a second.
+ */
 const SAMPLE_INTERVAL_MS = 50
 
 export class NodeProcessMonitor implements ProcessMonitor {

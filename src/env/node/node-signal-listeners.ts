@@ -2,7 +2,7 @@
 import { getEventListeners, setMaxListeners } from 'node:events'
 import type { SignalListeners } from '../signal-listeners.ts'
 
-/** Null on a runtime that only imitates Node, where these functions may reject a signal. */
+/** Node's functions for inspecting a signal's listeners, or null on a runtime that only imitates Node, where they may reject a signal. */
 export function findSignalListeners(): SignalListeners | null {
   const listeners: SignalListeners = {
     hasAny: (signal) => getEventListeners(signal, 'abort').length > 0,

@@ -4,8 +4,8 @@ import type { Writable } from 'node:stream'
 import type { NodeStreams, StreamWriter } from '../streams.ts'
 
 /**
- * Frames of `pipeline`, `Readable.from` and `ReadableStream.from`. They use an iterable exactly as `for await` does, so only the
- * stack distinguishes them. It is read once per loop, and only decides about a warning.
+ * Matches the stack frames of `pipeline`, `Readable.from` and `ReadableStream.from`. They use an iterable exactly as `for await`
+ * does, so only the stack distinguishes them. The stack is read once per loop, and only decides whether to warn.
  */
 const READ_AHEAD_FRAME = /pumpTo\w+ \(node:|node:internal\/streams\/from:|readableStreamFromIterable \(node:/
 const STACK_FRAMES = 20
@@ -23,7 +23,7 @@ export const nodeStreams: NodeStreams = {
 
 function writerOf(stream: Writable): StreamWriter {
   const isStdio = stream === process.stdout || stream === process.stderr
-  /** A destroyed stream may never call back. */
+  /** The writes in flight. They are failed when the stream ends, because a destroyed stream may never call back. */
   const pending = new Set<(error: Error) => void>()
   let unwatch = (): void => undefined
   const closed = new Promise<void>((resolve, reject) => {
@@ -56,7 +56,7 @@ function writerOf(stream: Writable): StreamWriter {
       if (!isStdio) stream.destroy()
     },
     releaseLock() {
-      // A failed stream may still emit 'error', which must find a listener.
+      // Keep the listeners on a failed stream, which may still emit 'error'.
       if (!stream.destroyed && !stream.errored) unwatch()
     },
   }

@@ -1,6 +1,6 @@
 /**
- * A worker thread that starts with its first job and exits when idle, which returns its memory: that of WebAssembly never
- * shrinks. It keeps the process alive only while a job runs.
+ * A worker thread that starts with its first job and exits when idle, because WebAssembly memory never shrinks otherwise. It
+ * keeps the process alive only while a job runs.
  */
 import { parentPort, Worker, workerData } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
@@ -14,7 +14,7 @@ const CPU_CHECK_MS = 100
 export interface JobLimits {
   /** A job that uses more CPU time is ended with its thread. */
   readonly cpuMs: number
-  /** So is one that takes longer, for whatever reason. */
+  /** A job that takes longer than this, for whatever reason, is ended with its thread. */
   readonly timeoutMs: number
   readonly heapMiB: number
 }
@@ -107,7 +107,7 @@ export function serveJobs(handle: (job: unknown) => Promise<unknown>): void {
     handle(job).then(
       (result) => parentPort?.postMessage(result),
       (error: unknown) => {
-        // Ends the thread and reaches `run`, whatever --unhandled-rejections is set to.
+        // Rethrow as an uncaught exception, which ends the thread and reaches `run` regardless of --unhandled-rejections.
         queueMicrotask(() => {
           throw error
         })

@@ -18,7 +18,7 @@ export async function readUrl(url: string): Promise<string> {
 async function open(url: URL, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
   if (url.protocol === 'file:') return createReadStream(url, { signal })
   const response = await fetch(url, { signal, redirect: 'manual' }).catch((error: unknown) => {
-    // The outer message is always "fetch failed".
+    // Throw the cause if there is one, because the outer message is always "fetch failed".
     throw error instanceof Error && error.cause instanceof Error ? error.cause : error
   })
   if (response.status === 200 && response.body !== null) return response.body

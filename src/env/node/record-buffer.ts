@@ -30,7 +30,7 @@ export class RecordBuffer extends Uint8Array<ArrayBufferLike> {
   }
 }
 
-// `class extends Buffer` would call the deprecated Buffer constructor.
+// Inherit from `Buffer` by setting the prototype, because `class extends Buffer` would call the deprecated constructor.
 Object.setPrototypeOf(RecordBuffer.prototype, Buffer.prototype as Buffer)
-// Test frameworks and `console.log` identify a value by its constructor.
+// Make `constructor` resolve to `Buffer`, because test frameworks and `console.log` identify a value by its constructor.
 Reflect.deleteProperty(RecordBuffer.prototype, 'constructor')

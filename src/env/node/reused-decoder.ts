@@ -4,8 +4,8 @@
  * Node's synchronous functions create an engine for each call. That costs more than decoding a small batch, and only a full garbage
  * collection frees the engine and its output. No public function reuses an engine, so this calls its handle.
  *
- * Invariant: an engine that did not read a block to its end without an error is never used again. The caller then takes the public
- * function, which reports the fault if there is one.
+ * Invariant: an engine that did not read a block to its end without an error is never used again. The caller then falls back to
+ * the public function, which reports the fault if there is one.
  *
  * @see docs/development/decisions/0002-compression-libraries.md
  */
@@ -24,7 +24,7 @@ export interface Engine {
       outputBytes: number,
     ): void
   } | null
-  /** The bytes that the last call left of the output and of the input. */
+  /** The unused output bytes and the unread input bytes after the last call. */
   readonly _writeState?: Uint32Array
   /** The mode of a stream's last write, in which incomplete input is an error. */
   readonly _finishFlushFlag?: number
@@ -32,10 +32,10 @@ export interface Engine {
   destroy(): void
 }
 
-/** The most that a block may hold. It covers the default limit of a batch. */
+/** The largest decompressed block that the shared buffer holds. It covers the default batch size limit. */
 export const REUSED_BYTES_MAX = 2 ** 20
 
-/** Of all decoders of the thread. The byte after the limit shows that a block exceeds it. */
+/** The output buffer that all decoders of this thread share. It has one extra byte, to detect a block that exceeds the limit. */
 let output: Uint8Array | null = null
 
 export class ReusedDecoder {

@@ -28,7 +28,7 @@ import { toUnexpectedError } from './unexpected-error.ts'
 import type { LogUnexpected } from './unexpected-error.ts'
 import type { Receiver, UnfinishedByLength, UnfinishedMessages } from './unfinished-messages.ts'
 
-/** The bounds of one connection; a dialled one is bounded in time by its user, but for the goodbye. */
+/** The limits of one connection. An outgoing connection has no timeouts except for closing, because its user applies its own. */
 export interface ConnectionLimits {
   readonly messageBytesMax: number
   readonly sendHighWaterBytes: number
@@ -37,9 +37,12 @@ export interface ConnectionLimits {
   readonly sendStallMs: number
   /** Monotonic time by which the first message must be whole; Infinity for none. */
   readonly firstMessageByMs: number
-  /** Extends `firstMessageByMs` to `untilMs`. In between the connection is marked, and its listener may close it for another. */
+  /**
+   * Extends `firstMessageByMs` to `untilMs`. In between, the connection is marked as unused, and its listener may close it to
+   * admit another.
+   */
   readonly unused?: { readonly untilMs: number; readonly mark: () => void; readonly unmark: () => void }
-  /** The bound that it shares with others; absent: none. */
+  /** The memory limit for partly received messages, shared with other connections. Absent: no limit. */
   readonly unfinished?: UnfinishedByLength | undefined
   /** Called when the other end has proven to be a node of the cluster. */
   readonly onTrusted?: () => void
@@ -55,7 +58,7 @@ export interface MessageParser {
   readonly isMidMessage: boolean
   readonly bufferedBytes: number
   readonly announcedBytes: number
-  /** Takes the next bytes, which are handed over. @returns Why the connection is to be closed, or null. */
+  /** Parses the next bytes, and takes ownership of them. @returns Why the connection must be closed, or null. */
   push(chunk: Uint8Array): string | null
   room(spareBytes: number): Uint8Array | null
   filled(bytes: number): void
@@ -64,15 +67,15 @@ export interface MessageParser {
 
 /**
  * After this many bytes, a connection is not read again until all other readable connections have been read.
- * libuv alone would read up to 2 MiB of one socket before it looks at the next; with a hundred floods an
- * honest peer waited for seconds. Resting costs some 3 µs, so 256 KiB keep it below 2 % of what the bytes
- * themselves cost. Large messages first use the allowance of `BulkReads`.
+ * libuv alone would read up to 2 MiB of one socket before it looks at the next; with a hundred flooding connections, a normal
+ * peer waited for seconds. The pause costs about 3 µs, which at 256 KiB stays below 2 % of what the bytes themselves cost. Large
+ * messages first use the allowance of `BulkReads`.
  */
 const BYTES_BETWEEN_RESTS = 256 * 1024
 
 /** How long a peer has to read the remaining data and close its side, after this side has closed. */
 const GOODBYE_MS = 5_000
-/** Largest share of `idleMs` that a peer has to answer a ping. */
+/** The longest time that a peer has to respond to a ping, unless `idleMs` is shorter. */
 const PONG_MS_MAX = 15_000
 
 export abstract class SocketConnection implements Connection, Watched, Receiver {
@@ -92,12 +95,12 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   protected state: 'open' | 'closing' | 'closed' = 'open'
   readonly #openedBytesMax: number
   #closeReason: string | null = null
-  /** The owner sets its callbacks in the turn it gets the connection; nothing is delivered before that ends. */
+  /** Whether delivery has started. It starts at the end of the turn in which the owner gets the connection and sets its callbacks. */
   #isStarted = false
   #isPaused = false
-  /** Not read for the rest of this turn: see `BYTES_BETWEEN_RESTS`. */
+  /** Whether reading is paused for the rest of this turn: see `BYTES_BETWEEN_RESTS`. */
   #isResting = false
-  /** Not read until there is memory for its message. */
+  /** Whether reading is paused until there is memory for the current message. */
   #isWaiting = false
   /** See `deferLargeMessages`. `stopped`: a large message has begun, and is not read. */
   #deferral: 'none' | 'set' | 'stopped' = 'none'
@@ -199,7 +202,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   pause(): void {
     this.#isPaused = true
     this.stopReading()
-    // Into the stream, as little as that takes: so it is noticed when the peer goes. Not amid a message, of which one read may bring
+    // Let the stream keep reading a little, so that a disconnect is noticed. Skip that within a message, where one read may bring
     // megabytes.
     if (this.socket.readableLength === 0 && this.#messageBegunMs === null) this.socket.read(0)
   }
@@ -222,12 +225,12 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.#endSilence()
   }
 
-  /** The owner has stopped the reading. */
+  /** Whether the owner has stopped the reading, by pausing or by deferring a large message. */
   get #isStopped(): boolean {
     return this.#isPaused || this.#deferral === 'stopped'
   }
 
-  /** The silence was ours, so the peer's deadlines start again. */
+  /** Resumes reading after a pause by this side, and restarts the peer's timeouts. */
   #endSilence(): void {
     const nowMs = this.clock.monotonicMs()
     this.#lastReceivedMs = nowMs
@@ -241,7 +244,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     else this.#readOn()
   }
 
-  /** Unless there is another reason not to. */
+  /** Resumes reading, unless another reason to pause remains. */
   #readOn(): void {
     const isHeld = this.#isStopped || this.#isResting || this.#isWaiting
     if (!isHeld && this.#isStarted && this.state !== 'closed') this.startReading()
@@ -271,7 +274,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.onStopped()
     this.#goodbyeByMs = this.clock.monotonicMs() + GOODBYE_MS
     this.writer.afterFlush(() => this.sayGoodbye())
-    // Reading on (into nothing) lets the peer's goodbye be seen, and avoids a reset that could overtake our last bytes.
+    // Keep reading and discarding input, to see the peer's close and to avoid a TCP reset that could overtake our last bytes.
     this.startReading()
   }
 
@@ -287,7 +290,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     if (this.writer.isStalled(nowMs, sendStallMs)) {
       this.close(`read no data for ${sendStallMs} ms`)
     } else if (this.#isStopped) {
-      // The peer's silence cannot be held against it now, and its pings are not read.
+      // While reading is stopped, do not time the peer out. Send a keep-alive instead, because its pings are not read.
       this.#showLife(nowMs)
     } else if (this.#isWaiting && this.#unfinished?.isBackpressured === true) {
       // The broker causes this delay, so the peer's deadlines start again.
@@ -314,7 +317,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   /**
    * For subclasses, at the end of construction: begins to read after this turn.
    *
-   * @param reads - Of the socket; null: it is read as a stream.
+   * @param reads - The socket's direct reader, or null to read it as a stream.
    */
   protected start(parser: MessageParser, reads: DirectReads | null): void {
     this.#input = { parser, reads }
@@ -338,7 +341,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
           if (room !== null) this.#account(parser)
           return room
         } catch (error) {
-          // Node is in the middle of a read, and must not lose its handle.
+          // Fail at the end of the turn, because Node is in the middle of a read and must not lose its handle.
           this.clock.endOfTurn(() => this.#fail(error))
           return null
         }
@@ -370,7 +373,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.#unfinished?.hold(this, nextBytes, bufferedBytes < announcedBytes)
   }
 
-  /** So many bytes arrived, and were looked at. */
+  /** Updates memory accounting, read fairness and timeouts after `count` bytes were parsed. */
   #onBytes(count: number, parser: MessageParser): void {
     this.#account(parser)
     readIntoBuffers(count)
@@ -386,7 +389,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     if (!parser.isMidMessage) this.#messageBegunMs = null
     else {
       this.#messageBegunMs ??= nowMs
-      // The peer's ping would wait behind this message.
+      // Send a keep-alive during a long message, because the peer's ping would wait behind it.
       if (nowMs - this.#messageBegunMs >= this.limits.idleMs * SIGN_OF_LIFE_FRACTION) this.#showLife(nowMs)
     }
   }
@@ -409,20 +412,20 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     })
   }
 
-  /** For subclasses: a message is whole. */
+  /** For subclasses: delivers a complete message to the owner. */
   protected deliver(message: Uint8Array): void {
     if (this.state === 'open') {
       if (!this.#hasHadMessage) this.limits.unused?.unmark()
       this.#hasHadMessage = true
       this.#messageBegunMs = null
-      // `ws` can also deliver from a callback of its own.
+      // Catch errors here too, because `ws` can deliver from its own callback.
       try {
         this.onMessage(message)
       } catch (error) {
         this.#fail(error)
       }
     }
-    // Only now that the owner counts the message, or its memory would be given to another.
+    // Release the message's memory reservation only now that the owner accounts for it, or another connection would be given that memory.
     this.#unfinished?.release(this)
     this.#unfinished = null
   }
@@ -433,23 +436,23 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   protected abstract ping(): boolean
   /** Sends an unsolicited pong as a keep-alive, if the transport has pongs. */
   protected abstract pong(): void
-  /** Ends the conversation in good order; everything sent has been given to the socket. */
+  /** Closes the connection gracefully. Everything sent has already been passed to the socket. */
   protected abstract sayGoodbye(): void
-  /** Ends it at once. */
+  /** Closes the connection at once. */
   protected abstract abort(reason: string): void
-  /** Nothing may be delivered any more. */
+  /** Called when no more messages may be delivered. */
   protected abstract onStopped(): void
-  /** `limits` have changed. */
+  /** Called after `limits` have changed. */
   protected abstract onBoundsSet(): void
 }
 
-/** `host:port`, IPv4 addresses in their own form also on a socket that serves both families. */
+/** The peer as `host:port`. An IPv4 address is shown in IPv4 form even on a dual-stack socket. */
 export function remoteOf(socket: Socket): string {
   const address = addressOf(socket)
   return `${address.includes(':') ? `[${address}]` : address}:${socket.remotePort ?? 0}`
 }
 
-/** Sockets that came in by the `::1` of a listener on `127.0.0.1`. Rules and limits for that address apply to them. */
+/** The sockets that a listener on `127.0.0.1` accepted on its additional `::1` address. The rules and limits of `127.0.0.1` apply to them. */
 export const ipv4LoopbackAliases = new WeakSet<Socket>()
 
 export function addressOf(socket: Socket): string {

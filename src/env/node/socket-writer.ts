@@ -1,10 +1,10 @@
 /**
  * The sending half of a connection on a real socket, for both transports: gathers what one turn of the event loop
- * sends, and writes it at the turn's end, or when it has become many messages.
+ * sends, and writes it at the turn's end, or earlier if many messages are queued.
  *
  * - Runs of small pieces are copied together; large ones are written as they are, all under one cork, so that the
- *   kernel gets them in one gathered call. A stream write costs Node about 1 µs and its request object whatever it
- *   carries, a copy of 1 KiB some 50 ns; from about 2 KiB on the copy is the dearer one.
+ *   kernel gets them in one gathered call. A stream write costs Node about 1 µs and its request object regardless of size, and a
+ *   copy of 1 KiB costs about 50 ns. From about 2 KiB on, the copy costs more.
  * - A frame is always given to the socket whole within one synchronous stretch, so control frames that `ws` writes on
  *   its own (pong, close) can only come between frames.
  * - `bufferedBytes` counts what is gathered and what the socket has not handed to the operating system.
@@ -17,7 +17,7 @@ import type { Clock } from '../clock.ts'
 
 /** Pieces up to this size are copied together. */
 const SMALL_BYTES = 1024
-/** Small pieces are copied into blocks of this size; what is left of one serves the next turn. */
+/** Small pieces are copied into blocks of this size. The unused rest of a block is reused in the next turn. */
 const BLOCK_BYTES = 16 * 1024
 /**
  * Once this many messages are queued, they are sent without waiting for the end of the turn. The peer then
@@ -49,7 +49,7 @@ export class SocketWriter {
   #blockEnd = 0
   #gatheredBytes = 0
   #gatheredCount = 0
-  /** Those of `whenWritten` that wait for the next flush. */
+  /** The `whenWritten` callbacks that wait for the next flush. */
   #callbacks: (() => void)[] = []
   #isOverHighWater = false
   #endsAfterFlush: (() => void) | null = null
@@ -71,7 +71,8 @@ export class SocketWriter {
     this.#writeHeader = writeHeader
     this.#onDrain = onDrain
     this.#isSlicing = isSlicing
-    // Without `_writev` a stream does not merge its queued writes. Queuing them here instead would let `ws` write into a frame.
+    // Remove `_writev`, so that the stream does not merge the queued slices. Queuing them here instead would let `ws` write into
+    // the middle of a frame.
     if (isSlicing) Object.assign(socket, { _writev: null })
   }
 
@@ -126,7 +127,7 @@ export class SocketWriter {
   }
 
   /**
-   * Whether the peer has taken nothing for `stallMs` of what waits for it. Progress within one large write shows
+   * Whether the peer has read none of the queued bytes for `stallMs`. Progress within one large write shows
    * only in libuv's queue, which is also what Node's own socket timeouts look at.
    */
   isStalled(nowMs: number, stallMs: number): boolean {
@@ -138,16 +139,19 @@ export class SocketWriter {
     return nowMs - this.#unsentSinceMs >= stallMs
   }
 
-  /** Bytes already in a block are never written over: an earlier turn's may still be on their way. */
+  /**
+   * Starts a new block if `bytes` do not fit. A block is never overwritten, because the socket may still be sending an earlier
+   * turn's bytes.
+   */
   #makeRoom(bytes: number): void {
     if (this.#blockEnd + bytes <= this.#block.length) return
     this.#closeRun()
-    this.#block = Buffer.allocUnsafeSlow(BLOCK_BYTES) // a stream would make a `Buffer` of each run
+    this.#block = Buffer.allocUnsafeSlow(BLOCK_BYTES) // A `Buffer`, because the stream would otherwise wrap each piece in one.
     this.#blockStart = 0
     this.#blockEnd = 0
   }
 
-  /** What was copied together so far becomes a piece of its own. */
+  /** Queues the small pieces that were copied into the block so far as one piece. */
   #closeRun(): void {
     if (this.#blockEnd === this.#blockStart) return
     this.#gathered.push(this.#block.subarray(this.#blockStart, this.#blockEnd))
@@ -167,7 +171,8 @@ export class SocketWriter {
 
   #afterWrite(callbacks: readonly (() => void)[]): (error?: Error | null) => void {
     return (error) => {
-      // A destroyed socket completes its writes early, also without an error, and libuv may still hold their pieces.
+      // Skip the callbacks if the socket was destroyed: it completes its writes early, even without an error, while libuv may
+      // still refer to their buffers.
       if (!error && !this.#socket.destroyed) for (const callback of callbacks) callback()
       this.#onWritten()
     }

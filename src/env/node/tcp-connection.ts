@@ -15,8 +15,8 @@ export class TcpConnection extends SocketConnection {
   readonly #decoder: LengthPrefixDecoder
 
   /**
-   * @param received - Bytes that were read from the socket before; they are looked at after this turn.
-   * @param reads - Of the socket; null: it is read as a stream.
+   * @param received - Bytes that were already read from the socket. They are parsed after this turn.
+   * @param reads - The socket's direct reader, or null to read it as a stream.
    */
   constructor(
     socket: Socket,

@@ -15,9 +15,9 @@ export function ownThreadId(): number {
 }
 
 /**
- * Only differences have a meaning.
+ * A thread's CPU time in ms. Only the difference between two readings is meaningful.
  *
- * @param threadId - With 0, it is the time of the process less the time in which the calling thread was busy.
+ * @param threadId - If 0, the result is the process's CPU time minus the time in which the calling thread was busy.
  */
 export function threadCpuMs(threadId: number): number {
   if (threadId === 0) {

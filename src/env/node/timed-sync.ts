@@ -1,8 +1,11 @@
-/** Measures syncs. Every sync of the Node adapter goes through here, whichever component asked for it. Data plane: no promise. */
+/**
+ * Measures syncs. Every sync of the Node adapter goes through here, whichever component asked for it. Data plane: it allocates no
+ * promise.
+ */
 import type { NoParamCallback } from 'node:fs'
 import type { DurationHistogram } from '../../base/duration-histogram.ts'
 
-/** Failed syncs count too: a device that times out is the slowest of all. */
+/** Runs a sync and records its duration. Failed syncs count too, because a device that times out is the slowest of all. */
 export function timedSync(
   durations: DurationHistogram,
   sync: (fd: number, done: NoParamCallback) => void,

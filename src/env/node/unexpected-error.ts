@@ -1,14 +1,20 @@
-/** An exception in a connection's event handler would end the process. It must cost only that connection. */
+/** Handles exceptions in a connection's event handlers, so that they close only that connection instead of ending the process. */
 import { AssertionError } from '../../base/assert.ts'
 import type { Clock } from '../clock.ts'
 import type { Logger } from '../logger.ts'
 
-/** Within it, further errors are logged at level debug: a peer that can cause one could otherwise fill the disk with stack traces. */
+/**
+ * After one error is logged, further ones are logged at debug level for this long. A peer that can cause an error could otherwise
+ * fill the disk with stack traces.
+ */
 const ERROR_INTERVAL_MS = 60_000
 
 export type LogUnexpected = (remote: string, error: Error) => void
 
-/** @throws {AssertionError} If that is what was caught: stored or replicated state is wrong, so the broker must stop. */
+/**
+ * Converts a caught value to an `Error`. @throws {AssertionError} Rethrown if caught, because stored or replicated state is then
+ * wrong and the broker must stop.
+ */
 export function toUnexpectedError(caught: unknown): Error {
   if (caught instanceof AssertionError) throw caught
   return caught instanceof Error ? caught : new Error(String(caught))

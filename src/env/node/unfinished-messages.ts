@@ -11,7 +11,7 @@
  * Invariants:
  * - The oldest message does not count, and waits only while `RequestMemory` is over its limit. So one message always
  *   completes, whatever its size.
- * - Time spent waiting is not held against a message.
+ * - Time spent waiting for memory does not count towards a message's time limit.
  * - Beyond its reservation, a connection holds only what one read made it allocate.
  *
  * Data plane: one lookup per read.
@@ -22,30 +22,30 @@ import type { RequestMemory } from '../network.ts'
 
 const UNLIMITED: RequestMemory = { limitBytes: Infinity, usedBytes: 0, onRelease: () => undefined }
 
-/** Twice the default request size of producers. */
+/** The largest message of usual size: twice the default request size of producers. */
 const USUAL_BYTES_MAX = 2 * 1024 * 1024
-/** For so long a message may hold memory that others wait for: a batch of 1 MB takes that at 1.6 Mbit/s. */
+/** How long an incomplete message may hold memory that other messages wait for. A 1 MB batch takes this long at 1.6 Mbit/s. */
 export const PATIENCE_MS = 5_000
 
-/** A connection. */
+/** A connection that is receiving a large message. */
 export interface Receiver {
-  /** It is not to be read; or may be again. */
+  /** Pauses reading while the message waits for memory, or resumes it. */
   setWaiting(isWaiting: boolean): void
   close(reason: string): void
 }
 
-/** Messages of usual lengths have a bound of their own, so that they do not wait for huge ones. */
+/** Keeps separate memory limits for messages of usual size and for huge ones, so that the former never wait for the latter. */
 export class UnfinishedByLength {
   readonly #usual: UnfinishedMessages
   readonly #huge: UnfinishedMessages
 
-  /** @param bytesMax - Of either kind. */
+  /** @param bytesMax - The memory limit for each of the two kinds. */
   constructor(clock: Pick<Clock, 'monotonicMs'>, bytesMax: number, requests = UNLIMITED) {
     this.#usual = new UnfinishedMessages(clock, bytesMax, requests)
     this.#huge = new UnfinishedMessages(clock, bytesMax, requests)
   }
 
-  /** Those that such a message counts among; null: it is short. */
+  /** The tracker for a message of this size, or null for a short message, which is not tracked. */
   find(announcedBytes: number): UnfinishedMessages | null {
     if (announcedBytes <= SHORT_MESSAGE_BYTES) return null
     return announcedBytes <= USUAL_BYTES_MAX ? this.#usual : this.#huge
@@ -61,7 +61,7 @@ export class UnfinishedByLength {
 interface Message {
   reservedBytes: number
   neededBytes: number
-  /** When it began, plus the time it has waited; monotonic. */
+  /** The monotonic time at which the message began, moved forward by the time that it has waited for memory. */
   sinceMs: number
 }
 
@@ -69,9 +69,9 @@ export class UnfinishedMessages {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #bytesMax: number
   readonly #requests: RequestMemory
-  /** Oldest first. */
+  /** The incomplete message of each connection, oldest first. */
   readonly #messages = new Map<Receiver, Message>()
-  /** Since when, in monotonic ms. */
+  /** The connections that wait for memory, each with the monotonic time at which it began to wait. */
   readonly #waiting = new Map<Receiver, number>()
   #reservedBytes = 0
 
@@ -82,12 +82,12 @@ export class UnfinishedMessages {
     requests.onRelease(() => this.#admitWaiting())
   }
 
-  /** Memory that a message may take before its bytes have arrived. Half of the capacity is kept for those that have. */
+  /** The memory that a message may allocate before its bytes have arrived. Half of the capacity is reserved for bytes that have arrived. */
   get spareBytes(): number {
     return this.#capacityBytes / 2 - this.#reservedBytes
   }
 
-  /** Messages wait mainly for the broker to finish requests, not for slow senders, so no sender should time out. */
+  /** Whether messages wait mainly for the broker to finish requests rather than for slow senders. No sender should time out then. */
   get isBackpressured(): boolean {
     return this.#requests.usedBytes > this.#requests.limitBytes / 2
   }
@@ -96,7 +96,7 @@ export class UnfinishedMessages {
    * Reserves memory for a receiver's message, or makes the receiver wait for it.
    *
    * @param bytes - What the message needs in total to continue.
-   * @param isGrowing - False: it has allocated that already and needs no more.
+   * @param isGrowing - False if the message has already allocated `bytes`, and needs no more.
    */
   hold(receiver: Receiver, bytes: number, isGrowing: boolean): void {
     let message = this.#messages.get(receiver)
@@ -116,7 +116,7 @@ export class UnfinishedMessages {
     this.#admitWaiting()
   }
 
-  /** The message is complete, or never will be. */
+  /** Frees a connection's reservation, because its message is complete or abandoned. */
   release(receiver: Receiver): void {
     const message = this.#messages.get(receiver)
     if (message === undefined) return

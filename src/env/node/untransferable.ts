@@ -3,7 +3,10 @@
  * buffer, and later versions throw a `DataCloneError`.
  */
 
-/** Null on a runtime that only imitates Node, where the module may be missing, or its function may throw. */
+/**
+ * Returns Node's `markAsUntransferable`, or null on a runtime that only imitates Node, where the module may be missing or the
+ * function may throw.
+ */
 export function findTransferGuard(): ((buffer: ArrayBufferLike) => void) | null {
   try {
     const { markAsUntransferable } = process.getBuiltinModule('node:worker_threads')

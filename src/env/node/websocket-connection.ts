@@ -1,10 +1,9 @@
 /**
  * A connection over WebSocket (RFC 6455): one binary message per Kafka message, without its length.
  *
- * `ws` does the handshake, pings and the closing. Messages go past it: on their way in (`frame-reader.ts`)
- * unless their sender masks or fragments them, as browsers do; and on their way out, where a message in
- * pieces becomes one frame, its header written here and its pieces given to the socket as they are, while
- * `ws.send` would want them joined.
+ * `ws` does the handshake, pings and the closing. Messages bypass it. Incoming ones are parsed by `frame-reader.ts`, unless their
+ * sender masks or fragments them, as browsers do. An outgoing message becomes one frame whose header is written here and whose
+ * pieces go to the socket uncopied, whereas `ws.send` would need them joined.
  *
  * Server to client on loopback, 2 cores, Node 20, GB/s (CPU-seconds per GB, both ends), by size of message:
  *
@@ -34,14 +33,18 @@ import { MASK_KEY_BYTES, maskRandomly } from './websocket-mask.ts'
  * more.
  */
 const FRAGMENTS_MAX = 1024
-/** Chunks of one frame that may wait: as many fragments of a network's smallest packets as the bound fills, or this. */
+/**
+ * The base of the limit on network chunks that `ws` may buffer for one frame. The limit adds one chunk for every
+ * `CHUNK_BYTES_MIN` of the largest message.
+ */
 const CHUNKS_MIN = 1024
 const CHUNK_BYTES_MIN = 512
-/** Pongs that may wait for a peer that pings without reading. */
+/** The most pongs that may be queued for a peer that pings without reading. */
 const PONGS_MAX = 16
 /**
- * A message keeps alive the chunk that it came in, and its owner counts only its length: a thousand short requests that wait, each
- * amid 64 KiB of pongs, would hold 64 MB (X20). Once `ws` was given so many bytes, messages are copied out of what is mostly not them.
+ * After this many bytes have been forwarded to `ws`, a message that fills less than half of its chunk is copied. A message keeps
+ * its whole chunk alive, but its owner counts only its length: 1,000 waiting short requests, each amid 64 KiB of pongs, would
+ * hold 64 MB (X20).
  */
 const PASSED_BYTES_UNCOUNTED = 64 * 1024
 
@@ -49,7 +52,7 @@ const CLOSE_NORMAL = 1000
 const CLOSE_UNSUPPORTED_DATA = 1003
 const CLOSE_POLICY_VIOLATION = 1008
 const CLOSE_TOO_LONG = 1009
-/** A close frame has 123 bytes for its reason. */
+/** The length to which a close reason is truncated. A close frame has 123 bytes for it. */
 const CLOSE_REASON_CHARACTERS = 100
 
 const BINARY_FINAL = 0x82
@@ -60,7 +63,7 @@ const LENGTH_IN_64_BITS = 127
 /** Options of `ws` that bound what a peer may send, for either side. */
 export function receiverOptions(messageBytesMax: number) {
   return {
-    perMessageDeflate: false, // A bomb before authentication (faults.md X13), and batches are compressed already.
+    perMessageDeflate: false, // Compression would allow a decompression bomb before authentication (faults.md X13), and batches are compressed already.
     maxPayload: messageBytesMax,
     maxFragments: FRAGMENTS_MAX,
     maxBufferedChunks: CHUNKS_MIN + Math.ceil(messageBytesMax / CHUNK_BYTES_MIN),
@@ -131,7 +134,7 @@ export class WebSocketConnection extends SocketConnection {
     super.send(this.#masksRandomly ? [maskRandomly(message)] : message)
   }
 
-  /** A message that came by way of `ws`. */
+  /** Handles a message that `ws` has parsed. */
   #onPassed(data: Buffer, isBinary: boolean): void {
     if (this.state !== 'open') return
     if (!isBinary) this.#refuse(CLOSE_UNSUPPORTED_DATA, 'sent a text message: Kafka messages are binary')
@@ -150,7 +153,7 @@ export class WebSocketConnection extends SocketConnection {
     this.close(reason)
   }
 
-  // By way of `ws`, which otherwise resumes the socket by itself once it has worked through a chunk.
+  // Pauses through `ws`, which would otherwise resume the socket by itself after processing a chunk.
   protected stopReading(): void {
     this.#webSocket.pause()
   }
@@ -177,7 +180,7 @@ export class WebSocketConnection extends SocketConnection {
     const text = reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_CHARACTERS)
     if (this.#webSocket.readyState === this.#webSocket.OPEN)
       this.#webSocket.close(CLOSE_POLICY_VIOLATION, text)
-    // The close frame has been given to the system unless the peer takes nothing, and then it would not see it anyway.
+    // Destroy at once. The close frame has already been passed to the kernel, unless the peer is not reading and would not see it anyway.
     this.socket.destroy()
   }
 
@@ -209,7 +212,7 @@ function writePlainHeader(target: Uint8Array, position: number, payloadBytes: nu
   return writeFrameHeader(target, position, payloadBytes, 0)
 }
 
-/** With the masking key 0, by which the payload stays what it is. */
+/** Writes a masked frame header with the masking key 0, which leaves the payload unchanged. */
 export function writeMaskedHeader(target: Uint8Array, position: number, payloadBytes: number): number {
   const end = writeFrameHeader(target, position, payloadBytes, MASK_BIT)
   target.fill(0, end, end + MASK_KEY_BYTES)

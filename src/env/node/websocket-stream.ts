@@ -1,7 +1,6 @@
 /**
- * Kafka's byte stream over WebSocket: looks like a TCP socket to a client of others that knows only these, and speaks one
- * Kafka message per binary WebSocket message to the broker. The length in front of each message is taken off on the way
- * out and put back on the way in (network.ts says why it is not there).
+ * A stream that looks like a TCP socket to third-party Kafka clients, and talks to the broker over WebSocket, with one Kafka
+ * message per binary message. It strips the length prefix from outgoing messages and adds it to incoming ones (see network.ts).
  *
  *   client  ── length | message | length | mess… ──>  stream  ── frame(message) ── frame(message) ──>  broker
  *
@@ -37,7 +36,10 @@ const SUBPROTOCOLS: Subprotocol[] = ['kafka-by-address', 'kafka']
 
 /** The code of RFC 6455 section 7.4 for a connection that was lost without a close frame. */
 const ABNORMAL_CLOSURE = 1006
-/** Codes of RFC 6455 section 7.4 with which a stream just ends, as TCP would: normal, going away, none given, cut off. */
+/**
+ * The close codes (RFC 6455 section 7.4) that end the stream without an error, as a TCP close would: normal, going away, no
+ * status and abnormal closure.
+ */
 const PLAIN_CLOSE_CODES: readonly number[] = [1000, 1001, 1005, ABNORMAL_CLOSURE]
 
 export interface WebSocketStreamOptions {
@@ -61,7 +63,7 @@ class WebSocketStream extends Duplex {
 
   constructor(url: string, { messageBytesMax, onConnect, tls }: WebSocketStreamOptions) {
     super()
-    // The broker has a bound of its own on what it is sent.
+    // Do not limit the size of requests here, because the broker enforces its own limit.
     this.#cutter = new LengthPrefixDecoder(MESSAGE_BYTES_LIMIT - 1, (message) => this.#messages.push(message))
     const webSocket = new WebSocket(url, SUBPROTOCOLS, {
       ...receiverOptions(messageBytesMax),
@@ -90,8 +92,9 @@ class WebSocketStream extends Duplex {
       if (!this.push(message)) webSocket.pause()
     })
     webSocket.on('close', (code, reason) => {
-      // If a stream ends during a request, kafkajs 2.2.4 replaces its seed broker. A metadata response that is in flight then
-      // gives the new seed the old one's ID, and kafkajs silently drops that broker's records. After an error it keeps its seed.
+      // Report a connection lost during a request as an error, not as a normal end. After a normal end, kafkajs 2.2.4 replaces
+      // its seed broker. A metadata response that is in flight then gives the new seed the old one's ID, and kafkajs silently
+      // drops that broker's records. After an error it keeps its seed.
       if (code === ABNORMAL_CLOSURE && this.#unansweredCount > 0 && !this.writableEnded) {
         const error = new Error('Cannot receive a response: the connection to the broker was lost')
         this.destroy(Object.assign(error, { code: 'ECONNRESET' }))
@@ -134,7 +137,7 @@ class WebSocketStream extends Duplex {
     done(error)
   }
 
-  /** As of a socket: the process need not stay for it. */
+  /** As `Socket.unref`: the stream no longer keeps the process alive. */
   unref(): this {
     this.#isUnreferenced = true
     this.#socket?.unref()
@@ -143,10 +146,9 @@ class WebSocketStream extends Duplex {
 }
 
 /**
- * Opens a stream of Kafka frames to `ws://host:port/path` or `wss://…`. Failures come as `error` events, as of a socket.
+ * Opens a stream of Kafka frames to `ws://host:port/path` or `wss://…`. Failures are emitted as `error` events, as on a socket.
  *
- * @returns A `Socket` by its type alone: it is a duplex stream that has `unref()`, which is all that clients with a socket
- *   factory ask for.
+ * @returns A duplex stream with `unref()`, typed as a `Socket`. That is all that clients with a socket factory need.
  * @throws {SyntaxError} When `url` is no WebSocket URL.
  */
 export function openWebSocketStream(url: string, options: WebSocketStreamOptions): Socket {

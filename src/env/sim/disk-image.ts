@@ -1,6 +1,6 @@
 /**
- * What is on a simulated disk: files and directories, each with what is durable and the operations that are not
- * yet, and what a power cut makes of them (faults.md 7.4).
+ * The contents of a simulated disk: files and directories, each with its durable state and its unsynced operations, and the
+ * effect of a power cut on them (faults.md 7.4).
  *
  *   file      := durable bytes | live bytes | pending: (write position bytes | cut size)*
  *   directory := durable names | live names | pending, in the image: (name -> inode or none)* per operation
@@ -11,7 +11,7 @@
  * journal's transaction. That a new file's name needs a sync of its directory is stricter than ext4 and is
  * what POSIX promises.
  *
- * Pure but for its draws, which come from the stream it is given.
+ * Pure, except for random values, which come from the `Prng` that it is given.
  */
 import { ChunkedBytes } from '../memory/chunked-bytes.ts'
 import type { Prng } from './prng.ts'
@@ -26,10 +26,10 @@ export const SECTOR_BYTES = 512
  * - `zero-tail`: the size is right, but from some sector on there are zeros: metadata before data, as ext4 and XFS may.
  */
 export type DataLoss = 'lost' | 'kept' | 'prefix' | 'sectors' | 'zero-tail'
-/** The same for creations, renames and removals of names; each is atomic. */
+/** What becomes of unsynced creations, renames and removals of names. Each of them is atomic. */
 export type NameLoss = 'lost' | 'kept' | 'prefix' | 'subset'
 
-/** Absent modes are drawn: one for the names, one per file for data. */
+/** What a power cut does to unsynced changes. An omitted mode is chosen at random: once for all names, and once per file for data. */
 export interface PowerCutModes {
   readonly data?: DataLoss | undefined
   readonly names?: NameLoss | undefined
@@ -49,7 +49,7 @@ export interface FileInode {
   durable: ChunkedBytes
   live: ChunkedBytes
   pending: FileOperation[]
-  /** The cache shows bytes that a failed sync has dropped: `live` is not durable plus pending. */
+  /** Whether the page cache still shows bytes that a failed sync has dropped, so that `live` differs from durable plus pending. */
   showsDroppedPages: boolean
   /**
    * Whether a fault has corrupted the file. A comparison of disks must not mistake that for data that a
@@ -77,10 +77,10 @@ export interface NameEdit {
 
 export class DiskImage {
   root: DirectoryInode = newDirectory(0)
-  /** Edits of names not yet durable, in order; those of one operation stand together. */
+  /** The name changes that are not yet durable, in order, grouped by operation. */
   #pendingNames: (readonly NameEdit[])[] = []
 
-  /** Another volume in the place of this one. */
+  /** Replaces the disk's contents with those of another volume. */
   replace(root: DirectoryInode): void {
     this.root = root
     this.#pendingNames = []
@@ -91,7 +91,7 @@ export class DiskImage {
     this.#pendingNames.push(edits)
   }
 
-  /** Operations on names so far pending, for a later `syncNames`. */
+  /** The name operations on a directory that are pending now, to be passed to a later `syncNames`. */
   pendingNames(directory: DirectoryInode): ReadonlySet<readonly NameEdit[]> {
     return new Set(this.#pendingNames.filter((edits) => edits.some((edit) => edit.directory === directory)))
   }
@@ -123,8 +123,8 @@ export class DiskImage {
   }
 
   /**
-   * What Linux does after a failed sync: the pages count as clean, so no later sync writes them, but the cache
-   * still shows them until it lets them go (faults.md ST-7).
+   * Models a failed sync on Linux: the pages are marked clean, so no later sync writes them, but the cache still shows them until
+   * they are evicted (faults.md ST-7).
    */
   dropDirtyPages(file: FileInode, sequence: number): void {
     file.showsDroppedPages = true
@@ -133,7 +133,7 @@ export class DiskImage {
     )
   }
 
-  /** The cache lets go of pages that count as clean: what a failed sync dropped is gone from view too. */
+  /** Evicts the pages that are marked clean, so that the data which a failed sync dropped is no longer readable. */
   evictCleanPages(file: FileInode): void {
     if (!file.showsDroppedPages) return
     file.showsDroppedPages = false
@@ -164,7 +164,7 @@ export class DiskImage {
     this.#reload(this.root, modes, random)
   }
 
-  /** Makes the surviving state live and durable, all the way down. */
+  /** Resets the live state to what survived the power cut, recursively. */
   #reload(directory: DirectoryInode, modes: PowerCutModes, random: Prng): void {
     directory.live = new Map(directory.durable)
     for (const inode of directory.live.values()) {
@@ -196,7 +196,7 @@ export function newDirectory(modifiedMs: number): DirectoryInode {
   return { kind: 'directory', durable: new Map(), live: new Map(), modifiedMs }
 }
 
-/** A directory with all that is durable in it, and nothing that is not. */
+/** Copies the durable state of a directory tree, without any unsynced changes. */
 export function copyDurable({ durable, modifiedMs }: DirectoryInode): DirectoryInode {
   const copy = newDirectory(modifiedMs)
   for (const [name, inode] of durable) {
@@ -269,7 +269,7 @@ function applySurvivors(file: FileInode, loss: DataLoss, random: Prng): void {
   }
 }
 
-/** Extends the size as if all were written, and writes each sector by a coin. */
+/** Extends the file as if the whole write had happened, but writes each sector only with probability 0.5. */
 function writeSomeSectors(durable: ChunkedBytes, position: number, bytes: Uint8Array, random: Prng): void {
   const end = position + bytes.length
   if (durable.size < end) durable.truncate(end)

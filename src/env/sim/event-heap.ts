@@ -1,15 +1,15 @@
 /**
- * The simulation's events, earliest first; ties at one virtual time are broken by a seeded draw, then by age.
- * A binary heap in an array; cancelled events stay until they surface.
+ * The simulation's events, earliest first; ties at one virtual time are broken by a seeded random value, then by age.
+ * A binary heap in an array; cancelled events stay in it until they reach the top.
  */
 import type { SimProcess } from './sim-node.ts'
 import type { EventLabel } from './trace.ts'
 
 export interface SimEvent extends EventLabel {
   readonly timeMs: number
-  /** Seeded: events of one time come in an order that differs from seed to seed. */
+  /** A seeded random value, so that simultaneous events run in an order that differs from seed to seed. */
   readonly tie: number
-  /** Count of events before it: makes the order total. */
+  /** The number of events that were scheduled before this one, which breaks any remaining tie. */
   readonly sequence: number
   /**
    * The process incarnation whose code the event runs. The event is dropped after that process has ended, and
@@ -31,7 +31,7 @@ export class EventHeap {
     return this.#events[0] ?? null
   }
 
-  /** All of them, in no order that means anything. */
+  /** All queued events, in no particular order. */
   events(): Iterable<SimEvent> {
     return this.#events
   }

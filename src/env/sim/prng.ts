@@ -42,7 +42,10 @@ export class Prng implements Random {
     return low + ((high - low) * this.uint32()) / 2 ** 32
   }
 
-  /** True with the given probability, 0 to 1. Draws whatever it is, so that a rate of 0 shifts nothing. */
+  /**
+   * Returns true with the given probability, from 0 to 1. It always consumes a random value, so that a probability of 0 does not
+   * shift the stream.
+   */
   chance(probability: number): boolean {
     return this.uint32() < probability * 2 ** 32
   }
@@ -58,7 +61,7 @@ export class Prng implements Random {
   }
 }
 
-/** FNV-1a over the text from a start of its own, then murmur3's finish. */
+/** Hashes the text with FNV-1a from the initial value `start`, followed by MurmurHash3's finalizer. */
 function mix(text: string, start: number): number {
   let hash = start
   for (let index = 0; index < text.length; index++) {

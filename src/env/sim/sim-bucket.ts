@@ -1,8 +1,8 @@
 /**
  * The object storage that all machines of a simulation share: its content, its faults and what tests observe.
  *
- * Every URL exists. An object is kept under its full URL, so nested prefixes overlap as they do in S3. Nothing is drawn or
- * scheduled until a store is used, so a run without one is not affected.
+ * Every URL exists. An object is kept under its full URL, so nested prefixes overlap as they do in S3. No random value is
+ * consumed and no event is scheduled until a store is used, so a run without one is not affected.
  */
 import { assert } from '../../base/assert.ts'
 import { parseStoreUrl } from '../object-names.ts'
@@ -12,7 +12,7 @@ export interface BucketFaults {
   /** The round trip is uniform between these. */
   readonly latencyMsMin: number
   readonly latencyMsMax: number
-  /** Of each request; adds to the latency. */
+  /** The transfer rate of each request. The transfer time adds to the latency. */
   readonly bytesPerMs: number
   /** `outage`, `denied` and `missing` fail every request; with `hang` each waits for its deadline. None takes effect. */
   readonly state: 'up' | 'outage' | 'denied' | 'missing' | 'hang'
@@ -63,7 +63,10 @@ export class SimBucket {
   readonly #machineFaults = new Map<string, Partial<BucketFaults>>()
   #faults = NO_FAULTS
 
-  /** Changes the given faults and keeps the others. Those of a machine outlast its restarts and override those for all. */
+  /**
+   * Changes the given faults and keeps the others. Faults that are set for one machine survive its restarts, and override the
+   * global ones.
+   */
   setFaults(faults: Partial<BucketFaults>, machine?: string): void {
     if (machine === undefined) this.#faults = { ...this.#faults, ...faults }
     else this.#machineFaults.set(machine, { ...this.#machineFaults.get(machine), ...faults })
@@ -97,7 +100,7 @@ export class SimBucket {
     return this.#objects.get(locate(url, key)) ?? null
   }
 
-  /** @param bytes - Handed over. */
+  /** Stores an object directly. @param bytes - The bucket takes ownership. */
   write(url: string, key: string, bytes: Uint8Array): void {
     this.#objects.set(locate(url, key), bytes)
   }
@@ -118,7 +121,7 @@ export class SimBucket {
     return this.#objects.delete(locate(url, key))
   }
 
-  /** A machine's write, which observers see. @param bytes - Null removes the object. */
+  /** Applies a machine's put or remove, and notifies the observers. @param bytes - Null removes the object. */
   apply(machine: string, url: string, key: string, bytes: Uint8Array | null): void {
     const previous = this.read(url, key)
     if (bytes === null) this.delete(url, key)

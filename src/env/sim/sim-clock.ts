@@ -9,9 +9,9 @@ import type { Cancel, Clock } from '../clock.ts'
 import type { SimProcess } from './sim-node.ts'
 import type { Simulation } from './simulation.ts'
 
-/** Quartz is within 100 ppm; a broken or migrated virtual machine may be off by much more. */
+/** The largest simulated clock drift. Quartz stays within 100 ppm, but a broken or migrated virtual machine may be off by much more. */
 const DRIFT_PPM_MAX = 500_000
-/** Next to nothing, and yet more than a rounding of virtual time. */
+/** A tiny time step that is still larger than the rounding error of virtual time. */
 const HAIR_MS = 1e-7
 
 export class SimTime {
@@ -19,7 +19,7 @@ export class SimTime {
   /** Seconds of the node's clock per true second. */
   #rate = 1
   #monotonicMs = 0
-  /** True time at which `#monotonicMs` was right. */
+  /** The true simulation time at which the clock read `#monotonicMs`. */
   #sinceMs = 0
   #wallOffsetMs = 0
 
@@ -51,8 +51,8 @@ export class SimTime {
   }
 
   /**
-   * True ms until this clock has advanced by `delayMs`. The sum of the times may round to an instant slightly
-   * too early. Code that then reads the clock would wait again, repeatedly and for no time at all.
+   * The true time until this clock has advanced by `delayMs`. It is rounded up, because code that woke slightly too early would
+   * wait again, repeatedly and for no time at all.
    */
   trueDelay(delayMs: number): number {
     const { nowMs } = this.#simulation
@@ -91,8 +91,8 @@ export class SimClock implements Clock {
   }
 
   /**
-   * A turn of a busy process lasts a seeded while, at times nothing at all: events that fall into it are what one
-   * turn of a real event loop would have found ready together.
+   * Runs `task` at the end of the simulated turn. A turn lasts a random time, sometimes zero. The events within it model what one
+   * turn of a real event loop would find ready together.
    */
   endOfTurn(task: () => void): void {
     this.#turnTasks.push(task)
@@ -103,7 +103,7 @@ export class SimClock implements Clock {
     else node.simulation.putOff(this.#process, 'end of turn', this.#endTurn)
   }
 
-  /** Code takes no virtual time, so nothing has become due. Buffered records stay readable without advancing the simulation. */
+  /** Runs `task` in a microtask, without advancing the simulation: code takes no virtual time, so no timer can have become due. */
   nextTurn(task: () => void): void {
     void Promise.resolve().then(task)
   }

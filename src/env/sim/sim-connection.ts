@@ -2,10 +2,10 @@
  * Both ends of a simulated connection, and the two byte streams between them.
  *
  * Messages become length-prefixed bytes by the code that production runs on TCP; the bytes are split at
- * seeded places, each piece arrives after a seeded delay, in order. A direction has a window: what the
- * receiver has not read and what is on its way is at most that much, the rest waits at the sender and counts
- * as its `bufferedBytes`. While a link is cut its pieces wait, as TCP's retransmission makes them, and come
- * when it heals. Over WebSocket an idle peer is pinged first, and responds if its process runs and reads.
+ * seeded places, each piece arrives after a seeded delay, in order. Each direction has a window that limits the bytes in flight
+ * plus those unread; further bytes wait at the sender and count as its `bufferedBytes`. While a link is cut, its pieces wait and
+ * arrive when it heals, as with TCP retransmission. Over WebSocket an idle peer is pinged first, and responds if its process runs
+ * and reads.
  */
 import { pushAll } from '../../base/arrays.ts'
 import { BufferPool, holdersOf } from '../../base/buffer-pool.ts'
@@ -16,13 +16,13 @@ import type { Cancel, Clock } from '../clock.ts'
 import type { SimNetwork } from './sim-network.ts'
 import type { SimProcess } from './sim-node.ts'
 
-/** About the kernel's buffers of a connection; small, so that back-pressure is common. */
+/** The window of one direction, which models the kernel's socket buffers. It is small, so that back-pressure is common. */
 const WINDOW_BYTES = 64 * 1024
-/** Kept apart in time, so that the order within a connection never depends on a tie. */
+/** The minimum time between two arrivals, so that the order within a connection never depends on a tie-break. */
 const MINIMAL_STEP_MS = 1e-6
 /** How long a peer has to close its side after this side has closed, as with real sockets. */
 const GOODBYE_MS = 5_000
-/** Largest share of `idleMs` that a peer has to answer a ping, as with real sockets. */
+/** The longest time that a peer has to respond to a ping, as with real sockets. */
 const PONG_MS_MAX = 15_000
 /** A write is split into at most this many pieces. */
 const PIECES_MAX = 8
@@ -45,7 +45,7 @@ export class SimConnection implements Connection {
   readonly subprotocol: Subprotocol
   readonly remote: string
   readonly process: SimProcess
-  /** Nothing that is sent from this side arrives any more. */
+  /** Whether everything that this side sends is silently lost. */
   isSevered = false
   onMessage: (message: Uint8Array) => void = () => undefined
   onDrain: () => void = () => undefined
@@ -57,12 +57,12 @@ export class SimConnection implements Connection {
   #limits: SimConnectionLimits
   readonly #decoder: LengthPrefixDecoder
   #peer!: SimConnection
-  /** What an arrival at the peer is called. */
+  /** The trace label of the event in which data arrives at the peer. */
   #wayLabel = ''
   #state: 'open' | 'closing' | 'closed' = 'open'
   #isPaused = false
   #isOverHighWater = false
-  // Sending: gathered in this turn -> waiting for the window -> on the way to the peer, in order.
+  // The stages of sending, in order: `#gathered` in this turn, `#waiting` for the window, and `#onWay` to the peer.
   #gathered: Uint8Array[] = []
   #gatheredBytes = 0
   #onSent: (() => void)[] = []
@@ -71,9 +71,9 @@ export class SimConnection implements Connection {
   #onWay: Segment[] = []
   #onWayBytes = 0
   #lastArrivalMs = 0
-  /** Pieces whose time came while the link was cut. */
+  /** The number of pieces that were due to arrive while the link was cut. */
   #overdue = 0
-  // Receiving: arrived, not read.
+  // The pieces that have arrived and are not read yet.
   #arrived: Segment[] = []
   #arrivedBytes = 0
   #pool: BufferPool | null = null
@@ -202,7 +202,7 @@ export class SimConnection implements Connection {
     this.process.schedule(0, 'net close', () => this.onClose(reason), reason)
   }
 
-  /** The link from this side to the peer works again. */
+  /** Delivers the overdue pieces after the link from this side to the peer has healed. */
   onLinkHealed(): void {
     const overdue = this.#overdue
     this.#overdue = 0
@@ -258,7 +258,7 @@ export class SimConnection implements Connection {
     simulation.schedule(atMs - simulation.nowMs, this.#wayLabel, this.#arrive)
   }
 
-  /** The kernels' part: the process at the other end need not be running. */
+  /** Delivers the next piece to the peer's kernel. The peer's process need not be running. */
   readonly #arrive = (): void => {
     if (this.isSevered) return
     const { node } = this.process
@@ -280,7 +280,7 @@ export class SimConnection implements Connection {
     peer.#readNow()
   }
 
-  /** A process that waits for nothing else reads in the instant in which something arrives: this is its event then. */
+  /** Reads an arrival within the same event, as an idle process would. A paused process reads it later. */
   #readNow(): void {
     const { node } = this.process
     if (node.isPaused) this.#readLater()
@@ -321,7 +321,7 @@ export class SimConnection implements Connection {
     this.#readLater()
   }
 
-  /** As a socket does, it copies what it has read into a pooled buffer, which it holds during the call. */
+  /** Decodes a piece. Like a real socket, it first copies the piece into a pooled buffer, which it holds during the call. */
   #decode(segment: Uint8Array): string | null {
     if (this.#pool === null) return this.#decoder.push(segment)
     const chunk = this.#pool.take(segment.length).subarray(0, segment.length)
@@ -370,12 +370,12 @@ export class SimConnection implements Connection {
     this.onMessage(message)
   }
 
-  /** The bounds in time, looked at when the first of them may be reached: what begins later ends later. */
+  /** Sets a timer for the earliest timeout that could expire. A timeout that starts later also ends later, so one timer is enough. */
   #watch(): void {
     const { idleMs, messageMs, sendStallMs, firstMessageByMs } = this.#limits
     const nowMs = this.#clock.monotonicMs()
     const sentByMs = (this.#waitingBytes > 0 ? this.#lastProgressMs : nowMs) + sendStallMs
-    // The peer of a process that reads nothing is late with nothing.
+    // While this side is paused, the peer cannot miss a receive deadline.
     const receivedByMs = this.#isPaused
       ? nowMs + Math.min(idleMs, messageMs)
       : Math.min(

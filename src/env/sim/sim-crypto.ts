@@ -9,7 +9,7 @@ import type { Cryptography } from '../crypto.ts'
 const HASHES = { 'SHA-256': sha256, 'SHA-512': sha512 }
 const ITERATIONS_PER_MS = 1000
 
-/** PBKDF2 in JavaScript would dominate a run. The cache affects neither results nor virtual time. */
+/** Caches derived keys, because PBKDF2 in JavaScript would dominate a run. The cache affects neither results nor virtual time. */
 const derived = new Map<string, Uint8Array>()
 const DERIVED_MAX = 1000
 

@@ -29,7 +29,7 @@ export type DiskOperationKind =
   | 'make-directory'
   | 'sync-directory'
 
-/** Bounds of the uniform law by which operations take time, in ms. */
+/** The minimum and maximum duration of each kind of operation, in ms. Durations are uniformly distributed. */
 export interface DiskLatency {
   readonly read: readonly [number, number]
   readonly write: readonly [number, number]
@@ -38,7 +38,7 @@ export interface DiskLatency {
   readonly names: readonly [number, number]
 }
 
-/** What a good local disk does (limits-and-peers.md A1), with a tail. */
+/** The latencies of a good local disk (limits-and-peers.md A1), including occasional slow operations. */
 export const USUAL_LATENCY: DiskLatency = {
   read: [0.005, 0.2],
   write: [0.005, 0.1],
@@ -46,18 +46,18 @@ export const USUAL_LATENCY: DiskLatency = {
   names: [0.01, 0.5],
 }
 
-/** An injected error of the device (faults.md F-EIO): `FILE_IO`, or `FILE_UNREADABLE` for what only looks. */
+/** An injected error of the device (faults.md F-EIO): `FILE_IO`, or `FILE_UNREADABLE` for a read-only operation. */
 export interface DiskFault {
   readonly kind: DiskOperationKind
-  /** Only for paths this accepts; absent: all. */
+  /** Restricts the fault to the paths for which this returns true. Absent: all paths. */
   readonly path?: (path: string) => boolean
-  /** Matching operations that still succeed first. */
+  /** How many matching operations succeed before the first failure. */
   readonly after?: number
-  /** Fails every later one too; otherwise just one. */
+  /** Whether all later matching operations fail too. Otherwise only one fails. */
   readonly isSticky?: boolean
 }
 
-/** Operations that leave something behind: those a crash point can precede. */
+/** The operations that change the disk. Each is a point at which a test can crash the node. */
 const CHANGES: ReadonlySet<DiskOperationKind> = new Set([
   'create',
   'append',
@@ -69,10 +69,10 @@ const CHANGES: ReadonlySet<DiskOperationKind> = new Set([
   'sync-directory',
 ])
 
-/** Operations that only look. */
+/** The read-only operations. */
 const LOOKS: ReadonlySet<DiskOperationKind> = new Set(['open', 'read', 'stat', 'list'])
 
-/** What their events are called. */
+/** The trace label of each operation's event. */
 const EVENTS: Readonly<Record<DiskOperationKind, string>> = {
   open: 'disk open',
   'open-to-append': 'disk open',
@@ -89,7 +89,7 @@ const EVENTS: Readonly<Record<DiskOperationKind, string>> = {
   'sync-directory': 'disk sync-directory',
 }
 
-/** Kept apart in time, so that the order on one file never depends on a tie. */
+/** The minimum time between two operations on one file, so that their order never depends on a tie-break. */
 const MINIMAL_STEP_MS = 1e-6
 const VOLUME_BYTES = 2 ** 40
 
@@ -99,10 +99,10 @@ interface Performing {
 }
 
 /**
- * What an operation does at its end; its result or error is the operation's.
+ * Applies an operation when it completes. Its result or error becomes the operation's.
  *
- * @param share - 1; less when it was cut short, then that part of the work is done; negative for a sync that fails.
- * @param call - Number of the call, ascending over the disk.
+ * @param share - The fraction of the work to do: 1 normally, less for an interrupted operation, and negative for a sync that fails.
+ * @param call - The operation's sequence number on this disk.
  */
 export type DiskEffect<T> = (share: number, call: number) => T
 
@@ -125,7 +125,7 @@ export class SimDisk {
   rejectsRenameOverOpenFiles = false
   /** Files that a process may have open (`ulimit -n`). */
   openFilesMax = Infinity
-  /** Operations that change the disk, called so far: the crash points of a run are 1 to this. */
+  /** The number of disk-changing operations called so far. A run's crash points are numbered from 1 to this value. */
   operationCount = 0
   /**
    * Called before each operation that changes the disk, with its number from 1. If it crashes the node, the
@@ -150,7 +150,7 @@ export class SimDisk {
     this.#random = simulation.stream(`disk of ${name}`)
   }
 
-  /** Adds an error; returns what removes it. */
+  /** Injects a fault. Returns a function that removes it. */
   fail(fault: DiskFault): () => void {
     const entry = { fault, left: fault.after ?? 0, isSpent: false }
     this.#faults.push(entry)
@@ -159,7 +159,7 @@ export class SimDisk {
     }
   }
 
-  /** Whether a failure is switched on that has not happened yet, or happens each time. */
+  /** Whether an injected fault is still to happen, or is permanent. */
   get isFailing(): boolean {
     return this.#faults.some(({ isSpent }) => !isSpent)
   }
@@ -205,7 +205,7 @@ export class SimDisk {
     }).pending = []
   }
 
-  /** What would be left after a power cut that loses all that was not synced: a backup of the volume, for `restore`. */
+  /** Returns a backup of the volume for `restore`. It holds only synced data, as after a power cut. */
   backUp(): DirectoryInode {
     return copyDurable(this.image.root)
   }

@@ -1,9 +1,9 @@
 /**
- * The network of a simulation: who listens where, and the state of the links (faults.md F-PART, F-NET).
+ * The network of a simulation: the listeners, and the state of the links (faults.md F-PART, F-NET).
  *
  * Hosts are node names; `localhost` and loopback addresses mean the node itself. Links are one-way pairs of names. A
- * cut link delays what is sent over it until it heals and lets no connection be opened; a dial is repeated as systems do,
- * and what a deadline makes of that is the users' business, as it is in reality.
+ * cut link delays what is sent over it until it heals and lets no connection be opened; a connection attempt is retried as an
+ * operating system would, until the caller's timeout ends it.
  */
 import { assert } from '../../base/assert.ts'
 import { onAbort } from '../../base/on-abort.ts'
@@ -24,11 +24,11 @@ import { SimConnection } from './sim-connection.ts'
 import type { SimNode, SimProcess } from './sim-node.ts'
 import type { Simulation } from './simulation.ts'
 
-/** First port given out for port 0, and the first that a client is shown to come from. */
+/** The first port that is assigned to a listener on port 0, or as a client's source port. */
 const FREE_PORTS_FROM = 1024
 /**
- * Share of the writes that are split into pieces: each piece is an event, and in a second of a busy cluster
- * there are hundreds.
+ * The fraction of writes that are split into pieces. It is small because each piece is an event, and a busy cluster makes
+ * hundreds of writes a second.
  */
 const CUT_RATE = 0.03
 /**
@@ -65,7 +65,7 @@ export class SimNetwork {
   readonly #refusing = new Set<string>()
   readonly #dropping = new Set<string>()
   readonly #latencyByLink = new Map<string, readonly [number, number]>()
-  /** When a clogged link lets through what was sent meanwhile, in virtual ms. */
+  /** For each clogged link, the virtual time at which it releases the data that was sent meanwhile. */
   readonly #cloggedUntilMs = new Map<string, number>()
   #lastConnectionId = 0
   #lastPort = FREE_PORTS_FROM
@@ -147,7 +147,7 @@ export class SimNetwork {
     }
   }
 
-  /** What is open or listens, by the names of the nodes, for tests that look for leaks. */
+  /** Lists the open connections and listeners by node name, for tests that look for leaks. */
   openEnds(): readonly string[] {
     const ends = Array.from(
       this.#connections,
@@ -157,10 +157,10 @@ export class SimNetwork {
   }
 
   /**
-   * Loses every connection that there is between two nodes, and tells neither: what is sent over one vanishes, as when a
-   * middlebox has forgotten it (half-open, faults.md F-NET, NW-1). New ones can be opened.
+   * Silently breaks every connection between two nodes: data sent over one is lost, as when a middlebox has forgotten the
+   * connection (half-open, faults.md F-NET, NW-1). New ones can be opened.
    *
-   * @returns How many there were.
+   * @returns The number of broken connections.
    */
   sever(a: string, b: string): number {
     let count = 0
@@ -203,7 +203,7 @@ export class SimNetwork {
     }
   }
 
-  // For connections:
+  // This and the following methods are for `SimConnection`.
 
   nextConnectionId(): number {
     return ++this.#lastConnectionId
@@ -357,7 +357,7 @@ export class SimNetwork {
     })
   }
 
-  /** Makes both ends; null when the listener has all it allows. */
+  /** Creates both ends of a connection, and returns the server's. Returns null if the listener is at its connection limit. */
   #acceptAt(
     listening: Listening,
     process: SimProcess,

@@ -20,7 +20,7 @@ import { SimObjectStore } from './sim-object-store.ts'
 import type { Simulation } from './simulation.ts'
 import { simCryptography } from './sim-crypto.ts'
 
-/** About what a loaded broker spends in one turn of its event loop. */
+/** The longest simulated turn of the event loop, which is about what a loaded broker spends in one. */
 const TURN_MS_MAX = 0.1
 
 export class SimProcess {
@@ -54,7 +54,7 @@ export class SimNode {
   readonly disk: SimDisk
   /** Drift and jumps of this node's clock. */
   readonly time: SimTime
-  /** Draws for what the node does to itself when it dies. */
+  /** The random stream for the node's fault decisions. */
   readonly faults: Prng
   /** The number of events that the node's processes have scheduled so far. */
   scheduledCount = 0
@@ -134,7 +134,7 @@ export class SimNode {
     this.#isPaused = false
     const held = this.#held
     this.#held = []
-    // Each is an event of its own again, a hair apart, so that their order is kept.
+    // Reschedule each as a separate event, a tiny step apart, so that their order is kept.
     held.forEach((event, index) => this.simulation.reschedule(event, index * 1e-6))
   }
 
@@ -143,7 +143,7 @@ export class SimNode {
     this.#held.push(event)
   }
 
-  /** How long the present turn of the event loop lasts: half the time no time at all. */
+  /** Chooses a random duration for the current turn of the event loop. It is zero half the time. */
   drawTurnMs(): number {
     return Math.max(0, this.#turns.between(-TURN_MS_MAX, TURN_MS_MAX))
   }

@@ -26,7 +26,7 @@ import type { Prng } from './prng.ts'
 import type { BucketFaults, SimBucket } from './sim-bucket.ts'
 import type { SimProcess } from './sim-node.ts'
 
-/** Far fewer than S3's 1,000, so that small listings also change or fail halfway. */
+/** The names per page of a listing. It is far below S3's 1,000, so that small listings can also change or fail halfway. */
 const PAGE_NAMES_MAX = 50
 
 type Failure = readonly [code: ObjectStoreErrorCode, reason: string]
@@ -59,7 +59,7 @@ export class SimObjectStore implements ObjectStore {
   readonly #bucket: SimBucket
   readonly #random: Prng
   readonly #timeoutMs: number
-  /** Fails each call in progress. */
+  /** For each call in progress, a function that fails it. */
   readonly #calls = new Set<(failure: Failure) => void>()
   #isClosed = false
 

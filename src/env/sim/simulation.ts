@@ -2,15 +2,14 @@
  * The deterministic simulation: nodes, their disks, clocks and links under one scheduler with virtual time. A run
  * is a function of its seed (docs/development/simulation.md, faults.md 7).
  *
- * Loop: take the earliest event, set the virtual time, run it, let every promise chain it woke settle, do
- * what was put off to its end and let that settle, run the checks. Promise jobs have a fixed order, so what
- * is nondeterministic in production (timers, completions of disk and network) is exactly what comes out of
- * the heap.
+ * Each step takes the earliest event, sets the virtual time, runs the event, and lets the resulting promise chains settle. It
+ * then runs the deferred tasks (`putOff`), lets those settle, and runs the checks. Promise jobs have a fixed order, and the event
+ * heap decides everything that is nondeterministic in production: timers, and disk and network completions.
  *
  * The real `setImmediate` below is how promise chains settle: it runs when the microtask queue is empty, however long the
  * chains were, and its own order against other real events does not matter because nothing else real is awaited inside a
  * simulation. A microtask of our own could not tell that the others are done. Between two immediates of one turn of Node's
- * event loop the microtasks settle as well, so that many wait at a time, and a turn is paid for once for all of them.
+ * event loop the microtasks settle as well, so many immediates are queued at a time, and share the cost of one turn.
  */
 import { assert, broken } from '../../base/assert.ts'
 import type { Cancel } from '../clock.ts'
@@ -35,14 +34,14 @@ export interface SimulationOptions {
   readonly logger?: Logger
   /** Wall clock of every node at the start, ms since the Unix epoch. */
   readonly startWallMs?: number
-  /** Events after which a run is taken to be without end. */
+  /** The number of events after which a run is considered endless, and fails. */
   readonly eventsMax?: number
 }
 
 /** The first instant of 2026, UTC. */
 const START_WALL_MS = 1_767_225_600_000
 const EVENTS_MAX = 20_000_000
-/** Events in one turn of the real event loop: what it costs is small in a share of so many. */
+/** How many simulated events run in one turn of the real event loop, so that they share the turn's cost. */
 const EVENTS_PER_TURN = 32
 
 /** Thrown by a run that cannot end: nothing left to do, or too many events. */
@@ -56,14 +55,20 @@ export class Simulation {
   readonly trace: Trace
   readonly logger: Logger
   readonly startWallMs: number
-  /** For the test's own draws; the adapters have streams of their own. */
+  /** The random stream for the test's own use. The adapters have separate streams. */
   readonly workload: Prng
   readonly network: SimNetwork
   /** The object storage of all nodes. */
   readonly bucket = new SimBucket()
-  /** Called after every event with the settled state; must only read, and draw nothing. Throws to fail the run. */
+  /**
+   * Invariant checks that run after every event, once its promises have settled. A check must not change state or consume random
+   * values. It throws to fail the run.
+   */
   readonly checks: (() => void)[] = []
-  /** Whose code ran in the last event; null: not one node's. Lets a check look at what may have changed alone. */
+  /**
+   * The node whose code ran in the last event, or null if it was not a single node's. A check can use it to look only at what may
+   * have changed.
+   */
   actor: SimNode | null = null
 
   readonly #heap = new EventHeap()
@@ -102,7 +107,7 @@ export class Simulation {
     return this.#nodes.values()
   }
 
-  /** A stream of draws that depends on the seed and `salt` alone. */
+  /** Creates a random stream that depends only on the seed and `salt`. */
   stream(salt: string): Prng {
     return new Prng(this.seed, salt)
   }
@@ -117,7 +122,7 @@ export class Simulation {
     return node
   }
 
-  /** What is still to come, for tests that look for leaks. */
+  /** The scheduled events that can still run, for tests that look for leaks. */
   *pending(): IterableIterator<{ readonly timeMs: number; readonly label: string }> {
     for (const event of this.#heap.events())
       if (event.task !== null && event.process?.isAlive !== false)
@@ -136,7 +141,7 @@ export class Simulation {
   /**
    * Puts an event on the heap, at least `delayMs` from now.
    *
-   * @param what - Names it in the trace, and `about` what it works on. Best texts that exist: each new one costs a hash.
+   * @param what - The event's name in the trace; `about` names its subject. Prefer constant strings, because each new one must be hashed.
    * @param process - The incarnation whose code the event runs. The event is dropped once that process has
    *   ended, and waits while it is paused.
    */
@@ -157,7 +162,7 @@ export class Simulation {
   reschedule(event: SimEvent, delayMs: number): void {
     if (event.task === null) return
     const { what, process, about } = event
-    // The one that may be cancelled stays the one that was given out.
+    // Call through the original event, so that the `Cancel` function that was returned for it still works.
     this.#push(delayMs, what, () => event.task?.(), process, about)
   }
 
@@ -184,7 +189,7 @@ export class Simulation {
     return event
   }
 
-  /** Does something as a part of the present event, when all promises have settled that it woke; costs no event of its own. */
+  /** Defers a task to the end of the current event, after its promises have settled. The task does not count as a separate event. */
   putOff(process: SimProcess, what: string, task: () => void): void {
     this.#putOff.push({ process, what, task })
   }
@@ -219,7 +224,7 @@ export class Simulation {
     return goal
   }
 
-  /** @throws {SimulationError} If a goal that is not met now cannot be, or not by `endMs`. */
+  /** @throws {SimulationError} If an unmet goal cannot be met by `endMs`, because no event is scheduled before then. */
   #failAt(endMs: number): false {
     const next = this.#heap.peek()
     if (next === null)
@@ -231,7 +236,7 @@ export class Simulation {
     return false
   }
 
-  /** Runs event after event, each on what the one before has settled to, until `isOver` holds or something throws. */
+  /** Runs events one at a time, letting promises settle in between, until `isOver` holds or something throws. */
   async #drive(isOver: () => boolean): Promise<void> {
     // Two loops over one heap would interleave by real time.
     assert(!this.#isRunning, 'One run of a simulation at a time')
@@ -298,7 +303,7 @@ export class Simulation {
     return false
   }
 
-  /** Takes the next event, and makes it happen unless it is cancelled, its process is over, or paused. */
+  /** Takes the next event and runs it, unless it was cancelled, or its process has ended or is paused. */
   #step(): void {
     const event = this.#heap.pop()!
     const { task, process } = event

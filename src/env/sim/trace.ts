@@ -4,12 +4,12 @@
  *
  *   event := time: the 64 bits of the number of ms | owner | what | about        three texts, each by a hash of its own
  *
- * An event costs no text: its labels are constants, or live as long as what they name, so each is hashed once
- * a run and looked up from then on; a line is put together only if lines are kept, or one is requested.
+ * No text is built for an event. Its labels are constant or long-lived strings, so each is hashed once per run and then looked
+ * up. A line is formatted only if lines are kept, or one is requested.
  * Formatting and hashing lines took a sixth of a simulated cluster's time.
  */
 
-/** What an event is called, in three parts: whose it is, what it is, and what it is about; the first and last may be empty. */
+/** An event's label: the process that owns it, its kind, and its subject. The owner and the subject may be empty. */
 export interface EventLabel {
   readonly owner: string
   readonly what: string
@@ -60,7 +60,7 @@ export class Trace {
     return hash
   }
 
-  /** Murmur3's step for a word, in two lanes with constants of their own: the order of words counts. */
+  /** Mixes a word into the hash with MurmurHash3's step, in two lanes with different constants. The order of the words matters. */
   #mix(word: number): void {
     const high = Math.imul(word, 0xcc9e2d51)
     this.#high ^= Math.imul((high << 15) | (high >>> 17), 0x1b873593)

@@ -1,5 +1,5 @@
 /**
- * AlterPartitionReassignments (API key 45): moves partitions to other brokers, or calls that off (KIP-455).
+ * AlterPartitionReassignments (API key 45): moves partitions to other brokers, or cancels such a move (KIP-455).
  *
  * v1 says whether the number of replicas may change (KIP-860)
  */

@@ -3,8 +3,8 @@
  * only.
  *
  * v1 leader recovery state (KIP-704) · v2 topic ids (KIP-841) · v3 epochs of the in-sync brokers (KIP-903). Version 3 is
- * the only one here: without those epochs a broker that came back empty could be taken for its former self (faults.md
- * RP-9).
+ * the only one here: without those epochs a broker that restarted with an empty disk could be mistaken for its previous
+ * incarnation (faults.md RP-9).
  */
 import { array, int16, int32, int64, int8, message, struct, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
@@ -25,12 +25,12 @@ export const AlterPartitionRequest = message(
             newIsrWithEpochs: array(
               struct({
                 brokerId: int32({ versions: '3+' }),
-                brokerEpoch: int64({ versions: '3+', fallback: -1 }), // of the incarnation that caught up
+                brokerEpoch: int64({ versions: '3+', fallback: -1 }), // the epoch of the broker incarnation that caught up
               }),
               { versions: '3+' },
             ),
             leaderRecoveryState: int8({ versions: '1+', fallback: 0 }), // 1 while recovering from an unclean election
-            partitionEpoch: int32(), // that the leader knows
+            partitionEpoch: int32(), // the partition epoch that the leader knows
           }),
         ),
       }),

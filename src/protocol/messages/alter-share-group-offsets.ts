@@ -18,12 +18,12 @@ export const AlterShareGroupOffsetsRequest = message(
           struct({
             partitionIndex: int32(),
             startOffset: int64(),
-            delivery: struct(deliveryShape, { tag: OWN_TAG_FIRST, ignorable: true }), // ours: replaces the start offset
+            delivery: struct(deliveryShape, { tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: the full delivery state, used instead of the start offset
           }),
         ),
       }),
     ),
-    keepsPositions: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // ours: a partition that has a position is left alone
+    keepsPositions: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: skip partitions that already have a position
   },
 )
 export type AlterShareGroupOffsetsRequest = Infer<typeof AlterShareGroupOffsetsRequest>
@@ -48,7 +48,7 @@ export const AlterShareGroupOffsetsResponse = message(
         ),
       }),
     ),
-    storesDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // ours: the request's delivery states were stored
+    storesDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: whether the request's delivery states were stored
   },
 )
 export type AlterShareGroupOffsetsResponse = Infer<typeof AlterShareGroupOffsetsResponse>

@@ -16,7 +16,7 @@ export const AlterUserScramCredentialsRequest = message(
         iterations: int32(),
         salt: bytes(),
         saltedPassword: bytes(),
-        // Millrace's own: the keys from ExportCredentials, in place of an empty salted password.
+        // Millrace extension: the keys from ExportCredentials, used when `saltedPassword` is empty.
         storedKey: bytes({ tag: 30 }),
         serverKey: bytes({ tag: 31 }),
       }),

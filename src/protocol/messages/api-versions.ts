@@ -35,7 +35,7 @@ export const ApiVersionsResponse = message(
     supportedFeatures: array(
       struct({
         name: string(),
-        minVersion: int16(), // clients of v3 and below fail on 0
+        minVersion: int16(), // clients of ApiVersions v3 and below fail if this is 0
         maxVersion: int16(),
       }),
       { versions: '3+', tag: 0, ignorable: true },

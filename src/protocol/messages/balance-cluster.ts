@@ -3,7 +3,7 @@ import { array, bool, int16, int32, int64, int8, message, string, struct } from 
 
 export const BalanceAction = { DESCRIBE: 0, PLAN: 1, START: 2, CANCEL: 3 } as const
 
-/** By their numbers in responses and in the metadata log. */
+/** The states of a balancer run, indexed by the number that responses and the metadata log use. */
 export const BALANCE_STATES = ['idle', 'running', 'finished', 'cancelled', 'failed'] as const
 
 export const BalanceClusterRequest = message(
@@ -11,10 +11,10 @@ export const BalanceClusterRequest = message(
   { versions: '0', flexible: '0+' },
   {
     action: int8(),
-    excludedBrokers: array(int32()), // to be emptied
-    minReplicationFactor: int16(), // 0: as it is
+    excludedBrokers: array(int32()), // brokers from which all replicas are moved away
+    minReplicationFactor: int16(), // 0 keeps the current replication factors
     allowSharedRacks: bool(),
-    throttleBytesPerSecond: int64(), // 0: the setting
+    throttleBytesPerSecond: int64(), // 0 uses the broker's setting
   },
 )
 
@@ -31,7 +31,8 @@ export const BalanceClusterResponse = message(
     isContinuous: bool(),
     reason: string({ nullable: '0+' }), // why the balancer waits or has failed
     throttleBytesPerSecond: int64(),
-    // With PLAN and START these describe the plan; otherwise the run, and `moves` are those in progress.
+    // For PLAN and START, the following fields describe the plan. Otherwise they describe the run, and `moves` lists the moves in
+    // progress.
     totalCount: int32(),
     totalBytes: int64(),
     doneCount: int32(),

@@ -2,8 +2,8 @@
  * BrokerHeartbeat (API key 63): a broker renews its session with the controller, and requests changes of its
  * state (KIP-631). Between brokers only.
  *
- * v1 directories that failed (KIP-858). Version 2, about directories that take no new partitions, is not served: there is
- * nothing to cordon off here.
+ * v1 directories that failed (KIP-858). Version 2, about directories that take no new partitions, is not served: Millrace does
+ * not cordon directories.
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, message, uuid } from '../schema/fields.ts'
@@ -15,15 +15,16 @@ export const BrokerHeartbeatRequest = message(
   {
     brokerId: int32(),
     brokerEpoch: int64({ fallback: -1 }),
-    currentMetadataOffset: int64(), // of the last record in effect
+    currentMetadataOffset: int64(), // the offset of the last metadata record that the broker has applied
     wantFence: bool(),
     wantShutDown: bool(),
     offlineLogDirs: array(uuid(), { versions: '1+', tag: 0 }),
-    // Ours: the last record whose logs are created or removed too (-2: the same), and the condition of the disk.
+    // Millrace extensions: the last metadata record whose logs have also been created or removed (-2: the same as
+    // `currentMetadataOffset`), and the state of the disk.
     openedMetadataOffset: int64({ versions: '1+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -2 }),
     isDiskStalled: bool({ versions: '1+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: false }),
     diskSyncMs: int32({ versions: '1+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
-    // Ours: what its probes of the other live brokers have found, if it is probing.
+    // Millrace extensions: the results of this broker's probes of the other live brokers, if it is probing.
     reachableBrokers: array(int32(), { versions: '1+', tag: OWN_TAG_FIRST + 3, ignorable: true }),
     unreachableBrokers: array(int32(), { versions: '1+', tag: OWN_TAG_FIRST + 4, ignorable: true }),
   },
@@ -39,9 +40,10 @@ export const BrokerHeartbeatResponse = message(
     isCaughtUp: bool({ fallback: false }),
     isFenced: bool({ fallback: true }),
     shouldShutDown: bool(),
-    // Ours: some broker cannot reach another, so all should probe.
+    // Millrace extension: asks the broker to probe the others, because some broker cannot reach another.
     shouldProbe: bool({ versions: '1+', tag: OWN_TAG_FIRST, ignorable: true, fallback: false }),
-    // Ours: the end of the committed metadata. The heartbeat renews the broker's lease once it has applied that much.
+    // Millrace extension: the end offset of the committed metadata. The heartbeat renews the broker's lease once the broker has
+    // applied that much.
     metadataEndOffset: int64({ versions: '1+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
   },
 )

@@ -34,12 +34,12 @@ export const BrokerRegistrationRequest = message(
     isMigratingZkBroker: bool({ versions: '1+', fallback: false }),
     logDirs: array(uuid(), { versions: '2+', ignorable: true }),
     previousBrokerEpoch: int64({ versions: '3+', ignorable: true, fallback: -1 }), // -1: it did not stop cleanly
-    // Ours: the node has no broker role. It sends no listeners, so a release without this field rejects it.
+    // Millrace extension: the node has no broker role. Such a node sends no listeners, so a release without this field rejects it.
     isDedicatedController: bool({ tag: OWN_TAG_FIRST, fallback: false }),
-    // Ours, used from `millrace.version` 5.
-    areLogsVerified: bool({ tag: OWN_TAG_FIRST + 1, fallback: false }), // they are as the clean shutdown left them
+    // Millrace extensions, used from `millrace.version` 5.
+    areLogsVerified: bool({ tag: OWN_TAG_FIRST + 1, fallback: false }), // whether the logs are unchanged since the clean shutdown
     missingLogs: array(string(), { tag: OWN_TAG_FIRST + 2 }), // `topic-partition` of flushed logs whose directory is gone
-    minInsyncReplicas: int32({ tag: OWN_TAG_FIRST + 3, fallback: 0 }), // the broker's explicit setting, or 0
+    minInsyncReplicas: int32({ tag: OWN_TAG_FIRST + 3, fallback: 0 }), // the broker's explicit `min.insync.replicas`, or 0
   },
 )
 export type BrokerRegistrationRequest = Infer<typeof BrokerRegistrationRequest>
@@ -51,7 +51,7 @@ export const BrokerRegistrationResponse = message(
     throttleTimeMs: int32(),
     errorCode: int16(),
     brokerEpoch: int64({ fallback: -1 }),
-    sessionTimeoutMs: int32({ tag: OWN_TAG_FIRST }), // the controller's; releases up to 0.4.0 omit it
+    sessionTimeoutMs: int32({ tag: OWN_TAG_FIRST }), // the controller's session timeout; releases up to 0.4.0 omit it
   },
 )
 export type BrokerRegistrationResponse = Infer<typeof BrokerRegistrationResponse>

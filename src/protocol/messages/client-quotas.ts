@@ -10,7 +10,7 @@ const VERSIONS = { versions: '0-1', flexible: '1+' } as const
 export const QuotaMatch = { EXACT: 0, DEFAULT: 1, ANY: 2 } as const
 
 const outcome = { errorCode: int16(), errorMessage: string({ nullable: '0+' }) }
-/** A null name stands for the default. */
+/** The entity that a quota applies to. A null name means the default entity of its type. */
 const entity = array(struct({ entityType: string(), entityName: string({ nullable: '0+' }) }))
 
 export const DescribeClientQuotasRequest = message('DescribeClientQuotasRequest', VERSIONS, {

@@ -49,7 +49,7 @@ export const ConsumerGroupDescribeResponse = message(
             memberType: int8({ versions: '1+', ignorable: true, fallback: -1 }), // -1 unknown, 0 classic, 1 consumer
           }),
         ),
-        authorizedOperations: int32({ fallback: -2147483648 }), // the fallback: not requested
+        authorizedOperations: int32({ fallback: -2147483648 }), // the fallback value means "not requested"
       }),
     ),
   },

@@ -16,8 +16,8 @@ export const ConsumerGroupHeartbeatRequest = message(
   {
     groupId: string(),
     memberId: string(),
-    memberEpoch: int32(), // 0 joins, -1 leaves, -2 leaves for a while (static members)
-    // Null, and -1, where nothing changed since the last heartbeat.
+    memberEpoch: int32(), // 0 joins, -1 leaves, -2 leaves temporarily (static members)
+    // The following fields are null, or -1, if unchanged since the last heartbeat.
     instanceId: string({ nullable: '0+', fallback: null }),
     rackId: string({ nullable: '0+', fallback: null }),
     rebalanceTimeoutMs: int32({ fallback: -1 }),
@@ -39,7 +39,7 @@ export const ConsumerGroupHeartbeatResponse = message(
     memberId: string({ nullable: '0+', fallback: null }),
     memberEpoch: int32(),
     heartbeatIntervalMs: int32(),
-    assignment: struct({ topicPartitions: array(topicPartitions) }, { nullable: '0+', fallback: null }), // null: as before
+    assignment: struct({ topicPartitions: array(topicPartitions) }, { nullable: '0+', fallback: null }), // null if unchanged
   },
 )
 export type ConsumerGroupHeartbeatResponse = Infer<typeof ConsumerGroupHeartbeatResponse>

@@ -13,13 +13,13 @@ export const CreatePartitionsRequest = message(
     topics: array(
       struct({
         name: string(),
-        count: int32(), // partitions in all, afterwards
+        count: int32(), // the new total number of partitions
         assignments: array(
           struct({
-            brokerIds: array(int32()), // of one new partition; the first one is the preferred leader
+            brokerIds: array(int32()), // the replicas of one new partition; the first is the preferred leader
           }),
           { nullable: '0+' },
-        ), // null: as the controller likes
+        ), // null lets the controller choose
       }),
     ),
     timeoutMs: int32(),

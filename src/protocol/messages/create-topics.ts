@@ -17,8 +17,8 @@ export const CreateTopicsRequest = message(
     topics: array(
       struct({
         name: string(),
-        numPartitions: int32(), // -1: the default, or as many as are assigned
-        replicationFactor: int16(), // -1: the default, or as assigned
+        numPartitions: int32(), // -1: the broker's default, or the number of `assignments`
+        replicationFactor: int16(), // -1: the broker's default, or as in `assignments`
         assignments: array(
           struct({
             partitionIndex: int32(),
@@ -35,7 +35,7 @@ export const CreateTopicsRequest = message(
     ),
     timeoutMs: int32({ fallback: 60000 }),
     validateOnly: bool({ fallback: false }),
-    // Ours, from a broker to the controller: the broker's explicit settings, or 0.
+    // Millrace extensions, sent by a broker to the controller: the broker's explicitly configured defaults, or 0.
     defaultPartitions: int32({ versions: '5+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 0 }),
     defaultReplicationFactor: int16({ versions: '5+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
   },

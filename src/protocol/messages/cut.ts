@@ -1,39 +1,45 @@
-/** The Millrace-specific APIs that take a consistent cut across partitions: see src/services/cuts/cuts.ts. */
+/**
+ * The Millrace-specific APIs that take a consistent cut (a transactionally consistent set of offsets across partitions): see
+ * src/services/cuts/cuts.ts.
+ */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
 
 const V0 = { versions: '0', flexible: '0+' } as const
 
-/** HoldCommits (API key 1030), between brokers: starts or ends a hold on the receiver's transaction shards. */
+/** HoldCommits (API key 1030), between brokers: pauses or resumes commits in the receiver's transaction coordinator shards. */
 export const HoldCommitsRequest = message('HoldCommitsRequest', V0, {
   cutId: uuid(),
   isRelease: bool(),
   uploads: bool(),
   shards: array(int32()),
   topics: array(string(), { nullable: '0+' }), // null: all
-  // The principal, unless it operates the cluster. Such holds have limits of their own.
+  // The requesting principal, unless it is a cluster operator. Holds for such tenants have their own limits.
   tenant: string({ tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
 })
 
 export const HoldCommitsResponse = message('HoldCommitsResponse', V0, {
   failure: string({ nullable: '0+' }),
-  metadataOffset: int64(), // the end offset of the receiver's image
+  metadataOffset: int64(), // the end offset of the receiver's metadata image
 })
 
 export const MarkStep = { MARK: 0, RENEW: 1, UNPIN: 2 } as const
 
-/** MarkPartitions (API key 1031), between brokers: marks partitions that the receiver leads, or renews or ends their pins. */
+/**
+ * MarkPartitions (API key 1031), between brokers: records the cut's offsets in partitions that the receiver leads, or renews or
+ * ends the pins that keep those offsets readable.
+ */
 export const MarkPartitionsRequest = message('MarkPartitionsRequest', V0, {
   cutId: uuid(),
   step: int8(),
   uploads: bool(),
-  owner: string(), // the principal that the pins are charged to
+  owner: string(), // the principal whose limit the pins count against
   partitions: array(struct({ topicId: uuid(), partition: int32() })),
 })
 
 export const MarkPartitionsResponse = message('MarkPartitionsResponse', V0, {
-  transactionShardCount: int32(), // in the receiver's image
-  // After a renewal: the marks that are still pinned, without `dropped`.
+  transactionShardCount: int32(), // according to the receiver's metadata image
+  // The cut's offsets in each partition. After a renewal, only the partitions that are still pinned, without `dropped`.
   marks: array(
     struct({
       topicId: uuid(),
@@ -51,12 +57,12 @@ export const MarkPartitionsResponse = message('MarkPartitionsResponse', V0, {
 
 export const CutStep = { HOLD: 0, FINISH: 1, RENEW: 2, RELEASE: 3 } as const
 
-/** TakeCut (API key 1032): a client has any broker drive one step of a cut. It reads group positions between the first two. */
+/** TakeCut (API key 1032): asks any broker to run one step of a cut. The client reads group offsets between HOLD and FINISH. */
 export const TakeCutRequest = message('TakeCutRequest', V0, {
   step: int8(),
-  cutId: uuid(), // from HOLD
-  metadataOffset: int64(), // from HOLD
-  topics: array(string()), // for HOLD and FINISH
+  cutId: uuid(), // from the response to HOLD
+  metadataOffset: int64(), // from the response to HOLD
+  topics: array(string()), // used by HOLD and FINISH
 })
 
 export const TakeCutResponse = message('TakeCutResponse', V0, {
@@ -65,7 +71,7 @@ export const TakeCutResponse = message('TakeCutResponse', V0, {
   cutId: uuid(),
   metadataOffset: int64(),
   timestampMs: int64(),
-  // After FINISH.
+  // The cut's offsets in each partition. Set in the response to FINISH.
   partitions: array(
     struct({
       topic: string(),
@@ -79,6 +85,6 @@ export const TakeCutResponse = message('TakeCutResponse', V0, {
       dropped: array(struct({ producerId: int64(), firstOffset: int64(), lastOffset: int64() })),
     }),
   ),
-  // After RENEW: the partitions whose pins were never lost.
+  // The partitions that have stayed pinned throughout. Set in the response to RENEW.
   pinned: array(struct({ topicId: uuid(), partition: int32() })),
 })

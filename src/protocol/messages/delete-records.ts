@@ -16,7 +16,7 @@ export const DeleteRecordsRequest = message(
         partitions: array(
           struct({
             partitionIndex: int32(),
-            offset: int64(), // the first one to keep, -1: the high watermark
+            offset: int64(), // the first offset to keep; -1 for the high watermark
           }),
         ),
       }),

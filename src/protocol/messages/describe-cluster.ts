@@ -38,10 +38,10 @@ export const DescribeClusterResponse = message(
         isFenced: bool({ versions: '2+', fallback: false }),
       }),
     ),
-    clusterAuthorizedOperations: int32({ fallback: OPERATIONS_NOT_ASKED }), // a bit set
-    // Ours: the active controller, if it is no broker and `controllerId` therefore names another node.
+    clusterAuthorizedOperations: int32({ fallback: OPERATIONS_NOT_ASKED }), // a bit set of ACL operations
+    // Millrace extension: the active controller, if it is not a broker and `controllerId` therefore names another node.
     dedicatedControllerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
-    // Ours: the random identity of the quorum's founding, by which a mirror recognizes its source.
+    // Millrace extension: the random identity of the metadata quorum, by which a mirror recognizes its source cluster.
     foundingId: uuid({ tag: OWN_TAG_FIRST + 1, ignorable: true }),
   },
 )

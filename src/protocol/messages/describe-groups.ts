@@ -2,7 +2,7 @@
  * DescribeGroups (API key 15): state and members of classic groups.
  *
  * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 authorized operations (KIP-430) · v4 static members
- * (KIP-345) · v5 flexible (KIP-482) · v6 GROUP_ID_NOT_FOUND for what is no group, error message (KIP-1043)
+ * (KIP-345) · v5 flexible (KIP-482) · v6 GROUP_ID_NOT_FOUND for an unknown group, error message (KIP-1043)
  */
 import { array, bool, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
@@ -37,11 +37,11 @@ export const DescribeGroupsResponse = message(
             groupInstanceId: string({ versions: '4+', nullable: '4+', ignorable: true, fallback: null }),
             clientId: string(),
             clientHost: string(),
-            memberMetadata: bytes(), // empty unless stable
-            memberAssignment: bytes(), // empty unless stable
+            memberMetadata: bytes(), // empty unless the group is stable
+            memberAssignment: bytes(), // empty unless the group is stable
           }),
         ),
-        authorizedOperations: int32({ versions: '3+', fallback: -2147483648 }), // the fallback: not requested
+        authorizedOperations: int32({ versions: '3+', fallback: -2147483648 }), // the fallback value means "not requested"
       }),
     ),
   },

@@ -16,12 +16,13 @@ export const DescribeLogDirsRequest = message(
       struct({
         topic: string(),
         partitions: array(int32()),
-        // Ours: for each of the partitions, an offset whose `trim` the response describes. Nothing is deleted.
+        // Millrace extension: for each partition, an offset for which the response previews a DeleteRecords in `trim`. Nothing is
+        // deleted.
         trimOffsets: array(int64(), { versions: '2+', tag: OWN_TAG_FIRST, ignorable: true }),
       }),
       { nullable: '0+' },
     ), // null: all
-    // Our own field: the broker to describe, for clients that cannot address one. -1 means the broker that
+    // Millrace extension: the broker to describe, for clients that cannot address one. -1 means the broker that
     // gets the request.
     brokerId: int32({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
   },
@@ -45,18 +46,19 @@ export const DescribeLogDirsResponse = message(
               struct({
                 partitionIndex: int32(),
                 partitionSize: int64(), // bytes
-                offsetLag: int64(), // behind the high watermark, or behind the current log if it is a future one
+                offsetLag: int64(), // how far the log is behind the high watermark, or a future log behind the current one
                 isFutureKey: bool(),
-                // Ours: segments that the scrub found corrupt and has not repaired.
+                // Millrace extension: the number of segments that the background check found corrupt and has not repaired.
                 corruptSegments: int32({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 0 }),
-                // Ours: recovery may have lost synced records of this replica.
+                // Millrace extension: whether recovery may have lost synced records of this replica.
                 isIncomplete: bool({
                   versions: '2+',
                   tag: OWN_TAG_FIRST + 1,
                   ignorable: true,
                   fallback: false,
                 }),
-                // Ours, from the leader of a tiered partition: its size in the bucket, or -1, and what is not there yet.
+                // Millrace extensions, set by the leader of a tiered partition: its size in the bucket (or -1), and the size and
+                // age of the data not yet uploaded.
                 remoteBytes: int64({ versions: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }),
                 uploadLagBytes: int64({
                   versions: '2+',
@@ -65,7 +67,8 @@ export const DescribeLogDirsResponse = message(
                   fallback: 0,
                 }),
                 uploadLagMs: int64({ versions: '2+', tag: OWN_TAG_FIRST + 4, ignorable: true, fallback: 0 }),
-                // Ours: the segments that a trim at the requested offset deletes, and the oldest one that it keeps.
+                // Millrace extension: the segments that a DeleteRecords at the requested offset would delete, and the oldest one
+                // that it would keep.
                 trim: struct(
                   {
                     freedBytes: int64(),
@@ -82,12 +85,12 @@ export const DescribeLogDirsResponse = message(
         totalBytes: int64({ versions: '4+', ignorable: true, fallback: -1 }), // -1: unknown
         usableBytes: int64({ versions: '4+', ignorable: true, fallback: -1 }),
         isCordoned: bool({ versions: '5+', ignorable: true, fallback: false }),
-        // Ours: `low` or `full`, measured against the broker's reserve.
+        // Millrace extension: `ok`, `low` or `full`, comparing the free space with the broker's reserve.
         spaceState: string({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 'ok' }),
-        // Ours: the files in which recovery and truncations have kept the bytes that they removed.
+        // Millrace extension: the files in which recovery and truncations have kept the bytes that they removed.
         setAside: array(
           struct({
-            topic: string({ nullable: '0+' }), // null: a part of the journal
+            topic: string({ nullable: '0+' }), // null if the bytes came from the journal
             partitionIndex: int32(),
             startOffset: int64(),
             endOffset: int64(),
@@ -98,7 +101,7 @@ export const DescribeLogDirsResponse = message(
           }),
           { versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true },
         ),
-        // Ours: the directories of logs that the broker keeps and does not serve.
+        // Millrace extension: the directories of logs that the broker keeps and does not serve.
         keptLogs: array(
           struct({
             kind: string(), // `stray` or `quarantined`
@@ -108,27 +111,27 @@ export const DescribeLogDirsResponse = message(
             endOffset: int64(),
             bytes: int64(),
             path: string(),
-            timeMs: int64(), // of the last write
+            timeMs: int64(), // the time of the last write
           }),
           { versions: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true },
         ),
       }),
     ),
-    // Ours: the live brokers that this one cannot reach.
+    // Millrace extension: the live brokers that this one cannot reach.
     unreachableBrokers: array(int32(), { versions: '2+', tag: OWN_TAG_FIRST + 3, ignorable: true }),
-    // Ours: the state of tiered storage on this broker; null without a bucket.
+    // Millrace extension: the state of tiered storage on this broker; null without a bucket.
     bucket: struct(
       {
         url: string(),
         uploadDelayMs: int64(),
-        restorePointMs: int64(), // from the active controller or on behalf of a dedicated one, otherwise -1
+        restorePointMs: int64(), // set by the active controller, or on behalf of a dedicated one; otherwise -1
         problems: array(struct({ kind: string(), message: string() })),
         restorePointRetentionMs: int64({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
         keepsBranches: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true }),
       },
       { versions: '2+', nullable: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: null },
     ),
-    // Ours: the memory budgets, or users' shares of them, that are nearly full.
+    // Millrace extension: the memory budgets, or users' shares of them, that are nearly full.
     fullBudgets: array(
       struct({
         budget: string(),
@@ -139,12 +142,14 @@ export const DescribeLogDirsResponse = message(
       }),
       { versions: '2+', tag: OWN_TAG_FIRST + 4, ignorable: true },
     ),
-    // Ours: clocks and settings that differ between nodes, and retention that is held back. Notes on the same fact have the same key.
+    // Millrace extension: warnings about clocks and settings that differ between nodes, and about postponed retention. Warnings
+    // about the same fact have the same key.
     retentionNotes: array(
       struct({ key: string(), message: string(), advice: string(), partitions: array(string()) }),
       { versions: '2+', tag: OWN_TAG_FIRST + 5, ignorable: true },
     ),
-    // Ours: topics whose memory for IDs is filling up, or whose keys are in the wrong partitions. Keys as in `retentionNotes`.
+    // Millrace extension: warnings about topics whose memory for deduplication IDs is filling up, or whose record keys are in the
+    // wrong partitions. `key` works as in `retentionNotes`.
     appendNotes: array(
       struct({
         key: string(),
@@ -155,7 +160,7 @@ export const DescribeLogDirsResponse = message(
       }),
       { versions: '2+', tag: OWN_TAG_FIRST + 6, ignorable: true },
     ),
-    // Ours: the build of the broker that responds.
+    // Millrace extensions: the build of the broker that responds.
     brokerVersion: string({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
     brokerCommit: string({ versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: '' }),
   },

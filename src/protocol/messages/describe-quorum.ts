@@ -22,7 +22,7 @@ export const DescribeQuorumRequest = message(
 )
 export type DescribeQuorumRequest = Infer<typeof DescribeQuorumRequest>
 
-/** Times in wall clock ms of the leader; -1 where it does not know. */
+/** The progress of one replica. Times are the leader's wall clock in ms, or -1 if unknown. */
 const replicaState = struct({
   replicaId: int32(),
   replicaDirectoryId: uuid({ versions: '2+' }),
@@ -50,9 +50,9 @@ export const DescribeQuorumResponse = message(
             highWatermark: int64(),
             currentVoters: array(replicaState),
             observers: array(replicaState),
-            // Millrace: the nodes that hold committed metadata which the leader lacks
+            // Millrace extension: the nodes that refuse to follow the leader because it lacks committed metadata that they hold.
             refusingIds: array(int32(), { tag: OWN_TAG_FIRST }),
-            // Millrace: the directories from which the controller has moved votes
+            // Millrace extension: the previous directory IDs of voters whose vote the controller has moved to a new directory.
             formerVoters: array(struct({ replicaId: int32(), replicaDirectoryId: uuid() }), {
               tag: OWN_TAG_FIRST + 1,
             }),

@@ -1,6 +1,6 @@
 /**
- * DescribeRetention (API key 1120, Millrace's own): a node asks another for its clock and for the settings of its file that decide
- * what is deleted. Between nodes only, from feature level 5.
+ * DescribeRetention (API key 1120, Millrace's own): a node asks another for its clock and for the retention settings in its
+ * config file. Between nodes only, from feature level 5.
  */
 import { array, int32, int64, message, string, struct } from '../schema/fields.ts'
 
@@ -10,7 +10,7 @@ export const DescribeRetentionRequest = message('DescribeRetentionRequest', FIRS
 
 export const DescribeRetentionResponse = message('DescribeRetentionResponse', FIRST, {
   wallTimeMs: int64(),
-  metadataEndOffset: int64(), // of the metadata that the node has applied
+  metadataEndOffset: int64(), // the end offset of the metadata that the node has applied
   settings: array(struct({ name: string(), value: string() })), // with the built-in defaults filled in
-  configsChecksum: int32(), // of the configs in that metadata
+  configsChecksum: int32(), // a checksum of the configs in that metadata
 })

@@ -16,8 +16,8 @@ export const DescribeShareGroupOffsetsRequest = message(
       struct({
         groupId: string(),
         topics: array(struct({ topicName: string(), partitions: array(int32()) }), { nullable: '0+' }), // null: all
-        includeDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // ours
-        acceptsPackedMarks: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // ours
+        includeDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: also return the delivery state
+        acceptsPackedMarks: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: the client can read cancelled offsets in packed form
       }),
     ),
   },
@@ -44,11 +44,12 @@ export const DescribeShareGroupOffsetsResponse = message(
                 lag: int64({ versions: '1+', ignorable: true, fallback: -1 }),
                 errorCode: int16(),
                 errorMessage: string({ nullable: '0+', fallback: null }),
-                // Ours. Records that are locked, that wait for a backoff or a not-before time, and that wait to be dead-lettered.
+                // Millrace extensions: the numbers of records that are acquired, that wait for a backoff or a not-before time,
+                // and that wait to be dead-lettered.
                 acquiredCount: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
                 delayedCount: int32({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: -1 }),
                 deadLetterPendingCount: int32({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }),
-                // Ours. Records dead-lettered so far, and why dead-lettering fails now.
+                // Millrace extensions: the number of records dead-lettered so far, and the current dead-lettering error.
                 deadLetteredCount: int64({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: -1 }),
                 deadLetterError: string({
                   tag: OWN_TAG_FIRST + 4,
@@ -57,7 +58,7 @@ export const DescribeShareGroupOffsetsResponse = message(
                   fallback: null,
                 }),
                 delivery: struct(deliveryShape, { tag: OWN_TAG_FIRST + 5, ignorable: true }),
-                // Ours. See `jobCountsShape` and `keyOrderShape` in share-state.ts.
+                // Millrace extensions: see `jobCountsShape` and `keyOrderShape` in share-state.ts.
                 droppedCount: int64({ tag: OWN_TAG_FIRST + 6, ignorable: true, fallback: -1 }),
                 expiredCount: int64({ tag: OWN_TAG_FIRST + 7, ignorable: true, fallback: -1 }),
                 cancelledCount: int64({ tag: OWN_TAG_FIRST + 8, ignorable: true, fallback: -1 }),

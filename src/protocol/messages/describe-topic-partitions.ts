@@ -49,10 +49,10 @@ export const DescribeTopicPartitionsResponse = message(
             eligibleLeaderReplicas: array(int32(), { nullable: '0+', fallback: null }),
             lastKnownElr: array(int32(), { nullable: '0+', fallback: null }),
             offlineReplicas: array(int32(), { ignorable: true }),
-            hasUnacceptedLoss: bool({ tag: OWN_TAG_FIRST, fallback: false }), // ours, from `millrace.version` 5
+            hasUnacceptedLoss: bool({ tag: OWN_TAG_FIRST, fallback: false }), // Millrace extension, from `millrace.version` 5
           }),
         ),
-        topicAuthorizedOperations: int32({ fallback: OPERATIONS_NOT_ASKED }), // a bit set
+        topicAuthorizedOperations: int32({ fallback: OPERATIONS_NOT_ASKED }), // a bit set of ACL operations
       }),
     ),
     nextCursor: struct(cursor, { nullable: '0+', fallback: null }), // null: this was the last page

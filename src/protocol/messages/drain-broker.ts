@@ -20,9 +20,9 @@ export const DrainBrokerResponse = message(
     throttleTimeMs: int32(),
     errorCode: int16(),
     errorMessage: string({ nullable: '0+' }),
-    startedCount: int32(), // partitions that begin to move
-    leftCount: int32(), // partitions that still have a replica there
-    stuckCount: int32(), // those of them for which there is no other broker
+    startedCount: int32(), // partitions whose move this request started
+    leftCount: int32(), // partitions that still have a replica on the broker
+    stuckCount: int32(), // remaining partitions that no other broker can take
   },
 )
 export type DrainBrokerResponse = Infer<typeof DrainBrokerResponse>

@@ -22,7 +22,7 @@ export const EndTxnResponse = message(
   {
     throttleTimeMs: int32({ fallback: 0 }),
     errorCode: int16(),
-    producerId: int64({ versions: '5+', ignorable: true, fallback: -1 }), // for the next transaction
+    producerId: int64({ versions: '5+', ignorable: true, fallback: -1 }), // the producer ID for the next transaction
     producerEpoch: int16({ versions: '5+', ignorable: true, fallback: -1 }),
   },
 )

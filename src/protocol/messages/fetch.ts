@@ -8,11 +8,13 @@
  * (KIP-405) · v15 replica epoch (KIP-903) · v16 endpoints of current leaders (KIP-951) · v17 directory id (KIP-853) ·
  * v18 high watermark that the follower knows (KIP-1166)
  *
- * `durableOffset` is ours and between brokers only: what a follower has made durable, up to which the leader
- * may count on it. Kafka takes the fetch offset for that, which would make a follower wait for its disk
- * before it asks for more. So is `isFull`: the follower has no disk space for the next write. And
- * `inFlightCount`: how many earlier requests of the session had no response when this one was sent. A release
- * that does not send it has at most two. `isUnread` is set while no consumer reads the session's partitions
+ * Millrace extensions, used only between brokers:
+ * - `durableOffset` is the follower's durable end offset. Kafka uses the fetch offset for that, which would make a follower wait
+ *   for its disk before it fetches more.
+ * - `isFull` is set if the follower has no disk space for the next write.
+ * - `inFlightCount` is the number of earlier requests of the session that had no response when this one was sent. A release that
+ *   does not send it has at most two.
+ * - `isUnread` is set while no consumer reads the session's partitions
  * from the follower, so that a new high watermark is not urgent.
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
@@ -62,12 +64,12 @@ export const FetchRequest = message(
             currentLeaderEpoch: int32({ versions: '9+', ignorable: true, fallback: -1 }), // -1 skips fencing
             fetchOffset: int64(),
             lastFetchedEpoch: int32({ versions: '12+', fallback: -1 }), // -1 skips the check for divergence
-            logStartOffset: int64({ versions: '5+', ignorable: true, fallback: -1 }), // of a follower
+            logStartOffset: int64({ versions: '5+', ignorable: true, fallback: -1 }), // the follower's log start offset
             partitionMaxBytes: int32(),
             replicaDirectoryId: uuid({ versions: '17+', tag: 0, ignorable: true }),
-            highWatermark: int64Bound({ versions: '18+', tag: 1, ignorable: true }), // that the follower knows; null: none
-            durableOffset: int64({ versions: '18+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: a follower's durable end
-            isFull: bool({ versions: '18+', tag: OWN_TAG_FIRST + 1, ignorable: true }), // ours
+            highWatermark: int64Bound({ versions: '18+', tag: 1, ignorable: true }), // the high watermark that the follower knows; null if none
+            durableOffset: int64({ versions: '18+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // Millrace extension: the follower's durable end offset
+            isFull: bool({ versions: '18+', tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: the follower's disk is full
           }),
         ),
       }),
@@ -81,8 +83,8 @@ export const FetchRequest = message(
       { versions: '7+', fallback: [] },
     ),
     rackId: string({ versions: '11+', ignorable: true, fallback: '' }),
-    inFlightCount: int8({ versions: '18+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 2 }), // ours
-    isUnread: bool({ versions: '18+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: false }), // ours
+    inFlightCount: int8({ versions: '18+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 2 }), // Millrace extension, described above
+    isUnread: bool({ versions: '18+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: false }), // Millrace extension, described above
   },
 )
 export type FetchRequest = Infer<typeof FetchRequest>
@@ -134,7 +136,7 @@ export const FetchResponse = message(
               { nullable: '4+', ignorable: true, fallback: [] },
             ),
             preferredReadReplica: int32({ versions: '11+', fallback: -1 }),
-            records: records({ nullable: '0+' }), // whole batches; to be sent in pieces if need be
+            records: records({ nullable: '0+' }), // whole batches, which may be given as several buffers
           }),
         ),
       }),

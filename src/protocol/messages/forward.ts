@@ -28,7 +28,7 @@ export const ForwardRequest = message(
       },
       { versions: '1+', nullable: '1+', fallback: null },
     ),
-    clientHost: string({ versions: '0+', tag: 0, fallback: '' }), // where the client is, as others are shown it
+    clientHost: string({ versions: '0+', tag: 0, fallback: '' }), // the client's address, as shown in group descriptions and the like
   },
 )
 export type ForwardRequest = Infer<typeof ForwardRequest>
@@ -37,10 +37,10 @@ export const ForwardResponse = message(
   'ForwardResponse',
   { versions: '0-1', flexible: '0+' },
   {
-    answer: records({ nullable: '0+' }), // header and body; null: the client gets none
-    closeReason: string({ nullable: '0+' }), // not null: the client's connection is to be closed
-    hasFailed: bool(), // of a Produce: not every batch was taken
-    muteMs: int32({ versions: '1+', fallback: 0, ignorable: true }), // the client has exceeded a quota
+    answer: records({ nullable: '0+' }), // header and body; null if the client gets no response
+    closeReason: string({ nullable: '0+' }), // if not null, the client's connection must be closed
+    hasFailed: bool(), // for Produce: at least one batch was rejected
+    muteMs: int32({ versions: '1+', fallback: 0, ignorable: true }), // how long to mute a client that has exceeded a quota
   },
 )
 export type ForwardResponse = Infer<typeof ForwardResponse>

@@ -17,7 +17,7 @@ export const IncrementalAlterConfigsRequest = message(
         configs: array(
           struct({
             name: string(),
-            configOperation: int8(), // 0 set, 1 delete, 2 append, 3 subtract; ours: 100 set if absent
+            configOperation: int8(), // 0 set, 1 delete, 2 append, 3 subtract; 100 set if absent (Millrace extension)
             value: string({ nullable: '0+' }),
           }),
         ),

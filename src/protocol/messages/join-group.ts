@@ -16,8 +16,8 @@ export const JoinGroupRequest = message(
   {
     groupId: string(),
     sessionTimeoutMs: int32(),
-    rebalanceTimeoutMs: int32({ versions: '1+', ignorable: true, fallback: -1 }), // -1: as the session's
-    memberId: string(), // empty when it has none yet
+    rebalanceTimeoutMs: int32({ versions: '1+', ignorable: true, fallback: -1 }), // -1: the same as the session timeout
+    memberId: string(), // empty if the member has no ID yet
     groupInstanceId: string({ versions: '5+', nullable: '5+', fallback: null }),
     protocolType: string(),
     protocols: array(struct({ name: string(), metadata: bytes() })), // in the order of preference
@@ -35,13 +35,13 @@ export const JoinGroupResponse = message(
     errorCode: int16(),
     generationId: int32({ fallback: -1 }),
     protocolType: string({ versions: '7+', nullable: '7+', ignorable: true, fallback: null }),
-    protocolName: string({ nullable: '7+' }), // empty on error, from v7 on null
-    leader: string(), // member id
+    protocolName: string({ nullable: '7+' }), // on error, empty before v7 and null from v7 on
+    leader: string(), // the member ID of the group leader
     skipAssignment: bool({ versions: '9+', fallback: false }),
     memberId: string(),
     members: array(
       struct({
-        // empty but for the leader
+        // Only the group leader's response lists the members.
         memberId: string(),
         groupInstanceId: string({ versions: '5+', nullable: '5+', ignorable: true, fallback: null }),
         metadata: bytes(),

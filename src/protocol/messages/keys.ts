@@ -1,7 +1,7 @@
 /**
  * The key store's APIs for keys (1010 to 1013 and 1017, Millrace's own). FindCoordinator names the broker that serves them.
  *
- * A write that fails with REQUEST_TIMED_OUT may have been applied; after any other error it was not. MESSAGE_TOO_LARGE is an
+ * A write that fails with REQUEST_TIMED_OUT may have been applied; after any other error it was not. MESSAGE_TOO_LARGE means an
  * oversized key, value or request, RESOURCE_NOT_FOUND an expired lease, POLICY_VIOLATION a full store, and PRODUCER_FENCED a
  * token that holds no lock.
  */
@@ -9,7 +9,10 @@ import { array, bool, bytes, int16, int32, int64, message, string, struct, uuid 
 
 const VERSIONS = { versions: '0', flexible: '0+' } as const
 
-/** Version 1 adds fields that an older broker must not ignore, as it would tagged ones. Clients use it only for those. */
+/**
+ * The versions of ChangeKeys. Version 1 adds fields that an older broker must not ignore, so they cannot be tagged fields.
+ * Clients use version 1 only when they set those fields.
+ */
 const CHANGE_VERSIONS = { versions: '0-1', flexible: '0+' } as const
 
 const OUTCOME = {
@@ -21,11 +24,11 @@ const OUTCOME = {
 const ENTRY = {
   key: string(),
   value: bytes(),
-  revision: int64(), // of the last put
+  revision: int64(), // the revision of the last put
   createRevision: int64(),
   leaseId: int64(), // 0: none
-  isClaim: bool(), // on a lock
-  ttlMs: int64({ tag: 0 }), // of the last put; 0: none
+  isClaim: bool(), // whether the key is a claim on a lock
+  ttlMs: int64({ tag: 0 }), // the TTL of the last put; 0 for none
 } as const
 
 export const GetKeyRequest = message('GetKeyRequest', VERSIONS, { key: string() })
@@ -62,23 +65,23 @@ export const ChangeKeysRequest = message('ChangeKeysRequest', CHANGE_VERSIONS, {
     struct({
       key: string(),
       value: bytes({ nullable: '0+' }), // null deletes
-      leaseId: int64({ fallback: 0 }), // -1: the one granted here
+      leaseId: int64({ fallback: 0 }), // -1: the lease that this request grants
       isClaim: bool({ fallback: false }),
       ttlMs: int64({ versions: '1+', fallback: 0 }), // 0: none
     }),
     { fallback: [] },
   ),
   grantedTtlMs: int32({ fallback: 0 }), // above 0: also grants a lease, whose ID is the new revision
-  token: int64({ versions: '1+', fallback: -1 }), // must hold its lock; -1: none
+  token: int64({ versions: '1+', fallback: -1 }), // a fencing token that must still hold its lock; -1 for none
 })
 
 export const ChangeKeysResponse = message('ChangeKeysResponse', CHANGE_VERSIONS, {
   ...OUTCOME,
   revision: int64(),
   deletedCount: int32(),
-  isHolder: bool(), // the request's claim is the first on its lock
+  isHolder: bool(), // whether the request's claim is first in line for its lock
   conflictIndex: int32(), // the first false condition; -1 if the changes were applied
-  conflict: struct(ENTRY, { nullable: '0+' }), // that condition's key
+  conflict: struct(ENTRY, { nullable: '0+' }), // the current entry of the failed condition's key
 })
 
 /** A long poll for all watches and awaited claims of a client. It ends an earlier poll with the same ID. */
@@ -88,12 +91,13 @@ export const WatchKeysRequest = message('WatchKeysRequest', VERSIONS, {
   maxWaitMs: int32(),
   watches: array(struct({ prefix: string(), afterRevision: int64() })),
   claims: array(string()),
-  // The coordinator adds `watches` and `claims` to a session, and serves all of that. Without `hasSession` it has not.
+  // With a session, the coordinator adds `watches` and `claims` to those of earlier polls, and serves them all. A response
+  // without `hasSession` means that it kept no session.
   session: struct(
     {
-      baseSequence: int64({ fallback: -1 }), // a poll whose session this one continues; 0 starts one; -1: none
-      afterRevision: int64({ fallback: -1 }), // for the session's watches; -1: it has none yet
-      removed: array(string(), { fallback: [] }), // prefixes and claims, since the base
+      baseSequence: int64({ fallback: -1 }), // the poll whose session this one continues; 0 starts a session; -1 uses none
+      afterRevision: int64({ fallback: -1 }), // the revision after which the session's watches continue; -1 if it has none yet
+      removed: array(string(), { fallback: [] }), // the prefixes and claims removed since the poll `baseSequence`
     },
     { tag: 0 },
   ),
@@ -103,13 +107,13 @@ export const WatchKeysResponse = message('WatchKeysResponse', VERSIONS, {
   ...OUTCOME,
   revision: int64(), // `events` has every change for the watches up to this revision
   events: array(struct({ key: string(), revision: int64(), entry: struct(ENTRY, { nullable: '0+' }) })),
-  oldestRevision: int64(), // a watch from below it, or from above the newest, gets no events
+  oldestRevision: int64(), // a watch that starts below this revision, or above the newest, gets no events
   newestRevision: int64(),
-  deniedWatches: array(int32(), { fallback: [] }), // indexes, as below
+  deniedWatches: array(int32(), { fallback: [] }), // indexes into the request's lists, as are the next two fields
   heldClaims: array(int32()),
   lostClaims: array(int32()),
   hasSession: bool({ tag: 0 }),
-  settledClaims: array(struct({ key: string(), isHeld: bool() }), { tag: 1 }), // of the session
+  settledClaims: array(struct({ key: string(), isHeld: bool() }), { tag: 1 }), // the session's claims that are now held or lost
 })
 
 export const RaiseRevisionRequest = message('RaiseRevisionRequest', VERSIONS, { revision: int64() })

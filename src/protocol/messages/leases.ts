@@ -13,7 +13,7 @@ export const RenewLeasesRequest = message('RenewLeasesRequest', VERSIONS, { leas
 
 export const RenewLeasesResponse = message('RenewLeasesResponse', VERSIONS, {
   ...OUTCOME,
-  endedIds: array(int64()), // expired, revoked, or another user's
+  endedIds: array(int64()), // the leases that have expired, were revoked, or belong to another user
 })
 
 export const RevokeLeaseRequest = message('RevokeLeaseRequest', VERSIONS, { leaseId: int64() })
@@ -41,12 +41,12 @@ export const ListLeasesResponse = message('ListLeasesResponse', VERSIONS, {
   hasMore: bool(),
 })
 
-/** From the leader of a fenced partition. */
+/** DescribeLock: the leader of a fenced partition asks for the state of a lock. */
 export const DescribeLockRequest = message('DescribeLockRequest', VERSIONS, { name: string() })
 
 export const DescribeLockResponse = message('DescribeLockResponse', VERSIONS, {
   errorCode: int16(),
   isHeld: bool(),
-  token: int64(), // the holder's, or else the lowest that a later holder can have
-  remainingMs: int32(), // of the holder's lease
+  token: int64(), // the holder's fencing token; without a holder, the lowest token that a later holder can get
+  remainingMs: int32(), // the remaining time of the holder's lease
 })

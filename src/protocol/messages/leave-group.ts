@@ -1,8 +1,8 @@
 /**
  * LeaveGroup (API key 13): takes members out of a classic group at once, without waiting for their sessions to end.
  *
- * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 several, and static ones by instance id
- * (KIP-345) · v4 flexible (KIP-482) · v5 reason (KIP-800)
+ * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 several members, with static members identified by
+ * instance id (KIP-345) · v4 flexible (KIP-482) · v5 reason (KIP-800)
  */
 import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
@@ -15,7 +15,7 @@ export const LeaveGroupRequest = message(
     memberId: string({ versions: '0-2', fallback: '' }),
     members: array(
       struct({
-        memberId: string(), // empty: the member that has the instance id
+        memberId: string(), // empty: the member is identified by `groupInstanceId`
         groupInstanceId: string({ nullable: '3+', fallback: null }),
         reason: string({ versions: '5+', nullable: '5+', ignorable: true, fallback: null }),
       }),

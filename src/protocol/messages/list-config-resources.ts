@@ -1,5 +1,5 @@
 /**
- * ListConfigResources (API key 74): names of what has a configuration (KIP-714, there for client metrics only).
+ * ListConfigResources (API key 74): lists the resources that have a configuration (KIP-714; v0 lists only client metrics).
  *
  * v1 any kind of resource (KIP-1142)
  */

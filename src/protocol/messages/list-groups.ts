@@ -14,14 +14,14 @@ export const ListGroupsRequest = message(
   {
     statesFilter: array(string(), { versions: '4+', fallback: [] }), // empty: all
     typesFilter: array(string(), { versions: '5+', fallback: [] }), // empty: all
-    // Our own field: the broker whose groups to list, for clients that cannot address one. -1 means the
-    // broker that gets the request.
+    // Millrace extension: the broker whose groups to list, for clients that cannot connect to a specific broker. -1 means the
+    // broker that receives the request.
     brokerId: int32({ versions: '3+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
   },
 )
 export type ListGroupsRequest = Infer<typeof ListGroupsRequest>
 
-/** What a listing covers, if its request had a `brokerId`. The partitions are those of the coordinators' internal topic. */
+/** The partitions of the coordinators' internal topic that a listing covers. Reported only if the request had a `brokerId`. */
 export interface ListingCoverage {
   /** The leader of each partition in the broker's metadata, or -1. Null if the broker does not report its coverage. */
   readonly coordinatorIds: number[] | null
@@ -44,7 +44,7 @@ export const ListGroupsResponse = message(
         groupType: string({ versions: '5+', ignorable: true, fallback: '' }),
       }),
     ),
-    // Ours: see `ListingCoverage`.
+    // Millrace extension: see `ListingCoverage`.
     coordinatorIds: array(int32(), {
       versions: '3+',
       tag: OWN_TAG_FIRST,

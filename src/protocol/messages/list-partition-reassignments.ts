@@ -33,7 +33,7 @@ export const ListPartitionReassignmentsResponse = message(
         partitions: array(
           struct({
             partitionIndex: int32(),
-            replicas: array(int32()), // those that come and those that go included
+            replicas: array(int32()), // includes the adding and the removing replicas
             addingReplicas: array(int32()),
             removingReplicas: array(int32()),
           }),

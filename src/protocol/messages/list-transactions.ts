@@ -14,8 +14,8 @@ export const ListTransactionsRequest = message(
     producerIdFilters: array(int64()),
     durationFilter: int64({ versions: '1+', fallback: -1 }), // ms
     transactionalIdPattern: string({ versions: '2+', nullable: '2+', fallback: null }),
-    // Our own field: the broker whose transactions to list, for clients that cannot address one. -1 means the
-    // broker that gets the request.
+    // Millrace extension: the broker whose transactions to list, for clients that cannot connect to a specific broker. -1 means
+    // the broker that receives the request.
     brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
   },
 )
@@ -30,7 +30,7 @@ export const ListTransactionsResponse = message(
     transactionStates: array(
       struct({ transactionalId: string(), producerId: int64(), transactionState: string() }),
     ),
-    // Ours: as in ListGroups.
+    // Millrace extension: see `ListingCoverage` in list-groups.ts.
     coordinatorIds: array(int32(), { tag: OWN_TAG_FIRST, nullable: '0+', fallback: null }),
     listedPartitions: array(int32(), { tag: OWN_TAG_FIRST + 1 }),
   },

@@ -67,13 +67,13 @@ export const MetadataResponse = message(
             }),
           ),
         ),
-        topicAuthorizedOperations: int32({ versions: '8+', fallback: OPERATIONS_NOT_ASKED }), // a bit set
-        sourceTopicId: uuid({ versions: '10+', tag: OWN_TAG_FIRST, ignorable: true, fallback: ZERO_UUID }), // ours: what a copy continues
+        topicAuthorizedOperations: int32({ versions: '8+', fallback: OPERATIONS_NOT_ASKED }), // a bit set of ACL operations
+        sourceTopicId: uuid({ versions: '10+', tag: OWN_TAG_FIRST, ignorable: true, fallback: ZERO_UUID }), // Millrace extension: the ID of the topic that this topic was copied from
       }),
     ),
     clusterAuthorizedOperations: int32({ versions: '8-10', fallback: OPERATIONS_NOT_ASKED }),
     errorCode: int16({ versions: '13+', ignorable: true, fallback: 0 }),
-    cutOffNodeId: int32({ versions: '9+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the sender, if it has no live session
+    cutOffNodeId: int32({ versions: '9+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // Millrace extension: the responding broker's ID, if it has no live session with the controller
   },
 )
 export type MetadataResponse = Infer<typeof MetadataResponse>

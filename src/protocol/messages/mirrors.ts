@@ -17,23 +17,23 @@ import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 const V0 = { versions: '0', flexible: '0+' } as const
 
-/** Append only: the metadata log stores them. */
+/** The mirror states of a topic. The metadata log stores these values, so only add new ones. */
 export const MirrorState = {
-  /** An ordinary topic, of which nothing is stored. */
+  /** An ordinary topic. No mirror state is stored for it. */
   NONE: 0,
-  /** Only the mirror writes. */
+  /** The topic follows its source. Only the mirror can write to it. */
   FOLLOWING: 1,
-  /** Only the command that has sealed it writes, such as a switch that completes the copy. */
+  /** Only the command that sealed the topic can write to it, for example a switch that completes the copy. */
   SEALED: 2,
-  /** In a failover, each replica truncates to the last complete cut. */
+  /** The first step of a failover: each replica truncates to the last complete cut (a transactionally consistent set of offsets). */
   REWINDING: 3,
-  /** Then the transactions that were open at the cut are aborted. */
+  /** The second step of a failover: the transactions that were open at the cut are aborted. */
   ABORTING: 4,
   /** The topic is writable, and remembers where its copy ended. */
   SWITCHED: 5,
-  /** The source of a switch, or an old primary. Its open transactions may still end. */
+  /** The topic is read-only, as the source of a switch or a former primary. Its open transactions can still end. */
   READ_ONLY: 6,
-  /** Each replica truncates to the common prefix, or further, until no transaction is open. */
+  /** Each replica truncates to the prefix that it shares with the source, or further back to an offset where no transaction is open. */
   RETURNING: 7,
 } as const
 
@@ -44,39 +44,45 @@ export const mirrorShape = {
   version: int64(),
   /** The version at which the topic entered its state. Ignored in a change. */
   generation: int64(),
-  /** When that was, by the sender's clock. */
+  /** When the topic entered its state, by the sender's clock. */
   enteredMs: int64(),
-  /** Inherited from the source, and raised by a switch. Of two topics that have each taken over from the other, the higher is the newer. */
+  /**
+   * Inherited from the source, and incremented by a switch. If two topics have each taken over from the other, the one with the
+   * higher term is newer.
+   */
   term: int32(),
   mirror: string(),
-  /** The source, then the clusters that it copies from. For READ_ONLY: the cluster that takes over, then the earlier list. */
+  /**
+   * The source cluster, followed by the clusters that the source copies from. For READ_ONLY: the cluster that takes over,
+   * followed by the previous list.
+   */
   clusterIds: array(string()),
   sourceTopicId: uuid(),
-  /** For READ_ONLY. */
+  /** For READ_ONLY: the ID of the topic that takes over. */
   successorTopicId: uuid(),
   /** Transactions are copied with their markers, and readers see only complete cuts. */
   isConsistent: bool(),
   cutMs: int64(), // -1 before the first cut
   partitions: array(
     struct({
-      /** Both logs were equal below it when the mirror began or switched. While truncating: the target of that. */
+      /** Below this offset, both logs were equal when the mirror began or switched. During a truncation, it is the truncation target. */
       offset: int64(),
-      /** In the source's log, this leader epoch ends at or after `offset`; -1 if unknown. */
+      /** A leader epoch that ends at or after `offset` in the source's log; -1 if unknown. */
       sourceEpoch: int32(),
       cutStableOffset: int64(),
       cutEndOffset: int64(),
-      /** The source deleted `expiredCount` offsets below it before they were copied. */
+      /** The source deleted `expiredCount` offsets below this offset before they were copied. */
       expiredEndOffset: int64(),
       expiredCount: int64(),
       /** The copy was behind for so long that the source may have removed a tombstone first. */
       mayLackTombstones: bool(),
-      /** When the partition began to lack records of the source, at the earliest. 0 for one that was added later. */
+      /** The earliest time from which the partition may lack records of the source. 0 for a partition that was added later. */
       sinceMs: int64(),
     }),
   ),
 }
 
-/** The mirror state of one topic. Partitions that it does not list have zeros. */
+/** The mirror state of one topic. A partition that is not listed has the values of `NEW_MIRRORED_PARTITION`. */
 export type MirroredTopic = Readonly<Infer<{ readonly shape: typeof mirrorShape }>>
 export type MirroredPartition = Readonly<MirroredTopic['partitions'][number]>
 
@@ -102,11 +108,11 @@ export const ManageMirrorsResponse = message('ManageMirrorsResponse', V0, {
   errorCode: int16(),
   errorMessage: string({ nullable: '0+' }),
   topics: array(struct({ name: string(), ...mirrorShape })),
-  /** In a listing. Any change of the cluster's metadata changes it. Empty before 0.4.0. */
+  /** Set in a listing. It changes with every change of the cluster's metadata. Empty before 0.4.0. */
   revision: string({ tag: OWN_TAG_FIRST, fallback: '' }),
 })
 
-/** As `startOffset`: append nothing, and describe the end of the log once every in-sync replica has all of it. */
+/** A special `startOffset`: append nothing, and describe the end of the log once every in-sync replica has the whole log. */
 export const DESCRIBE_END = -1
 
 /** MirrorBatches (API key 1101): RestoreBatches for many partitions of mirrored topics. */
@@ -139,19 +145,19 @@ export const MirrorBatchesResponse = message('MirrorBatchesResponse', V0, {
       startOffset: int64({ fallback: -1 }),
       endOffset: int64({ fallback: -1 }),
       hasOpenTransaction: bool({ fallback: false }),
-      /** Where the last batch with data begins. If none was found: the offset from which there is none. */
+      /** The base offset of the last batch with data. If no such batch was found: the offset from which the log has no data. */
       tailOffset: int64({ fallback: -1 }),
-      /** That batch: see `summarizeBatch`. */
+      /** The summary of the last batch with data: see `summarizeBatch`. */
       recordCount: int32({ fallback: 0 }),
       lastOffset: int64({ fallback: -1 }),
       checksum: int32({ fallback: 0 }),
       isOriginal: bool({ fallback: false }),
       isMirrored: bool({ fallback: false }),
       sourceEpoch: int32({ fallback: -1 }),
-      /** The source's leader epoch of the last batch that has one, with or without data, and where that batch ends. */
+      /** The source's leader epoch from the last batch that carries one, with or without data, and the end offset of that batch. */
       lastEpoch: int32({ fallback: -1 }),
       lastEpochEndOffset: int64({ fallback: 0 }),
-      /** Of the last batch with data: see `summarizeBatch`. 0 before 0.6.0. */
+      /** The checksum of the last batch with data, ignoring zstd window sizes: see `summarizeBatch`. 0 before 0.6.0. */
       windowlessChecksum: int32({ tag: OWN_TAG_FIRST, fallback: 0 }),
     }),
   ),

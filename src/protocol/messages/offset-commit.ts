@@ -1,7 +1,7 @@
 /**
- * OffsetCommit (API key 8): how far a group has read.
+ * OffsetCommit (API key 8): stores the offsets that a group has consumed.
  *
- * v2 retention of its own · v3 throttle time (KIP-124) · v4 throttles after the response (KIP-219) · v5 without the retention
+ * v2 retention time in the request · v3 throttle time (KIP-124) · v4 throttles after the response (KIP-219) · v5 without the retention
  * (KIP-211) · v6 leader epoch (KIP-320) · v7 static members (KIP-345) · v8 flexible (KIP-482) · v9 members of the consumer
  * protocol, STALE_MEMBER_EPOCH (KIP-848) · v10 topic ids instead of names (KIP-848)
  */
@@ -14,10 +14,10 @@ export const OffsetCommitRequest = message(
   { versions: '2-10', flexible: '8+' },
   {
     groupId: string(),
-    generationIdOrMemberEpoch: int32({ ignorable: true, fallback: -1 }), // negative: no member
+    generationIdOrMemberEpoch: int32({ ignorable: true, fallback: -1 }), // negative: the sender is not a group member
     memberId: string({ ignorable: true, fallback: '' }),
     groupInstanceId: string({ versions: '7+', nullable: '7+', fallback: null }),
-    retentionTimeMs: int64({ versions: '2-4', ignorable: true, fallback: -1 }), // -1: as the broker has it
+    retentionTimeMs: int64({ versions: '2-4', ignorable: true, fallback: -1 }), // -1: the broker's default
     topics: array(
       struct({
         name: string({ versions: '0-9', ignorable: true, fallback: '' }),
@@ -25,8 +25,8 @@ export const OffsetCommitRequest = message(
         partitions: array(
           struct({
             partitionIndex: int32(),
-            committedOffset: int64(), // of the next record to be read
-            committedLeaderEpoch: int32({ versions: '6+', ignorable: true, fallback: -1 }), // of the last that was read; -1 unknown
+            committedOffset: int64(), // the offset of the next record to read
+            committedLeaderEpoch: int32({ versions: '6+', ignorable: true, fallback: -1 }), // the leader epoch of the last record read; -1 if unknown
             committedMetadata: string({ nullable: '0+' }),
           }),
         ),

@@ -1,5 +1,5 @@
 /**
- * OffsetDelete (API key 47): forgets what a group committed for partitions of topics that it does not read (KIP-496).
+ * OffsetDelete (API key 47): deletes a group's committed offsets for topics that the group does not subscribe to (KIP-496).
  *
  * Never flexible.
  */

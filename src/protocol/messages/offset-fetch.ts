@@ -1,7 +1,7 @@
 /**
- * OffsetFetch (API key 9): how far groups have read.
+ * OffsetFetch (API key 9): returns the committed offsets of groups.
  *
- * v2 all topics (null), error of the whole · v3 throttle time (KIP-124) · v4 throttles after the response (KIP-219) · v5 leader
+ * v2 all topics (null), top-level error code · v3 throttle time (KIP-124) · v4 throttles after the response (KIP-219) · v5 leader
  * epoch (KIP-320) · v6 flexible (KIP-482) · v7 waits for open transactions on demand (KIP-447) · v8 several groups
  * (KIP-709) · v9 members of the consumer protocol (KIP-848) · v10 topic ids instead of names (KIP-848)
  */
@@ -23,10 +23,10 @@ export const OffsetFetchRequest = message(
       struct({
         groupId: string(),
         memberId: string({ versions: '9+', nullable: '9+', ignorable: true, fallback: null }),
-        memberEpoch: int32({ versions: '9+', ignorable: true, fallback: -1 }), // negative: no member of the consumer protocol
+        memberEpoch: int32({ versions: '9+', ignorable: true, fallback: -1 }), // negative: the sender is not a member that uses the consumer protocol
         topics: array(
           struct({
-            // null: all
+            // A null `topics` array requests all topics.
             name: string({ versions: '8-9', ignorable: true, fallback: '' }),
             topicId: uuid({ versions: '10+', ignorable: true, fallback: ZERO_UUID }),
             partitionIndexes: array(int32()),

@@ -1,6 +1,6 @@
 /**
- * OffsetForLeaderEpoch (API key 23): where a leader epoch ends, so that followers and consumers find out where their log
- * and the leader's part (KIP-101, KIP-279).
+ * OffsetForLeaderEpoch (API key 23): returns the end offset of a leader epoch, so that followers and consumers can find where
+ * their log diverges from the leader's (KIP-101, KIP-279).
  *
  * v2 current leader epoch for fencing (KIP-320) · v3 replica id (KIP-320) · v4 flexible (KIP-482)
  */
@@ -11,7 +11,7 @@ export const OffsetForLeaderEpochRequest = message(
   'OffsetForLeaderEpochRequest',
   { versions: '2-4', flexible: '4+' },
   {
-    replicaId: int32({ versions: '3+', ignorable: true, fallback: -2 }), // -1 a consumer, -2 may see the uncommitted end
+    replicaId: int32({ versions: '3+', ignorable: true, fallback: -2 }), // -1: a consumer; -2: a caller that may see the uncommitted end of the log
     topics: array(
       struct({
         topic: string(),

@@ -28,8 +28,8 @@ export const ProduceRequest = message(
           struct({
             index: int32(),
             records: records({ nullable: '0+' }),
-            requiredChecks: int8({ versions: '9+', tag: OWN_TAG_FIRST }), // ours: see records/append-conditions.ts
-            partitionCount: int32({ versions: '9+', tag: OWN_TAG_FIRST + 1, ignorable: true }), // ours: by which new keys were placed
+            requiredChecks: int8({ versions: '9+', tag: OWN_TAG_FIRST }), // Millrace extension: see records/append-conditions.ts
+            partitionCount: int32({ versions: '9+', tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: the partition count that the producer used to place new keys
           }),
         ),
       }),
@@ -50,12 +50,12 @@ export const ProduceResponse = message(
           struct({
             index: int32(),
             errorCode: int16(),
-            baseOffset: int64(), // of the first record, -1 on error
-            logAppendTimeMs: int64({ ignorable: true, fallback: -1 }), // -1 unless the topic stamps on append
+            baseOffset: int64(), // the offset of the first record; -1 on error
+            logAppendTimeMs: int64({ ignorable: true, fallback: -1 }), // -1 unless the topic uses LogAppendTime
             logStartOffset: int64({ versions: '5+', ignorable: true, fallback: -1 }),
             recordErrors: array(
               struct({
-                batchIndex: int32(), // the record's place in its batch
+                batchIndex: int32(), // the record's index in its batch
                 batchIndexErrorMessage: string({ nullable: '8+', fallback: null }),
               }),
               { versions: '8+', ignorable: true, fallback: [] },

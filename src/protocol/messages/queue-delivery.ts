@@ -13,7 +13,7 @@ export const delaySpan = struct({
   cutOffset: int64(),
 })
 
-/** Every offset below `nextOffset` is finished, unless it is in a range or waits in a span. It has no locks. */
+/** The delivery state, without locks. Every offset below `nextOffset` is finished, unless it is in a range or waits in a span. */
 export const deliveryShape = {
   nextOffset: int64({ fallback: -1 }), // -1: the message has no delivery state
   deadLetteredCount: int64(),
@@ -25,17 +25,20 @@ export const deliveryShape = {
       deliveryCount: int16(),
       dueMs: int64(),
       isSuspect: bool(),
-      isMoved: bool({ tag: 0 }), // a retry whose time an operator chose
+      isMoved: bool({ tag: 0 }), // an operator chose the time of this retry
     }),
   ),
   spans: array(delaySpan),
-  marks: bytes({ tag: 0 }), // packed `OffsetRuns` instead of cancelled ranges; only in a response, to a client that asks for it
+  marks: bytes({ tag: 0 }), // cancelled offsets as packed `OffsetRuns` instead of ranges; only in a response to a client that asks for them
 }
 
 type DecodedDelivery = Infer<{ readonly shape: typeof deliveryShape }>
 export type QueueDelivery = Readonly<Omit<DecodedDelivery, 'marks'> & Partial<Pick<DecodedDelivery, 'marks'>>>
 
-/** The state of cancelled records that the leader has yet to pass. They may lie beyond `nextOffset`. Needs `millrace.version` 5. */
+/**
+ * The range state for cancelled records that the leader has not passed yet. Such a range may lie beyond `nextOffset`. Needs
+ * `millrace.version` 5.
+ */
 export const CANCELLED_STATE = 7
 /** The states of a range: available, delayed, rejected, exhausted and cancelled. */
 const COPIED_STATES: readonly number[] = [0, 2, 3, 4, CANCELLED_STATE]
@@ -43,7 +46,7 @@ const DELIVERY_COUNT_MAX = 32_000
 
 export const NO_MARKS = new Uint8Array()
 
-/** The same state, with its packed marks as cancelled ranges. */
+/** Returns the same delivery state, with its packed cancellation marks converted to cancelled ranges. */
 export function unpackMarks(delivery: QueueDelivery): QueueDelivery {
   const { marks = NO_MARKS } = delivery
   if (marks.length === 0) return delivery
@@ -70,7 +73,11 @@ export function moveMarks(marks: Uint8Array, move: (offset: number) => number): 
   return moved.pack()
 }
 
-/** @returns Why no share partition can have this state, or null. */
+/**
+ * Validates a delivery state.
+ *
+ * @returns The reason why it is invalid, or null if it is valid.
+ */
 export function findDeliveryProblem(delivery: QueueDelivery): string | null {
   const { nextOffset, deadLetteredCount, ranges, spans } = unpackMarks(delivery)
   const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
@@ -103,7 +110,7 @@ export function moveBounds<T extends { readonly startOffset: number; readonly en
     .filter(({ startOffset, endOffset }) => startOffset < endOffset)
 }
 
-/** A span that has become shorter may count too many records until its leader reads it. */
+/** Like `moveBounds`, for delay spans. A span that becomes shorter may count too many records until the partition's leader reads it. */
 export function moveSpans(
   spans: Readonly<QueueDelivery['spans']>,
   move: (offset: number) => number,

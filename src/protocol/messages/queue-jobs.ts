@@ -5,11 +5,11 @@
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, bytes, int16, int32, int64, int8, message, string, struct } from '../schema/fields.ts'
 
-/** The values of `state`, and the bits of `states`. `failed`: it waits to be dead-lettered. */
+/** The values of `state`, and the bits of `states`. A `failed` job is waiting to be dead-lettered. */
 export const JOB_STATES = { waiting: 1, delayed: 2, running: 4, failed: 8 } as const
-/** Jobs in one response. */
+/** The maximum number of jobs in one ListJobs response. */
 export const LISTED_JOBS_MAX = 1000
-/** Jobs in one ChangeJobs or FindJobs request. */
+/** The maximum number of jobs in one ChangeJobs or FindJobs request. */
 export const CHANGED_JOBS_MAX = 1000
 /** The values of `action`. */
 export const JOB_ACTIONS = { cancel: 0, move: 1 } as const
@@ -32,21 +32,21 @@ export const ListJobsRequest = message('ListJobsRequest', VERSION_0, {
 
 export const ListJobsResponse = message('ListJobsResponse', VERSION_0, {
   ...outcome,
-  nextOffset: int64({ fallback: -1 }), // where the next page begins, even after an empty one; -1 at the end
+  nextOffset: int64({ fallback: -1 }), // the first offset of the next page, even if this page is empty; -1 at the end
   jobs: array(
     struct({
       offset: int64(),
       state: int8(),
       deliveryCount: int16(),
-      dueMs: int64(), // wall clock; 0 unless it is delayed
-      memberId: string(), // empty unless it is running
+      dueMs: int64(), // wall-clock time; 0 unless the job is delayed
+      memberId: string(), // empty unless the job is running
       timestamp: int64(),
       key: bytes({ nullable: '0+' }),
       value: bytes({ nullable: '0+' }),
-      valueBytes: int32(), // before truncation
+      valueBytes: int32(), // the size of the value before truncation
       id: bytes({ tag: OWN_TAG_FIRST }), // the ID for deduplication; empty if it has none
       error: string({ tag: OWN_TAG_FIRST + 1 }), // why the last attempt failed; empty if that is unknown
-      acquiredMs: int64({ tag: OWN_TAG_FIRST + 2 }), // wall clock; 0 unless it is running, and after a change of leader
+      acquiredMs: int64({ tag: OWN_TAG_FIRST + 2 }), // wall-clock time; 0 unless the job is running, and 0 after a leader change
     }),
   ),
 })
@@ -59,7 +59,7 @@ export const CancelJobResponse = message('CancelJobResponse', VERSION_0, outcome
 export const ChangeJobsRequest = message('ChangeJobsRequest', VERSION_0, {
   ...queuePartition,
   action: int8(),
-  dueMs: int64(), // for a move: wall clock; 0 is now
+  dueMs: int64(), // for a move: the new wall-clock due time; 0 means now
   offsets: array(int64()),
 })
 
@@ -71,7 +71,7 @@ export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {
 /** Needs `millrace.version` 8. */
 export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
   ...queuePartition,
-  queries: array(struct({ name: bytes(), offset: int64() })), // by offset if the name is empty
+  queries: array(struct({ name: bytes(), offset: int64() })), // a query with an empty name finds the job by offset
 })
 
 export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
@@ -79,8 +79,8 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
   // One for each query; none after an error.
   found: array(
     struct({
-      offset: int64(), // or `NO_JOB`
-      firstOffset: int64(), // the oldest job that it has replaced, or its own offset; 0 if that is unknown
+      offset: int64(), // the job's offset, or `NO_JOB`
+      firstOffset: int64(), // the offset of the oldest job that this job replaced, or its own offset; 0 if unknown
       timestamp: int64(), // 0 in a query by offset
       state: int8(),
       deliveryCount: int16(),
@@ -101,7 +101,7 @@ export const FindOutcomeRequest = message('FindOutcomeRequest', VERSION_0, {
 
 export const FindOutcomeResponse = message('FindOutcomeResponse', VERSION_0, {
   ...outcome,
-  outcomeOffset: int64({ fallback: -1 }), // of the newest outcome; -1 if there is none
+  outcomeOffset: int64({ fallback: -1 }), // the offset of the newest outcome; -1 if there is none
   outcome: bytes({ nullable: '0+', fallback: null }),
   progress: bytes({ nullable: '0+', fallback: null }),
 })

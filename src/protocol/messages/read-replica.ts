@@ -11,7 +11,7 @@ export const ReadReplicaRequest = message(
   {
     topicId: uuid(),
     partition: int32(),
-    offset: int64(), // the response begins with the batch that holds it
+    offset: int64(), // the response begins with the batch that contains this offset
     isCheckOnly: bool(), // verify the batches without returning them
   },
 )
@@ -22,8 +22,8 @@ export const ReadReplicaResponse = message(
   { versions: '0', flexible: '0+' },
   {
     errorCode: int16(),
-    endOffset: int64(), // after the last valid batch that was read
-    sizeBytes: int32(), // of those batches
+    endOffset: int64(), // the end of the last valid batch that was read
+    sizeBytes: int32(), // the total size of the valid batches that were read
     records: records(),
   },
 )

@@ -20,7 +20,7 @@ const outcome = { errorCode: int16(), errorMessage: string({ nullable: '0+' }) }
 
 /** The state of one partition's copy in the bucket. */
 export const remoteLogShape = {
-  directory: string(), // holds its objects; never used for another copy
+  directory: string(), // the directory of the copy's objects; never reused for another copy
   version: int64(), // rises with each new manifest
   manifest: string(), // empty: there are no objects
   startOffset: int64(), // the log start offset
@@ -28,7 +28,7 @@ export const remoteLogShape = {
   lastEpoch: int32(), // the leader epoch of the last copied batch, or -1
   sizeBytes: int64(),
   isTiered: bool(), // false: the copy serves only restores
-  isLoading: bool(), // restored, and not yet on the disks of the in-sync replicas
+  isLoading: bool(), // the partition was restored, and its data is not on the disks of the in-sync replicas yet
 }
 
 export const RemoteLogStep = { OPEN: 0, UPDATE: 1, TRIM: 2, REMOVE: 3 } as const
@@ -44,44 +44,47 @@ export const CommitRemoteLogRequest = message('CommitRemoteLogRequest', V0, {
 })
 export const CommitRemoteLogResponse = message('CommitRemoteLogResponse', V0, {
   ...outcome,
-  metadataOffset: int64(), // an image with this end offset has the change
+  metadataOffset: int64(), // a metadata image with this end offset includes the change
 })
 
 /** One partition of a restore point. */
 export const partitionCopyShape = {
   topicId: uuid(),
   partition: int32(),
-  log: struct(remoteLogShape), // as a restore commits it; without a directory if the topic is not copied
+  log: struct(remoteLogShape), // the state that a restore commits; it has no directory if the topic is not copied
   liveManifest: string(), // the committed manifest of the same version, which `log.manifest` extends
   newestTimestampMs: int64(),
 }
 
-/** The controller polls the leaders for the uploads of a cut, which also renews their marks. Between brokers only. */
+/**
+ * The controller polls the leaders for the progress of the uploads of a cut (a consistent set of offsets). Each poll also renews the
+ * leaders' marks, which hold back compaction. Between brokers only.
+ */
 export const PollUploadsRequest = message('PollUploadsRequest', V0, {
   cutId: uuid(),
-  // From level 4 on: a partition that fails does not fail the others.
+  // From `millrace.version` 4: the failure of one partition does not fail the other partitions.
   allowsLag: bool({ tag: OWN_TAG_FIRST }),
-  isFinal: bool({ tag: OWN_TAG_FIRST + 1 }), // the controller waits no longer, and wants `partitions`
+  isFinal: bool({ tag: OWN_TAG_FIRST + 1 }), // the controller stops waiting, and asks for `partitions`
 })
 export const PollUploadsResponse = message('PollUploadsResponse', V0, {
   pendingCount: int32(),
   failure: string({ nullable: '0+' }),
-  copies: array(struct(partitionCopyShape)), // once none is pending, or if `isFinal`
-  backlogCount: int32({ tag: OWN_TAG_FIRST }), // those pending that have not reached the previous cut either
+  copies: array(struct(partitionCopyShape)), // set once no upload is pending, or if `isFinal`
+  backlogCount: int32({ tag: OWN_TAG_FIRST }), // the pending partitions that have not even reached the previous cut
   partitions: array(
     struct({
       topicId: uuid(),
       partition: int32(),
-      cause: string({ nullable: '0+' }), // why it has no copy
-      producers: array(struct({ id: int64(), lastOffset: int64() }), { nullable: '0+' }), // transactional ones; null: unknown
+      cause: string({ nullable: '0+' }), // why the partition has no copy
+      producers: array(struct({ id: int64(), lastOffset: int64() }), { nullable: '0+' }), // the transactional producers; null if unknown
     }),
     { tag: OWN_TAG_FIRST + 1 },
   ),
-  // Objects that the leader has replaced or failed to commit since the last poll. They spare the controller a listing.
+  // Objects that the leader has replaced or failed to commit since the last poll. They save the controller from listing the bucket.
   replaced: array(struct({ directory: string(), names: array(string()) }), { tag: OWN_TAG_FIRST + 2 }),
 })
 
-/** A follower that starts at its leader's first local offset gets the producer state there. Between brokers only. */
+/** A follower that starts at its leader's first local offset fetches the producer state at that offset. Between brokers only. */
 export const ReadProducerStateRequest = message('ReadProducerStateRequest', V0, {
   topicId: uuid(),
   partition: int32(),
@@ -103,7 +106,7 @@ export const CreateRestorePointRequest = message('CreateRestorePointRequest', V0
 export const CreateRestorePointResponse = message('CreateRestorePointResponse', V0, {
   ...outcome,
   sinceMs: int64(),
-  timestampMs: int64(), // of the newest restore point in which nothing is behind, or -1
+  timestampMs: int64(), // the time of the newest restore point in which no partition lags, or -1
   problem: string({ nullable: '0+' }), // why the last attempt failed
   keepsBranches: bool({ tag: OWN_TAG_FIRST }),
 })
@@ -112,18 +115,18 @@ export const RestoreFromBucketRequest = message('RestoreFromBucketRequest', V0, 
   url: string(), // if not empty, the brokers must use this bucket
   topics: array(string(), { nullable: '0+' }), // null: the whole cluster
   prefix: string(),
-  replicationFactor: int16(), // -1: as saved
+  replicationFactor: int16(), // -1: the saved replication factor
   withGroups: bool(),
   isForced: bool(),
   validateOnly: bool(),
   timeoutMs: int32(),
-  // An earlier release would ignore these, so a client first checks that ManageBucket succeeds.
+  // An earlier release would ignore the following tagged fields, so a client first checks that ManageBucket succeeds.
   pointId: string({ tag: OWN_TAG_FIRST }),
-  atMs: int64({ tag: OWN_TAG_FIRST + 1, fallback: -1 }), // the newest point up to this time
+  atMs: int64({ tag: OWN_TAG_FIRST + 1, fallback: -1 }), // restore the newest restore point at or before this time
   isRehearsal: bool({ tag: OWN_TAG_FIRST + 2 }),
   allowsPartial: bool({ tag: OWN_TAG_FIRST + 3 }),
   copiesSuperUsers: bool({ tag: OWN_TAG_FIRST + 4 }),
-  withSchemas: bool({ tag: OWN_TAG_FIRST + 5 }), // in a dry run, which then does not wait to see that the owner has stopped
+  withSchemas: bool({ tag: OWN_TAG_FIRST + 5 }), // a dry run returns the schemas, and does not wait to verify that the bucket's owner has stopped
   acceptsPackedMarks: bool({ tag: OWN_TAG_FIRST + 6 }),
 })
 export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0, {
@@ -144,12 +147,13 @@ export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0
           endOffset: int64(),
           sizeBytes: int64(),
           newestTimestampMs: int64(),
-          completeToMs: int64({ tag: OWN_TAG_FIRST, fallback: -2 }), // -1: unknown; -2: the time of the point
+          completeToMs: int64({ tag: OWN_TAG_FIRST, fallback: -2 }), // -1: unknown; -2: the time of the restore point
         }),
       ),
     }),
   ),
-  // Of single topics, for the client to commit. A whole cluster gets its positions with the offsets topic.
+  // The groups' committed offsets when single topics are restored, for the client to commit. A restore of the whole cluster
+  // restores them with the offsets topic.
   positions: array(
     struct({ groupId: string(), topic: string(), partition: int32(), offset: int64(), metadata: string() }),
   ),
@@ -165,26 +169,26 @@ export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0
     }),
     { tag: OWN_TAG_FIRST + 1 },
   ),
-  schemas: bytes({ tag: OWN_TAG_FIRST + 2 }), // JSON: the versions that single topics need, as in a backup
+  schemas: bytes({ tag: OWN_TAG_FIRST + 2 }), // JSON, as in a backup: the schema versions that individually restored topics need
 })
 
 export const BucketAction = { LIST: 0, PIN: 1, UNPIN: 2, CLAIM: 3, RELEASE: 4 } as const
 
-/** Lists and pins restore points, and settles which cluster uses the bucket. From level 4 on. */
+/** Lists and pins restore points, and determines which cluster owns the bucket. Needs `millrace.version` 4. */
 export const ManageBucketRequest = message('ManageBucketRequest', V0, {
   action: int8(), // a `BucketAction`
-  pointId: string(), // of PIN and UNPIN; empty: the newest
+  pointId: string(), // for PIN and UNPIN; empty: the newest restore point
   timeoutMs: int32(),
 })
 export const ManageBucketResponse = message('ManageBucketResponse', V0, {
   ...outcome,
-  // Oldest first: all for LIST, the one concerned for PIN and UNPIN, the removed ones for RELEASE.
+  // Restore points, oldest first: all of them for LIST, the affected one for PIN and UNPIN, and the removed ones for RELEASE.
   points: array(
     struct({
       id: string(),
       timestampMs: int64(),
       keptFor: string({ nullable: '0+' }),
-      topicCount: int32(), // of copied topics; -1: the point is damaged
+      topicCount: int32(), // the number of copied topics; -1: the restore point is damaged
       behindCount: int32(),
     }),
   ),

@@ -1,4 +1,4 @@
-/** RemoveRaftVoter (API key 81): takes the vote in the metadata quorum from a node and its disk (KIP-853). */
+/** RemoveRaftVoter (API key 81): removes a voter, identified by node ID and directory ID, from the metadata quorum (KIP-853). */
 import { int16, int32, message, string, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
 

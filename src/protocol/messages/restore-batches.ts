@@ -4,7 +4,7 @@
  */
 import { int16, int32, int64, message, records, string } from '../schema/fields.ts'
 
-/** Each 2^31 offsets of a gap take a segment. */
+/** The highest offset that can be restored. It is limited because every 2^31 offsets of a gap need a segment. */
 export const RESTORED_OFFSET_MAX = 2 ** 42
 
 export const RestoreBatchesRequest = message(
@@ -15,9 +15,9 @@ export const RestoreBatchesRequest = message(
     partition: int32(),
     timeoutMs: int32(),
     startOffset: int64(), // the log end offset before the request
-    endOffset: int64(), // the log end offset after it
-    logStartOffset: int64(), // the log start offset is raised to it; at most endOffset
-    records: records(), // ascending, without producer IDs
+    endOffset: int64(), // the log end offset after the request
+    logStartOffset: int64(), // the new log start offset, if higher than the current one; at most endOffset
+    records: records(), // batches in ascending offset order, without producer IDs
   },
 )
 

@@ -1,7 +1,7 @@
 /**
  * SaslHandshake (API key 17): selects a SASL mechanism.
  *
- * After v0 the SASL messages are bare frames · after v1 they travel in SaslAuthenticate (KIP-152)
+ * After a v0 handshake the SASL messages are sent as bare frames. After a v1 handshake they are sent in SaslAuthenticate (KIP-152)
  */
 import { array, int16, message, string } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'

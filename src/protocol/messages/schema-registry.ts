@@ -2,7 +2,7 @@
  * The schema registry's REST API inside Kafka requests (Millrace's own).
  *
  * - SchemaRegistry (API key 1020): from a client, which thus needs no second connection, login or CORS rule.
- * - ForwardSchemaRequest (1021): from the broker that received a request, by either way, to the registry's leader.
+ * - ForwardSchemaRequest (1021): from the broker that received a request, over HTTP or the Kafka protocol, to the registry's leader.
  */
 import { array, bool, bytes, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
 
@@ -14,7 +14,7 @@ const request = {
 }
 
 const response = {
-  status: int16(), // of HTTP
+  status: int16(), // the HTTP status code
   body: bytes(),
 }
 
@@ -31,7 +31,7 @@ export const SchemaRegistryResponse = message('SchemaRegistryResponse', VERSIONS
 
 export const ForwardSchemaRequestRequest = message('ForwardSchemaRequestRequest', VERSIONS, {
   ...request,
-  isFromBroker: bool(), // the broker sends its own request, and the remaining fields are unused
+  isFromBroker: bool(), // true: the request is the broker's own, and the remaining fields are unused
   user: string(),
   scope: struct(
     {

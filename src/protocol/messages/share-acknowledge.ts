@@ -11,21 +11,21 @@ import type { Infer } from '../schema/fields.ts'
 /** Values of `acknowledgeTypes`. A gap is an acquired offset that holds no record. */
 export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
 
-/** Characters of a failure reason that the broker keeps. */
+/** The maximum number of characters of a failure reason that the broker keeps. */
 export const REASON_LENGTH_MAX = 1024
 
 /** The longest delay that a worker can choose for a retry: 365 days. */
 export const RETRY_AFTER_MS_MAX = 31_536_000_000
 
-/** Ascending and disjoint. A batch has one type for all of its offsets, or one for each. */
+/** The acknowledged offset ranges, ascending and disjoint. A range has either one type for all its offsets, or one type per offset. */
 export const acknowledgementBatches = array(
   struct({
     firstOffset: int64(),
     lastOffset: int64(),
     acknowledgeTypes: array(int8()),
-    reason: string({ tag: OWN_TAG_FIRST, ignorable: true }), // ours: why the records are released or rejected
-    isUnstarted: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // ours: released unseen, which is no delivery
-    retryAfterMs: int64({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }), // ours: replaces the backoff of a release
+    reason: string({ tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: why the records are released or rejected
+    isUnstarted: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: released before processing began, so it does not count as a delivery
+    retryAfterMs: int64({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }), // Millrace extension: replaces the backoff of a release
   }),
 )
 
@@ -57,7 +57,7 @@ export const ShareAcknowledgeRequest = message(
         partitions: array(struct({ partitionIndex: int32(), acknowledgementBatches })),
       }),
     ),
-    brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the session's broker, for forwarding
+    brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // Millrace extension: the session's broker, for forwarding
   },
 )
 export type ShareAcknowledgeRequest = Infer<typeof ShareAcknowledgeRequest>

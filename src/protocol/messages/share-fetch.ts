@@ -25,15 +25,20 @@ import { acknowledgementBatches, currentLeader, nodeEndpoints } from './share-ac
 export const SHARE_ACQUIRE_MODES = { batchOptimized: 0, recordLimit: 1 } as const
 
 /**
- * Values of our `workerState`, with which a worker that fetches from several brokers reports what no single broker can see.
- * `alone`: it holds no record, and no other fetch of its can acquire one, so it may be given a suspect.
+ * Values of Millrace's `workerState` field. A worker that fetches from several brokers uses it to report its overall state.
+ * `alone` means that the worker holds no record and none of its other fetches can acquire one. Only such a worker is given a suspect
+ * (a record that may have crashed an earlier worker).
  */
 export const WORKER_STATES = { unknown: 0, busy: 1, alone: 2 } as const
 
 /**
- * Bits of our `backlog`: more records may be ready; a suspect waits for a worker that is alone; the response holds a suspect;
- * the group has `share.adaptive.prefetch.enable`; a record waits for one of its key that the member holds; the broker honours
- * `retryAfterMs`.
+ * Bits of Millrace's `backlog` field:
+ * - `ready`: more records may be ready.
+ * - `suspectWaits`: a suspect record waits for a worker in the `alone` state.
+ * - `suspectSent`: the response contains a suspect record.
+ * - `mayPrefetch`: the group has `share.adaptive.prefetch.enable`.
+ * - `awaitsMember`: a record waits for another record with the same key, which this member holds.
+ * - `delaysRetries`: the broker honours `retryAfterMs`.
  */
 export const BACKLOG_BITS = {
   ready: 1,
@@ -44,7 +49,7 @@ export const BACKLOG_BITS = {
   delaysRetries: 32,
 } as const
 
-/** Values of our `urgency` besides the index of a priority: the group has no priorities; no record is ready. */
+/** Special values of Millrace's `urgency` field, which is otherwise the index of a priority. */
 export const URGENCY = { noPriorities: -1, noneReady: 127 } as const
 
 export const ShareFetchRequest = message(
@@ -68,10 +73,11 @@ export const ShareFetchRequest = message(
       }),
     ),
     forgottenTopicsData: array(struct({ topicId: uuid(), partitions: array(int32()) }), { fallback: [] }),
-    brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the session's broker, for forwarding
-    // Ours. If it is set and `maxRecords` is 0, the request waits until records are ready and acquires none.
+    brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // Millrace extension: the session's broker, for forwarding
+    // Millrace extension: see `WORKER_STATES`. If it is set and `maxRecords` is 0, the request waits until records are ready and
+    // acquires none.
     workerState: int8({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
-    // Ours, when a session opens: how long the member's locks outlast its connection.
+    // Millrace extension, sent when a session opens: how long the member keeps its locks after its connection is lost.
     reconnectMs: int32({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
   },
 )
@@ -105,8 +111,8 @@ export const ShareFetchResponse = message(
       }),
     ),
     nodeEndpoints,
-    backlog: int8({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: sent if the request has a `workerState`
-    // Ours, with `backlog`: the most urgent priority that has records ready, as its index in `share.priorities`.
+    backlog: int8({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // Millrace extension: `BACKLOG_BITS`, sent if the request has a `workerState`
+    // Millrace extension, sent with `backlog`: the most urgent priority that has records ready, as its index in `share.priorities`.
     urgency: int8({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: -1 }),
   },
 )

@@ -45,7 +45,7 @@ export const ShareGroupDescribeResponse = message(
             }),
           }),
         ),
-        authorizedOperations: int32({ fallback: -2147483648 }), // the fallback: not requested
+        authorizedOperations: int32({ fallback: -2147483648 }), // the fallback value means "not requested"
       }),
     ),
   },

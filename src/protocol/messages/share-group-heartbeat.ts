@@ -1,5 +1,5 @@
 /**
- * ShareGroupHeartbeat (API key 76): joins, keeps and leaves the membership of a share group (KIP-932).
+ * ShareGroupHeartbeat (API key 76): a member joins, stays in or leaves a share group (KIP-932).
  *
  * v1 the first stable version
  */
@@ -13,7 +13,7 @@ export const ShareGroupHeartbeatRequest = message(
     groupId: string(),
     memberId: string(), // chosen by the member
     memberEpoch: int32(), // 0 joins, -1 leaves
-    // Null where nothing changed since the last heartbeat.
+    // The following fields are null if they have not changed since the last heartbeat.
     rackId: string({ nullable: '1+', fallback: null }),
     subscribedTopicNames: array(string(), { nullable: '1+', fallback: null }),
   },

@@ -46,9 +46,9 @@ export const jobCountsShape = {
 }
 
 export const keyOrderShape = {
-  blockedCount: int64(), // records that wait for another of their key
-  hotKeyOffset: int64(), // the first record of the longest line
-  hotKeyCount: int64(), // its length; 0 unless blocked records nearly fill the partition's window
+  blockedCount: int64(), // the number of records that wait for another record with the same key
+  hotKeyOffset: int64(), // the offset of the first record of the key with the longest queue
+  hotKeyCount: int64(), // the length of that queue; 0 unless blocked records nearly fill the partition's window
 }
 
 const sharePartition = {
@@ -64,7 +64,7 @@ export const OpenShareStateRequest = message(
   {
     ...sharePartition,
     leaderEpoch: int32(),
-    // The newest leader epochs of the log, ascending, and that of its last accepted loss.
+    // The newest leader epochs of the log, ascending. `lossEpoch` is the leader epoch of the partition's last accepted data loss.
     epochs: array(struct({ epoch: int32(), startOffset: int64() }), { tag: OWN_TAG_FIRST }),
     lossEpoch: int32({ tag: OWN_TAG_FIRST + 1 }),
   },
@@ -90,11 +90,11 @@ export const WriteShareStateRequest = message(
   { versions: '0', flexible: '0+' },
   {
     ...sharePartition,
-    sequence: int64(), // rises with each attempt of one owner
+    sequence: int64(), // increases with each write attempt of the same owner
     nextOffset: int64(),
     deadLetteredCount: int64(),
     deadLetterError: string({ nullable: '0+' }),
-    ranges: recordRanges, // what changed
+    ranges: recordRanges, // only the ranges that changed
     spans: delaySpans,
     counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
     keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 1 }),
@@ -107,15 +107,18 @@ export const WriteShareStateResponse = message(
   { errorCode: int16() },
 )
 
-/** TakePermits (API key 1073): a leader asks for its turn under the rate limit of a group. Needs `millrace.version` 6. */
+/**
+ * TakePermits (API key 1073): a partition leader asks for permits to deliver records under a group's rate limit. Needs
+ * `millrace.version` 6.
+ */
 export const TakePermitsRequest = message(
   'TakePermitsRequest',
   { versions: '0', flexible: '0+' },
   {
     ...sharePartition,
-    count: int32(), // the records that it could deliver
-    unusedCount: int32(), // of its previous permits
-    cycleMs: int32(), // how long it needs from one turn until it can have the next
+    count: int32(), // the number of records that the leader could deliver
+    unusedCount: int32(), // how many of the leader's previous permits were not used
+    cycleMs: int32(), // the time that the leader needs from one grant of permits until it can take the next
   },
 )
 
@@ -125,6 +128,6 @@ export const TakePermitsResponse = message(
   {
     errorCode: int16(),
     count: int32({ fallback: 0 }), // 0: ask again later
-    waitMs: int32({ fallback: 0 }), // until the permits may be used
+    waitMs: int32({ fallback: 0 }), // the time until the permits may be used
   },
 )

@@ -18,7 +18,7 @@ export const SyncGroupRequest = message(
     groupInstanceId: string({ versions: '3+', nullable: '3+', fallback: null }),
     protocolType: string({ versions: '5+', nullable: '5+', ignorable: true, fallback: null }),
     protocolName: string({ versions: '5+', nullable: '5+', ignorable: true, fallback: null }),
-    assignments: array(struct({ memberId: string(), assignment: bytes() })), // empty but from the leader
+    assignments: array(struct({ memberId: string(), assignment: bytes() })), // empty unless the sender is the group leader
   },
 )
 export type SyncGroupRequest = Infer<typeof SyncGroupRequest>

@@ -13,7 +13,7 @@ export const TxnOffsetCommitRequest = message(
     groupId: string(),
     producerId: int64(),
     producerEpoch: int16(),
-    generationId: int32({ versions: '3+', fallback: -1 }), // or member epoch
+    generationId: int32({ versions: '3+', fallback: -1 }), // the generation ID or the member epoch
     memberId: string({ versions: '3+', fallback: '' }),
     groupInstanceId: string({ versions: '3+', nullable: '3+', fallback: null }),
     topics: array(

@@ -1,7 +1,7 @@
 /**
- * Checks a declaration when its module loads, so that a slip shows before a byte is read.
+ * Checks a message declaration when its module loads, so that a mistake is found before any message is decoded.
  *
- * The rule that names are plain identifiers is also what makes it safe to compile them into source text.
+ * Field names must be plain identifiers. That rule also makes it safe to compile them into source text.
  */
 import { isBytes } from '../../bytes/is-bytes.ts'
 import type { Field, Message, Shape } from './fields.ts'
@@ -10,10 +10,10 @@ import { hasVersion, isWithin } from './versions.ts'
 import type { VersionRange } from './versions.ts'
 
 const IDENTIFIER = /^[a-zA-Z][a-zA-Z0-9]*$/
-/** Versions are int16 on the wire; a message with hundreds of them is a slip of the pen. */
+/** The highest version that a declaration may have. Versions are int16 on the wire, but a higher number is surely a typo. */
 const VERSION_MAX = 255
 
-/** Tags from here on are ours: Kafka numbers its own from 0 and skips those it does not know (KIP-482). */
+/** The first tag number for Millrace's extension fields. Kafka numbers its tags from 0, and skips unknown tags (KIP-482). */
 export const OWN_TAG_FIRST = 30
 
 /** @throws {SyntaxError} naming the message, the field and the rule that it breaks. */
@@ -74,7 +74,7 @@ function checkContent(
   path: string,
   isTagged: boolean,
 ): void {
-  // They leave as pieces of their own, and a tagged field is written to one piece behind its size.
+  // Records are sent as separate chunks, but a tagged field is written as one chunk after its size.
   if (field.kind === 'records' && isTagged) refuse(message.name, path, 'its records are in a tagged field')
   if (field.shape !== null) {
     checkShape(message, field.shape, versions, path, isTagged)
@@ -92,7 +92,7 @@ function checkContent(
     }
     checkContent(message, items, versions, path, isTagged)
     for (let version = versions.first; version <= versions.last; version++) {
-      // The bound on counts rests on this: what has no bytes could be announced two thousand million times.
+      // An array's count is checked against the remaining bytes. That check would allow two billion items of zero bytes.
       if (wireBytesMin(items, version, hasVersion(message.flexible, version)) === 0) {
         refuse(message.name, path, `its items take no bytes in version ${version}`)
       }

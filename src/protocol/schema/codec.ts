@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes declared messages: makes a codec on first use of a message in a version, in the form that the
- * platform has (engine.ts), and says in errors which message failed.
+ * Encodes and decodes declared messages. The codec for a message version is created on first use, either compiled or interpreted
+ * (engine.ts). Errors name the message that failed.
  */
 import type { ByteReader } from '../../bytes/byte-reader.ts'
 import type { ByteWriter } from '../../bytes/byte-writer.ts'
@@ -12,9 +12,9 @@ import type { Codec, Infer, InferInput, Message, Shape } from './fields.ts'
 /**
  * Reads one message.
  *
- * @param reader - Stands at the message's first byte, and behind its last one after the call. What follows is left alone.
+ * @param reader - Positioned at the message's first byte. The call advances it to the end of the message, and ignores any later bytes.
  * @returns Every field of the declaration; `bytes` and `records` are views of what `reader` reads.
- * @throws {DecodeError} `DECODE_FAILED` when the bytes are no such message or the version is not declared.
+ * @throws {DecodeError} `DECODE_FAILED` when the bytes are not a valid message or the version is not declared.
  */
 export function decodeMessage<S extends Shape>(
   message: Message<S>,
@@ -37,7 +37,7 @@ export function decodeMessage<S extends Shape>(
  * Writes one message.
  *
  * @throws {EncodeError} `ENCODE_FAILED` when a value does not fit its field, when the version cannot carry a value that
- *   is set, or when the version is not declared. The writer is then of no more use.
+ *   is set, or when the version is not declared. The writer cannot be used afterwards.
  */
 export function encodeMessage<S extends Shape>(
   message: Message<S>,

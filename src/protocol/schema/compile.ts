@@ -1,12 +1,14 @@
 /**
- * Compiles a message at one version into straight-line code that reads and writes it.
+ * Compiles one version of a message into straight-line code that reads and writes it.
  *
- * Why source text and not closures: with named loads, one literal per struct and direct calls, V8 inlines all of a
- * message; closures over `object[key]` go megamorphic once two messages have used them and take two to six times as long.
- * Safe because nothing but checked identifiers, numbers and JSON literals of our own declarations gets into the text
- * (check.ts). Where the host forbids compiling strings, interpreter.ts does the same more slowly.
+ * Generated source is used instead of closures for speed. With named property loads, one literal per struct and direct calls, V8
+ * inlines the whole message. Closures over `object[key]` become megamorphic once two messages have used them, and take two to six
+ * times as long.
+ * This is safe because the source contains only checked identifiers, numbers and JSON literals from Millrace's own declarations
+ * (check.ts).
+ * If the host forbids compiling strings, interpreter.ts does the same work more slowly.
  *
- * The code of a struct is `read_<path>` and `write_<path>`; errors show it in stack traces as `<Message>.v<n>.js`.
+ * A struct's functions are named `read_<path>` and `write_<path>`. Stack traces show their file as `<Message>.v<n>.js`.
  */
 import { pushAll } from '../../base/arrays.ts'
 import { isBytes } from '../../bytes/is-bytes.ts'
@@ -83,7 +85,11 @@ class Generator {
     }
   }
 
-  /** @param isDeep - Whether the tests of structs inside are still missing, too. */
+  /**
+   * Emits the function that tests whether a struct equals its fallback value.
+   *
+   * @param isDeep - Whether to emit the tests of nested structs too.
+   */
   #emitFallbackTests(path: string, field: Field, isDeep: boolean): void {
     if (field.kind !== 'struct') return
     if (isDeep)
@@ -268,12 +274,15 @@ function join(path: string, key: string): string {
   return path === '' ? key : `${path}.${key}`
 }
 
-/** Names have no underscore, so paths of different fields never meet. */
+/** Turns a field path into a function name suffix. Field names have no underscore, so different paths never collide. */
 function suffix(path: string): string {
   return path === '' ? '' : `_${path.replaceAll('.', '_')}`
 }
 
-/** What decoding puts where the wire has nothing; a new array or struct each time, since the owner may change it. */
+/**
+ * The source text of the value that decoding uses for an absent field. It creates a new array or struct each time, because the
+ * caller may modify it.
+ */
 function fallbackLiteral(field: Field): string {
   if (field.kind === 'struct' && field.fallback === undefined) {
     const parts = Object.entries(field.shape!).map(([key, part]) => `${key}: ${fallbackLiteral(part)}`)
@@ -283,7 +292,7 @@ function fallbackLiteral(field: Field): string {
   return JSON.stringify(field.fallback)
 }
 
-/** What encoding writes for an omitted field. */
+/** The source text of the value that encoding writes for an omitted field. */
 function emptyOrLiteral(field: Field): string {
   return Array.isArray(field.fallback) ? 'NO_ITEMS' : fallbackLiteral(field)
 }

@@ -1,7 +1,7 @@
 /**
- * The form of the engine in browsers, which take this file in place of `engine.ts`: pages may forbid to compile strings, and
- * report even the attempt. A message costs two to seven times what it does compiled, 1 to 4 µs for a Produce
- * or Fetch with six partitions (Node 20); its records are no part of that.
+ * The browser build uses this file in place of `engine.ts`, and always interprets. A page may forbid compiling strings, and reports even
+ * the attempt. An interpreted message takes two to seven times as long as a compiled one: 1 to 4 µs for a Produce or Fetch with six
+ * partitions (Node 20), not counting its records.
  */
 import type { Codec, Message } from './fields.ts'
 import { interpretCodec } from './interpreter.ts'

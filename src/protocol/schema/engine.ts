@@ -1,9 +1,9 @@
 /**
- * The form of the engine on this platform: compiled, or interpreted where the host was started without the right to compile
- * strings (`--disallow-code-generation-from-strings`), which only trying can tell.
+ * Chooses between compiled and interpreted codecs. They are interpreted only if the host forbids compiling strings
+ * (`--disallow-code-generation-from-strings`), which can be detected only by trying.
  *
- * In the browser's build `engine-interpreted.ts` stands in place of this file (scripts/vite.browser.config.ts): there trying counts as a
- * violation of the page's Content-Security-Policy and is reported as one, whatever is done about the exception.
+ * The browser build replaces this file with `engine-interpreted.ts` (scripts/vite.browser.config.ts). In a browser, the attempt
+ * is reported as a violation of the page's Content-Security-Policy, even if the exception is caught.
  */
 import { compileCodec } from './compile.ts'
 import type { Codec, Message } from './fields.ts'
@@ -22,6 +22,6 @@ function tryToCompile(): boolean {
     // eslint-disable-next-line @typescript-eslint/no-implied-eval -- the one way to find out
     return typeof new Function('return 0') === 'function'
   } catch {
-    return false // the host forbids it, which is a result and not a failure
+    return false // the host forbids compiling strings, which is not an error
   }
 }

@@ -8,7 +8,7 @@
  *   })
  *   type Example = Infer<typeof Example>   // { name: string; epoch: number; members: { id: number; rack: string | null }[] }
  *
- * The semantics, in both forms of the engine (compile.ts, interpreter.ts):
+ * The semantics, for both compiled and interpreted codecs (compile.ts, interpreter.ts):
  * - One type for all versions. Decoding yields every field, in declaration order; a field that the version does not
  *   carry comes as its fallback.
  * - The sender may omit (`undefined`) a field with a declared fallback, and any tagged field; it goes out as its fallback.
@@ -41,18 +41,21 @@ export interface Field<Out = any, In = any, Omissible extends boolean = boolean>
   readonly nullable: VersionRange
   /** Tag number of a tagged field, else null. */
   readonly tag: number | null
-  /** Versions without the field drop a set value instead of refusing it. */
+  /** If true, a version without the field silently drops a value that is set. Otherwise encoding throws. */
   readonly ignorable: boolean
-  /** Value where the version or the sender has none. Of a struct: null, or undefined for a struct of fallbacks. */
+  /**
+   * The value to use if the version lacks the field or the sender omits it. For a struct it is null, or undefined, which means
+   * that every field has its own fallback.
+   */
   readonly fallback: unknown
   readonly omissible: Omissible
-  /** Of a struct. */
+  /** The fields of a struct; null for other kinds. */
   readonly shape: Shape | null
-  /** Of an array. */
+  /** The item type of an array; null for other kinds. */
   readonly items: Field | null
-  /** Of an array: its values may be marked with `reuse`. @internal */
+  /** Whether the values of this array field may be marked with `reuse`. @internal */
   readonly isReused?: boolean
-  /** Carry the types; never exist at run time. */
+  /** Phantom properties that carry the types. They never exist at run time. */
   readonly [decoded]?: Out
   readonly [encodable]?: In
 }
@@ -66,7 +69,7 @@ export interface Options<T> {
   nullable?: Versions
   tag?: number
   ignorable?: boolean
-  /** Default: zero, empty, false; of a nullable one, too. */
+  /** The value of an absent field. The default is zero, empty or false, even for a nullable field. */
   fallback?: T | null
 }
 
@@ -107,17 +110,17 @@ export const int16 = declare<number>('int16', 0)
 export const uint16 = declare<number>('uint16', 0)
 export const int32 = declare<number>('int32', 0)
 export const uint32 = declare<number>('uint32', 0)
-/** A safe integer in memory. */
+/** A 64-bit integer, represented as a number that must be a safe integer. */
 export const int64 = declare<number>('int64', 0)
-/** An upper bound in 64 bits: the largest 64-bit integer means that there is none, and is null in memory. */
+/** A 64-bit upper bound. The largest 64-bit integer means "no bound", and is represented as null. */
 export const int64Bound = declare<number | null>('int64Bound', null)
 export const float64 = declare<number>('float64', 0)
-/** 22 characters of base64url. */
+/** A UUID, represented as 22 characters of base64url. */
 export const uuid = declare<string>('uuid', ZERO_UUID)
 /** At most 32,767 bytes of UTF-8. */
 export const string = declare<string>('string', '')
 export const bytes = declare<Uint8Array>('bytes', NO_BYTES)
-/** Record batches, opaque here. They may be sent in pieces, which leave as they are, without being joined. */
+/** Record batches, treated as opaque bytes. They may be given as several chunks, which are sent without being concatenated. */
 export const records = declare<Uint8Array, Uint8Array | readonly Uint8Array[]>('records', NO_BYTES)
 
 export const struct = <const S extends Shape, const O extends Options<never> = Options<never>>(
@@ -132,7 +135,7 @@ export const array = <F extends Field, const O extends Options<readonly never[]>
 ): Made<DecodedOf<F>[], readonly EncodableOf<F>[], O> =>
   field('array', [], options ?? {}, null, items) as Made<DecodedOf<F>[], readonly EncodableOf<F>[], O>
 
-/** Lets an array that is not inside a tagged field take values that are encoded only once (reused-arrays.ts). */
+/** Declares that an array field accepts values whose encoding is cached (reused-arrays.ts). The field must not be inside a tagged field. */
 export const reused = <F extends Field>(declared: F): F => ({ ...declared, isReused: true })
 
 /** A declared message: a request, a response, or a record of an internal topic. */
@@ -168,7 +171,7 @@ export function message<const S extends Shape>(
   const flexible = { first: open.first, last: Math.min(open.last, versions.last) }
   const declared: Message<S> = { name, shape, versions, flexible, codecs: [] }
   checkMessage(declared)
-  // Full from the start, so that the array has no holes and keeps its fast form.
+  // Fill the array up front, so that it has no holes and V8 keeps it packed.
   for (let version = 0; version <= versions.last; version++) declared.codecs.push(undefined)
   return declared
 }
@@ -186,5 +189,6 @@ type Encodable<S extends Shape> = {
 export type Infer<M extends { readonly shape: Shape }> = Decoded<M['shape']>
 /** What encoding accepts: a field with a declared fallback, or with a tag, may be omitted. */
 export type InferInput<M extends { readonly shape: Shape }> =
-  // Of each message of a union by itself: both halves of `Encodable` spread over a union, to every pair of its members.
+  // Distribute over a union of messages first. Otherwise both halves of `Encodable` would distribute separately, and yield every
+  // pair of members.
   M extends { readonly shape: infer S extends Shape } ? Encodable<S> : never

@@ -1,7 +1,7 @@
 /**
- * The second form of the engine: closures made from a declaration, for hosts that forbid compiling strings (a browser
- * page under a strict Content-Security-Policy), and the oracle that tests hold the compiled form against. Written apart
- * from compile.ts on purpose; the two share the declarations and the forms of single values (wire.ts), nothing else.
+ * Interpreted codecs: closures built from a declaration, for hosts that forbid compiling strings (a browser page with a strict
+ * Content-Security-Policy). Tests also use them as the reference for the compiled codecs. This file is therefore deliberately
+ * independent of compile.ts: the two share only the declarations and the encoding of single values (wire.ts).
  */
 import type { ByteReader } from '../../bytes/byte-reader.ts'
 import type { ByteWriter } from '../../bytes/byte-writer.ts'
@@ -14,12 +14,12 @@ import * as wire from './wire.ts'
 
 type Read = (reader: ByteReader) => unknown
 type Write = Codec['write']
-/** A field of a struct in one version, made ready. */
+/** A field of a struct, with its codec for one version. */
 interface Part extends Codec {
   readonly key: string
   readonly field: Field
   readonly isCarried: boolean
-  /** What the field is before tags are read: its value from the wire, or its fallback. */
+  /** Returns the field's value before tagged fields are read: either from the wire, or its fallback. */
   readonly begin: Read
 }
 interface Context {
@@ -197,7 +197,7 @@ const RECORDS_WRITES: readonly Write[] = [
   wire.writeCompactNullableRecords,
 ]
 
-/** Never called: a field that is not carried comes as its fallback. */
+/** The placeholder codec for a field that the version lacks. It is never called, because such a field gets its fallback. */
 const NOT_CARRIED: Codec = { read: () => undefined, write: () => undefined }
 
 /** As `fallbackOf`, but an immutable fallback is created only once. */

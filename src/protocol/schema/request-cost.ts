@@ -1,9 +1,12 @@
-/** Measures a decoded request by its schema, so that no API can be left out (docs/reference/limits.md). */
+/** Measures the cost of a decoded request from its schema, so that the limits cover every API (docs/reference/limits.md). */
 import type { Field, Shape } from './fields.ts'
 
 /** Up to this length a name costs nothing extra. Topic and host names are shorter. */
 export const PLAIN_NAME_LENGTH_MAX = 255
-/** V8 hashes a string of 16,384 characters or more by its length alone, and a map key may join several names. */
+/**
+ * A longer name is charged for every use, with no free uses. V8 hashes a string of 16,384 characters or more only by its length,
+ * and a map key may join several names.
+ */
 const HASHED_NAME_LENGTH_MAX = 4096
 /** A name may be repeated for this many items at no cost. */
 const FREE_USES = 4
@@ -19,13 +22,13 @@ type Struct = Readonly<Record<string, unknown>>
 interface Container {
   readonly key: string
   readonly isArray: boolean
-  /** Of the struct, or of each item. */
+  /** The containers nested in the struct, or in each item of the array. */
   readonly parts: readonly Container[]
 }
 
 const containersByShape = new WeakMap<Shape, readonly Container[]>()
 
-/** The items of all arrays in a struct. Data plane: items that contain no array are not visited. */
+/** Counts the items of all arrays in a struct. Data plane: items that contain no array are not visited. */
 export function countItems(shape: Shape, struct: object): number {
   let containers = containersByShape.get(shape)
   if (containers === undefined) containersByShape.set(shape, (containers = containersOf(shape)))
@@ -33,8 +36,8 @@ export function countItems(shape: Shape, struct: object): number {
 }
 
 /**
- * The characters of long names that a handler may copy or compare. A name is sent once, but can become part of a map key,
- * a record or a message for each item beside it, such as each partition of a topic.
+ * Estimates how many characters of long names a handler may copy or compare. A name is sent once, but it can be repeated in a map key,
+ * a record or a message for each item of the same struct, such as each partition of a topic.
  */
 export function longNameCost(shape: Shape, struct: object): number {
   const itemCount = countItems(shape, struct)

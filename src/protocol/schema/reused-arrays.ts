@@ -2,12 +2,15 @@
 import { ByteWriter } from '../../bytes/byte-writer.ts'
 import { joinBytes } from '../../bytes/join-bytes.ts'
 
-/** Clients use a few versions at a time. One more drops the oldest encoding. */
+/** The maximum number of cached encodings per array. Clients use few versions at a time, and a further version evicts the oldest. */
 const VERSIONS_MAX = 4
 
 const encodings = new WeakMap<object, Map<number, Uint8Array>>()
 
-/** Marks an array for a field that is declared with `reused`. It must never change, and belong to no other field. */
+/**
+ * Marks an array so that its encoding is cached, for a field declared with `reused`. The array must never change, or be used for
+ * another field.
+ */
 export function reuse<A extends readonly object[]>(items: A): A {
   encodings.set(items, new Map())
   return items

@@ -1,4 +1,4 @@
-/** The least bytes a value can take, by which the count of an array is judged before anything is allocated. */
+/** Computes the minimum encoded size of a value. The decoder uses it to validate an array's count before it allocates anything. */
 import type { Field } from './fields.ts'
 import { hasVersion } from './versions.ts'
 
@@ -15,12 +15,12 @@ const SCALAR_BYTES = {
   uuid: 16,
 } as const
 
-/** Bytes of every value of a scalar field; null for other fields. */
+/** The encoded size of a scalar field in bytes; null for other fields. */
 export function fixedWireBytes({ kind }: Field): number | null {
   return kind in SCALAR_BYTES ? SCALAR_BYTES[kind as keyof typeof SCALAR_BYTES] : null
 }
 
-/** Bytes of the shortest form of `field` in `version`; never more than any value of it takes. */
+/** The size of the shortest encoding of `field` in `version`. No value of the field takes fewer bytes. */
 export function wireBytesMin(field: Field, version: number, isFlexible: boolean): number {
   switch (field.kind) {
     case 'string':

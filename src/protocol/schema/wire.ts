@@ -1,5 +1,5 @@
 /**
- * The protocol's forms of values with a length, in the words of a reader and a writer of bytes.
+ * Reads and writes the protocol's length-prefixed values, using `ByteReader` and `ByteWriter`.
  *
  *   plain    string: int16 size | UTF-8       bytes, records: int32 size | bytes       array: int32 count | items     null: -1
  *   compact  the same with an unsigned varint of size + 1 or count + 1 in front, and 0 for null     (KIP-482)
@@ -13,7 +13,7 @@ import type { ByteReader } from '../../bytes/byte-reader.ts'
 import type { ByteWriter } from '../../bytes/byte-writer.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
 
-/** Longest string in bytes: what the plain form's int16 can express. The compact form keeps to it, too. */
+/** The maximum string size in bytes, which is the limit of the plain encoding's int16. The compact encoding has the same limit. */
 const STRING_BYTES_MAX = 0x7fff
 /** A tagged field takes at least a tag and a size. */
 const TAGGED_BYTES_MIN = 2
@@ -80,7 +80,7 @@ export function readTagCount(reader: ByteReader): number {
   return count
 }
 
-/** Passes over tagged fields, none of which is known. */
+/** Skips the tagged fields of a struct that declares none. */
 export function skipTags(reader: ByteReader): void {
   for (let left = readTagCount(reader); left > 0; left--) {
     reader.uvarint()
@@ -96,12 +96,12 @@ export function readTagEnd(reader: ByteReader): number {
   return reader.position + size
 }
 
-/** Refuses a tagged field that did not end where its size said. */
+/** Throws if a tagged field did not end at the position that its size announced. */
 export function checkTagEnd(reader: ByteReader, end: number): void {
   if (reader.position !== end) reader.fail('a tagged field', `it should end at byte ${end}`)
 }
 
-/** Whether the one byte before a nullable struct says that it is there. */
+/** Reads the byte before a nullable struct, and returns whether the struct is present. */
 export function readPresence(reader: ByteReader): boolean {
   return reader.int8() >= 0
 }
@@ -225,7 +225,10 @@ function writeChunks(writer: ByteWriter, records: Uint8Array | readonly Uint8Arr
   else for (const piece of records) writer.chunk(piece)
 }
 
-/** Each invalid byte becomes U+FFFD, which has three. A string that grew beyond the limit would fail every response that names it. */
+/**
+ * Reads a string, and rejects it if decoding made it too long. Each invalid byte becomes U+FFFD, which takes three bytes, and a string
+ * over the limit would fail every response that contains it.
+ */
 function readText(reader: ByteReader, size: number): string {
   const text = reader.string(size)
   if (3 * size <= STRING_BYTES_MAX || utf8Size(text) <= STRING_BYTES_MAX) return text

@@ -18,14 +18,17 @@ export interface LaunchOptions {
   readonly directory: string
   /** Further flags of `start`. */
   readonly flags: readonly string[]
-  /** They override a `--set` in `flags`. Other users can read a command line: pass secrets in `variables`. */
+  /** Broker settings, which override a `--set` in `flags`. Other users can read a command line, so pass secrets in `variables`. */
   readonly settings: Settings
   /** Added to the environment. */
   readonly variables?: Settings
   readonly nodeFlags?: readonly string[]
   /** A command that runs Node, such as `ip netns exec`. */
   readonly prefix?: readonly string[]
-  /** Keeps the child in this process's session. Linux can schedule by session, which would favour it in a comparison. */
+  /**
+   * Keeps the child in this process's session. Linux can share CPU time by session, so a separate session would favour the broker
+   * in a benchmark.
+   */
   readonly sharesSession?: boolean
   /** Receives each line of standard error. */
   readonly onLog?: (line: string) => void
@@ -59,7 +62,7 @@ export class LaunchError extends Error {
 export class BrokerChild {
   readonly #process: ChildProcess
   #isRunning = true
-  /** The unanswered `STATUS`. Callers share it, so nothing piles up behind a process that hangs. */
+  /** The pending `STATUS` request. Concurrent callers share it, so that requests do not pile up behind a hung process. */
   #question: {
     readonly answer: Promise<ProbeStatus | null>
     readonly end: (status: ProbeStatus | null) => void
@@ -106,14 +109,14 @@ export class BrokerChild {
     })
     this.ready = new Promise((resolve, reject) => {
       void this.exited.then((exit) => reject(new LaunchError(directory, exit, logTail, isPortTaken)))
-      if (child.pid === undefined) return // Without file descriptors there are no streams.
+      if (child.pid === undefined) return // The spawn failed, for example for lack of file descriptors, so there are no streams.
       createInterface({ input: child.stderr! }).on('line', log)
-      // A module that NODE_OPTIONS preloads may print first.
+      // Look for the JSON line, because a module that NODE_OPTIONS preloads may print first.
       createInterface({ input: child.stdout! }).on('line', (line) => {
         if (/^\{.*"listeners":.*\}$/.test(line)) resolve(JSON.parse(line) as Place)
       })
     })
-    this.ready.catch(() => undefined) // A caller that kills it during startup does not wait for this.
+    this.ready.catch(() => undefined) // Avoid an unhandled rejection: a caller that kills the broker during startup does not await `ready`.
   }
 
   get pid(): number {
@@ -125,7 +128,7 @@ export class BrokerChild {
     return this.#isRunning
   }
 
-  /** Null if the process has exited. It stays pending while the process hangs. */
+  /** Queries the broker's status. Resolves to null if the process has exited, and stays pending while it hangs. */
   status(): Promise<ProbeStatus | null> {
     if (!this.#isRunning || !this.#process.connected) return Promise.resolve(null)
     if (this.#question !== null) return this.#question.answer
@@ -136,7 +139,7 @@ export class BrokerChild {
       resolve(status)
     }
     this.#question = { answer, end }
-    // Sending fails only if the broker is exiting, which ends the question.
+    // Ignore a send error: it means that the broker is exiting, and its exit settles the request.
     this.#process.send(STATUS, () => undefined)
     return answer
   }

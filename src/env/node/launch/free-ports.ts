@@ -4,7 +4,10 @@ import type { AddressInfo, Server } from 'node:net'
 
 export const LOOPBACK = '127.0.0.1'
 
-/** All are held until all are known, so that none is returned twice. Another process may take one before it is used. */
+/**
+ * Returns `count` unused ports. All are bound at once, so that none is returned twice. Another process may still take one before
+ * it is used.
+ */
 export async function freePorts(count: number, host = LOOPBACK): Promise<number[]> {
   const servers = await Promise.all(
     Array.from(

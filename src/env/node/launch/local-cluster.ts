@@ -16,7 +16,10 @@ export class LocalCluster {
   readonly #clusterId = newClusterId()
   readonly #children = new Map<number, BrokerChild>()
   readonly ports: readonly number[]
-  /** Where the brokers dial each other, such as a relay for each of `ports`. Set it before the first launch. */
+  /**
+   * The ports at which the brokers connect to each other, for example those of a relay in front of each broker. Set it before the
+   * first launch.
+   */
   voterPorts: readonly number[]
 
   private constructor(options: LocalClusterOptions, ports: readonly number[]) {

@@ -33,6 +33,6 @@ export function followParent(stop: (handsOver: boolean) => void): void {
     if (message === STOP || message === STOP_ALL) stop(message === STOP)
   })
   process.channel?.unref()
-  // Messages wait for a listener, but the event `disconnect` does not.
+  // Check for an earlier disconnect: Node queues messages until there is a listener, but not the `disconnect` event.
   if (process.send !== undefined && !process.connected) stop(false)
 }

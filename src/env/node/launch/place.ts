@@ -6,15 +6,15 @@ export interface Place {
   readonly clusterId: string
   readonly nodeId: number
   readonly isDedicatedController?: true
-  /** The first listener needs TLS or a login. */
+  /** Set if the first listener requires TLS or authentication. */
   readonly isSecured?: true
   readonly listeners: readonly {
     readonly name: string
     readonly host: string
     readonly port: number
-    /** For Kafka clients over TCP: `host:port`; null for a listener without. */
+    /** The `host:port` for Kafka clients over TCP, or null if the listener does not serve them. */
     readonly bootstrap: string | null
-    /** For WebSocket clients; null for a listener without. */
+    /** The URL for WebSocket clients, or null if the listener does not serve them. */
     readonly url: string | null
   }[]
   /** The web console; null if it is off or no listener serves it. */

@@ -23,14 +23,14 @@ import { allocate, SLICE_BYTES, slices } from './slices.ts'
 import type { StoreCall, StoreCalls, StorePorts } from './store-calls.ts'
 
 const TEMPORARY_DIRECTORY = '~tmp'
-/** A temporary file that was not written for this long is a leftover. Removing a live one only fails its put. */
+/** The age at which an unmodified temporary file counts as a leftover. Removing one that is still in use only fails its put. */
 const LEFTOVER_AGE_MS = 60 * 60 * 1000
-/** A concurrent remove may prune a directory between its creation and the rename into it. */
+/** How often a put tries to give the file its name. A concurrent remove may prune the directory between its creation and the rename. */
 const PUBLISH_ATTEMPTS_MAX = 10
-/** Of one read or write. Each takes a turn of the event loop, so small ones would be slow on a busy broker. */
+/** The size of one read or write. Each takes a turn of the event loop, so small ones would be slow on a busy broker. */
 const TRANSFER_BYTES = 4 * SLICE_BYTES
 const PAGE_NAMES_MAX = 256
-/** Restore points hold credentials. A root that exists keeps its own mode. */
+/** Owner-only permissions, because restore points hold credentials. An existing root keeps its own mode. */
 const MODE = { file: 0o600, directory: 0o700 }
 const MISSING = ['ENOENT', 'ENOTDIR']
 const DENIED = ['EACCES', 'EPERM', 'EROFS']
@@ -78,10 +78,10 @@ export class DirectoryObjectStore implements ObjectStore {
         await this.#collectLeftovers(call, temporary)
         isWritten = await this.#publish(call, temporary, key, options.ifAbsent === true)
       } finally {
-        // It is gone after a rename. If it cannot be removed, it is collected later.
+        // Remove the temporary file, unless the rename already has. If that fails, a later put collects it.
         await onMountThread(this.#root, null, () => fs.unlink(temporary)).catch(() => undefined)
       }
-      // Also those that exist already: the put that created them may not have synced them yet.
+      // Sync existing directories too: the put that created them may not have synced them yet.
       for (const directory of [...this.#directoriesOf(key).reverse(), this.#root])
         await this.#sync(call, directory)
       if (!isWritten) throw storeError('OBJECT_EXISTS', action, 'the object exists')
@@ -115,7 +115,7 @@ export class DirectoryObjectStore implements ObjectStore {
       const page = names.splice(0, PAGE_NAMES_MAX)
       yield* await this.#run(action, async (call) => {
         const objects = await this.#describe(call, path, page)
-        // Last, so that an unmounted directory is never reported as empty.
+        // Check the root after listing, so that an unmounted directory is never reported as empty.
         await this.#checkRoot(call, action)
         return objects
       })
@@ -132,7 +132,7 @@ export class DirectoryObjectStore implements ObjectStore {
       const directories = new Set(keys.flatMap((key) => this.#directoriesOf(key)))
       for (const directory of [...directories].sort((a, b) => b.length - a.length)) {
         await this.#sync(call, directory)
-        // Usually it is not empty. An empty one that stays is invisible.
+        // Prune the directory if it is empty. A failure is harmless, because listings omit empty directories.
         await this.#do(call, () => fs.rmdir(directory)).catch(() => undefined)
       }
       await this.#sync(call, this.#root)
@@ -207,7 +207,10 @@ export class DirectoryObjectStore implements ObjectStore {
     }
   }
 
-  /** A directory is not an object, and stays. Linux reports one as EISDIR, but macOS and Windows as EPERM. */
+  /**
+   * Removes an object's file, and ignores a directory. Unlinking a directory fails with EISDIR on Linux, and with EPERM on macOS
+   * and Windows.
+   */
   async #removeFile(call: StoreCall, path: string): Promise<void> {
     const unlink = (): Promise<void> =>
       fs.unlink(path).catch(async (error: unknown) => {
@@ -216,7 +219,10 @@ export class DirectoryObjectStore implements ObjectStore {
     await this.#busy.remove(path, () => this.#attempt(call, [...MISSING, 'EISDIR'], unlink))
   }
 
-  /** @param fresh - A file just written. Its time is that of the file server, whose clock may differ from ours. */
+  /**
+   * Removes old temporary files. @param fresh - A file that was just written. Its time serves as "now", because the file server's
+   * clock may differ from ours.
+   */
   async #collectLeftovers(call: StoreCall, fresh: string): Promise<void> {
     const nowMs = this.#ports.clock.monotonicMs()
     if (nowMs < this.#nextCollectionMs) return
@@ -226,7 +232,7 @@ export class DirectoryObjectStore implements ObjectStore {
       const path = join(dirname(fresh), name)
       await this.#do(call, async () => {
         if ((await fs.lstat(path)).mtimeMs < mtimeMs - LEFTOVER_AGE_MS) await fs.unlink(path)
-      }).catch(() => undefined) // It is gone already, or not ours to remove. Neither concerns this put.
+      }).catch(() => undefined) // The file is already gone, or may not be removed. Neither affects this put.
     }
   }
 
@@ -245,7 +251,7 @@ export class DirectoryObjectStore implements ObjectStore {
     return bytes
   }
 
-  /** In no order. Names of directories end with a slash. */
+  /** Lists a directory, in no particular order. Names of subdirectories end with a slash. */
   async #readNames(call: StoreCall, path: string): Promise<string[]> {
     const entries = await this.#attempt(call, MISSING, () => fs.readdir(path, { withFileTypes: true }))
     return (entries ?? [])
@@ -282,7 +288,7 @@ export class DirectoryObjectStore implements ObjectStore {
     return parts.map((_, index) => join(this.#root, parts.slice(0, index + 1).join('/')))
   }
 
-  /** Windows and some network file systems cannot sync a directory. A missing one was pruned after a remove. */
+  /** Syncs a directory where possible. Windows and some network file systems cannot, and a missing directory was pruned after a remove. */
   async #sync(call: StoreCall, directory: string): Promise<void> {
     if (process.platform === 'win32') return
     await this.#withFile(call, directory, 'r', (file) => this.#do(call, () => file.sync())).catch(
@@ -309,7 +315,10 @@ export class DirectoryObjectStore implements ObjectStore {
     return this.#do(call, operation).catch((error: unknown) => nullIf(errnos, error))
   }
 
-  /** Does not begin once the call has failed, so a put whose chunks are no longer borrowed is never published. */
+  /**
+   * Runs one file operation of a call, unless the call has already failed. A failed put, whose chunks may have been reused, is
+   * therefore never published.
+   */
   #do<T>(call: StoreCall, operation: () => Promise<T>): Promise<T> {
     return onMountThread(this.#root, call.signal, operation).finally(call.progress)
   }

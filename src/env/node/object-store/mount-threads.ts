@@ -12,7 +12,7 @@ interface Mount {
   readonly waiting: Set<() => void>
 }
 
-/** Only those with an operation running. */
+/** The mounts that have an operation running, by root path. */
 const mounts = new Map<string, Mount>()
 
 /** @param signal - Withdraws the operation unless it has begun. */

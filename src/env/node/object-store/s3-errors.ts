@@ -6,7 +6,7 @@
 import type { ObjectStoreErrorCode } from '../../object-store.ts'
 import { errnoOf } from '../file-errors.ts'
 
-/** A store's own text is cut to this length. */
+/** The length to which a store's own error text is truncated. */
 const DETAIL_LENGTH_MAX = 200
 const CHECK_ENDPOINT = 'Check that the endpoint is that of an S3 API'
 const BAD_CREDENTIALS = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'InvalidToken', 'InvalidSecurity']
@@ -21,7 +21,7 @@ const TRANSIENT = [
   'XAmzContentChecksumMismatch',
 ]
 const TRANSIENT_STATUSES = [408, 409, 429, 500, 502, 503, 504]
-/** A reused connection may have been closed by the store. */
+/** The error codes of a dropped connection. They are retried, because the store may have closed a reused connection. */
 const CUT = ['ECONNRESET', 'EPIPE', 'ERR_STREAM_PREMATURE_CLOSE']
 
 export class S3Failure extends Error {
@@ -39,9 +39,9 @@ export class S3Failure extends Error {
 
 export interface S3Target {
   readonly bucket: string
-  /** For messages. */
+  /** The endpoint, as error messages show it. */
   readonly endpoint: string
-  /** Removed from messages. */
+  /** Credentials that must be removed from error messages. */
   readonly secrets: readonly (string | undefined)[]
 }
 
@@ -86,7 +86,7 @@ export function explainRefusal(refusal: S3Refusal, target: S3Target): S3Failure 
     return new S3Failure('STORE_NOT_FOUND', `${reason}. Create it or correct the URL`)
   }
   if (name === 'RequestTimeTooSkewed') {
-    // The SDK signs the next attempt with the store's time.
+    // Retry, because the SDK signs the next attempt with the store's time.
     const reason = "this machine's clock differs too much from the store's. Synchronize the clocks"
     return new S3Failure('STORE_UNAVAILABLE', reason, true)
   }
@@ -103,7 +103,7 @@ export function explainRefusal(refusal: S3Refusal, target: S3Target): S3Failure 
   const detail = clean(`${name}: ${message}`, target)
   if (status === 401 || status === 403 || name === 'AccessDenied') {
     const remedy = 'The credentials need s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket'
-    // MinIO can also deny a write that races with the removal of the last other object under its prefix.
+    // Retry AccessDenied: MinIO can also return it for a write that races with the removal of the last other object under its prefix.
     return new S3Failure('STORE_DENIED', `access is denied (${detail}). ${remedy}`, name === 'AccessDenied')
   }
   const reason = `${target.endpoint} answered ${status} (${detail})`
@@ -116,7 +116,7 @@ export function invalidResponse(detail: string): S3Failure {
   return new S3Failure('STORE_UNAVAILABLE', `the response is invalid (${detail}). ${CHECK_ENDPOINT}`, true)
 }
 
-/** Names only the kind of error: its message may quote the output of a credential process. */
+/** Describes a failure to obtain credentials. It names only the kind of error, whose message may quote the output of a credential process. */
 export function credentialsFailure(error: unknown): S3Failure {
   const errno = errnoOf(error)
   if (errno !== '' || Number(textAt(error, '$metadata', 'httpStatusCode')) >= 500) {

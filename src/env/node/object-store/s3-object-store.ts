@@ -9,16 +9,16 @@ import type { S3Target } from './s3-errors.ts'
 import type { S3Attempt, S3Checksum, S3Requests } from './s3-requests.ts'
 import type { StoreCall, StoreCalls, StorePorts } from './store-calls.ts'
 
-/** Enough for throttling and closed idle connections. Callers retry longer failures, and report them. */
+/** The attempts per request, which is enough for throttling and closed idle connections. Callers retry and report longer failures. */
 const ATTEMPTS_MAX = 4
 const BACKOFF = { initialMs: 50, maxMs: 1000 }
-/** The limit of DeleteObjects. */
+/** The most keys that one DeleteObjects request accepts. */
 const REMOVED_KEYS_MAX = 1000
 /** Concurrent requests to a store without DeleteObjects. */
 const SINGLE_REMOVALS_MAX = 8
-/** From this size on the time for MD5 matters, so CRC-32C is used if the store verifies it. */
+/** Uploads from this size on use CRC-32C if the store verifies it, because computing MD5 takes noticeable time. */
 const CRC_BYTES_MIN = 2 ** 20
-/** Not a valid key, so it is no object of the port. */
+/** The name of the object that probes checksum support. It is not a valid key, so it never appears as an object. */
 const PROBE_NAME = '~checksum'
 const PROBE_RETRY_MS = 3_600_000
 
@@ -107,7 +107,10 @@ export class S3ObjectStore implements ObjectStore {
     this.#requests?.session.close()
   }
 
-  /** Concurrent uploads share one probe. Without a clear result they use MD5, which every store accepts, until the next probe. */
+  /**
+   * Finds out whether the store verifies CRC-32C. Concurrent uploads share one probe. Without a clear result they use MD5, which
+   * every store accepts, until the next probe.
+   */
   #probeCrc(requests: S3Requests, attempt: S3Attempt): Promise<boolean> {
     const { clock } = this.#ports
     if (clock.monotonicMs() < this.#nextProbeMs) return this.#verifiesCrc
@@ -160,7 +163,7 @@ export class S3ObjectStore implements ObjectStore {
       const target = this.#target(requests)
       return await send(requests, { client, target, abortSignal: controller.signal, progress: call.progress })
     } catch (error) {
-      // A store may refuse an upload before it has read the body, which would then occupy the connection.
+      // Abort the request: a store may reject an upload before it has read the body, which would then occupy the connection.
       abort()
       throw error
     } finally {
@@ -172,7 +175,7 @@ export class S3ObjectStore implements ObjectStore {
     return { bucket: this.#location.bucket, endpoint: this.#endpoint, secrets: session.secrets }
   }
 
-  /** Loading the SDK takes a quarter of a second, which no process without a bucket should pay. */
+  /** Loads the SDK on first use. That takes a quarter of a second, which a process without a bucket should not pay. */
   async #load(action: string): Promise<S3Requests> {
     const { S3Requests } = await import('./s3-requests.ts').catch((error: unknown) => {
       const reason =

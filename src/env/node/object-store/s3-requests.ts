@@ -51,9 +51,9 @@ export interface S3Upload {
 }
 
 export interface S3Page {
-  /** Names are whole keys, in no order. */
+  /** The listed objects, named by their whole keys, in no particular order. */
   readonly objects: readonly ListedObject[]
-  /** Absent on the last page. */
+  /** The continuation token. Absent on the last page. */
   readonly token: string | undefined
 }
 
@@ -103,12 +103,15 @@ export class S3Requests {
       )
     if (!(await isAccepted(0))) return false
     const isVerified = !(await isAccepted(1))
-    // Listings omit the object, so it does no harm if it stays.
+    // Ignore a failed removal: listings omit the probe object, so it does no harm.
     await this.removeOne(attempt, key).catch(() => undefined)
     return isVerified
   }
 
-  /** The SDK neither copies nor hashes a stream. The signature covers the checksum, and through it the payload. */
+  /**
+   * Uploads an object as a stream, which the SDK neither copies nor hashes. The signature covers the checksum, and through it the
+   * payload.
+   */
   async put(attempt: S3Attempt, key: string, { chunks, checksum, ifAbsent }: S3Upload): Promise<void> {
     const { client, target, abortSignal, progress } = attempt
     const { serverSideEncryption, kmsKeyId } = this.#options
@@ -209,10 +212,10 @@ export class S3Requests {
   }
 }
 
-/** Copies each piece as it arrives. Node fails a body that ends before its announced length. */
+/** Reads a response body, copying each piece as it arrives. Node fails a body that ends before its announced length. */
 async function readBody(body: Readable, expectedBytes: number, progress: () => void): Promise<Uint8Array> {
   const bytes = allocate(expectedBytes)
-  /** Only without a Content-Length. */
+  /** Collects the body when there is no Content-Length. */
   const pieces: Uint8Array[] = []
   let size = 0
   body.on('data', (piece: Uint8Array) => {

@@ -5,9 +5,9 @@ import { S3Client } from '@aws-sdk/client-s3'
 import type { ObjectStoreOptions } from '../../object-store.ts'
 import { credentialsFailure, S3Failure } from './s3-errors.ts'
 
-/** Further requests wait for a connection, within their deadline. */
+/** The most connections to the store. Further requests wait for one, within their deadline. */
 const CONNECTIONS_MAX = 64
-/** Most stores other than AWS accept it, and AWS answers it with the bucket's region. */
+/** The default region. Most stores other than AWS accept it, and AWS responds with the bucket's actual region. */
 const REGION_DEFAULT = 'us-east-1'
 const VERSION_WARNING_SWITCH = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'
 
@@ -30,7 +30,8 @@ export class S3Session {
   /** @returns A client that has its credentials. */
   async client(signal: AbortSignal): Promise<S3Client> {
     const pending = (this.#client ??= this.#connect())
-    // A client shares one lookup among all its requests, so one that hangs would block it forever. It also caches failures.
+    // Discard the client after an abort or a failure: it shares one credentials lookup among all requests and caches failures, so
+    // a hung lookup would block it forever.
     const discard = (): void => {
       if (this.#client === pending) this.#client = null
     }
@@ -67,7 +68,8 @@ export class S3Session {
       const reason = 'only one of the access key ID and the secret key is set. Set both or neither'
       throw new S3Failure('STORE_DENIED', reason)
     }
-    // The warning is about later releases of the SDK than the pinned one. The SDK reads the switch once.
+    // Suppress the SDK's warning about Node versions, which concerns later releases than the pinned one. The SDK reads this
+    // variable only once.
     const switchBefore = process.env[VERSION_WARNING_SWITCH]
     process.env[VERSION_WARNING_SWITCH] = 'true'
     try {
@@ -76,10 +78,10 @@ export class S3Session {
         ...(endpoint === undefined ? {} : { endpoint }),
         ...(accessKeyId && secretAccessKey ? { credentials: { accessKeyId, secretAccessKey } } : {}),
         forcePathStyle: usesPathStyle ?? endpoint !== undefined,
-        // The default checksums are trailers, which several stores reject. A header replaces them.
+        // Turn off the SDK's checksums, which are trailers that several stores reject. We send a checksum header instead.
         requestChecksumCalculation: 'WHEN_REQUIRED',
         responseChecksumValidation: 'WHEN_REQUIRED',
-        // The SDK can retry neither a streamed request nor a truncated response body.
+        // Turn off the SDK's retries, which cover neither a streamed request nor a truncated response body.
         maxAttempts: 1,
         expectContinueHeader: false,
         // The mode `auto` would query the instance metadata service.
@@ -89,7 +91,7 @@ export class S3Session {
         requestHandler: {
           httpAgent: this.#httpAgent,
           httpsAgent: this.#httpsAgent,
-          // For the SDK's own requests for credentials, which no call can abort.
+          // A timeout for the SDK's own requests for credentials, which no call can abort.
           socketTimeout: Math.min(2 * this.#timeoutMs, 2 ** 31 - 1),
         },
       })

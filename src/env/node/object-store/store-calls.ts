@@ -13,7 +13,7 @@ export interface StoreCall {
   readonly signal: AbortSignal
   /** Restarts the deadline. */
   readonly progress: () => void
-  /** Ends the message of a timeout: what did not answer, and what to check. */
+  /** The end of the timeout error message: which component did not respond, and what to check. */
   waitingFor: string
 }
 

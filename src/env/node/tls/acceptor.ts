@@ -65,7 +65,7 @@ export class TlsAcceptor {
     this.#server.emit('connection', raw)
   }
 
-  /** A server does not pass `allowPartialTrustChain` on to its context. */
+  /** Sets `allowPartialTrustChain` on the server's TLS context directly, because Node's server does not pass that option on. */
   #allowPartialChains(): void {
     const server: Server & { _sharedCreds?: { context: { setAllowPartialTrustChain?: () => void } } } =
       this.#server
@@ -92,7 +92,10 @@ export class TlsAcceptor {
     socket.destroy()
   }
 
-  /** `_parent` also works after a reset, when the socket no longer knows its endpoints. */
+  /**
+   * The TCP socket below a TLS socket. `_parent` is tried first, because it also works after a reset, when the socket no longer
+   * knows its endpoints.
+   */
   #rawSocketOf(socket: TLSSocket & { _parent?: Socket | null }): Socket {
     return socket._parent ?? this.#accepted.get(endpointsOf(socket)) ?? socket
   }

@@ -15,7 +15,7 @@ export function contextOptions(tls: TlsOptions): SecureContextOptions {
   const { ca, cert, key, pfx, passphrase, ciphers, versions = ['TLSv1.2', 'TLSv1.3'] } = tls
   return {
     ca: ca === undefined ? undefined : [ca].flat().map(toPem),
-    // As in Java, every certificate of a truststore is an anchor: also an issuing CA, or the other end's own.
+    // As in Java, every certificate in a truststore is a trust anchor, including an intermediate CA or the peer's own certificate.
     allowPartialTrustChain: ca !== undefined,
     cert: cert === undefined ? undefined : toPem(cert),
     key: key === undefined ? undefined : toPem(key),
@@ -24,7 +24,8 @@ export function contextOptions(tls: TlsOptions): SecureContextOptions {
     ciphers,
     minVersion: versions.includes('TLSv1.2') ? 'TLSv1.2' : 'TLSv1.3',
     maxVersion: versions.includes('TLSv1.3') ? 'TLSv1.3' : 'TLSv1.2',
-    // A resumed session would skip the expiry check, and renegotiation could change the principal.
+    // Disable session tickets and renegotiation: a resumed session would skip the expiry check, and renegotiation could change
+    // the principal.
     secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   }
 }
@@ -49,7 +50,10 @@ export function clientOptions(tls: TlsOptions, host: string): ConnectionOptions 
   }
 }
 
-/** Node would end the process if the check threw. Any result that Node counts as a refusal, such as a promise, stays one. */
+/**
+ * Wraps a user's identity check so that an exception rejects the server instead of ending the process. Any result that Node
+ * treats as a rejection, such as a promise, remains one.
+ */
 function guarded(check: ServerIdentityCheck): ServerIdentityCheck {
   return (hostname, certificate) => {
     let cause: unknown
@@ -59,7 +63,7 @@ function guarded(check: ServerIdentityCheck): ServerIdentityCheck {
     } catch (thrown) {
       cause = thrown
     }
-    if (cause instanceof Promise) cause.catch(() => undefined) // The server is refused either way.
+    if (cause instanceof Promise) cause.catch(() => undefined) // The server is rejected however the promise settles.
     const message = types.isNativeError(cause)
       ? cause.message
       : 'it must return undefined or an error, synchronously'
@@ -73,7 +77,7 @@ export function checkValidity({ validFrom, validTo }: X509Certificate): void {
   if (Date.parse(validFrom) > Date.now()) throw new Error(`the certificate is not valid before ${validFrom}`)
 }
 
-/** Restores pasted PEM. Content without a block, or with an incomplete one, stays as it is, for OpenSSL to judge. */
+/** Repairs PEM text that was mangled by pasting. Content without a PEM block, or with an incomplete one, is passed to OpenSSL unchanged. */
 function toPem(content: string | Uint8Array): Buffer {
   try {
     const text = typeof content === 'string' ? content : decodeText(content)

@@ -27,7 +27,7 @@ const LEGACY_ALGORITHMS = {
   'PBE-SHA1-RC2-128': '2a864886f70d010c0105',
   'PBE-SHA1-RC2-40': '2a864886f70d010c0106',
 }
-/** The identifier is within this many bytes from the start of a key. */
+/** A key's encryption algorithm identifier lies within this many bytes of its start. */
 const ALGORITHM_END = 24
 
 interface Identity {
@@ -59,11 +59,11 @@ export async function loadKeystores(
     certificatesOf(await pemBlocks(store, trustBytes!)).map(String),
   )
   const credentials = { ca, cert: identity?.cert, key: identity?.key }
-  createSecureContext(contextOptions(credentials)) // OpenSSL has rules of its own, such as a minimum key size.
+  createSecureContext(contextOptions(credentials)) // Validates against OpenSSL's own rules, such as a minimum key size.
   return { credentials, expiresAtMs: identity?.expiresAtMs ?? null, digest }
 }
 
-/** Names the store in any error. */
+/** Runs `use` on a store, and adds the store's name to any error. */
 async function withStore<T>(
   kind: string,
   store: Keystore | null,
@@ -126,7 +126,7 @@ function readKey(key: string, passphrase: string): KeyObject {
     const algorithm = findLegacyEncryption(key)
     if (algorithm !== null)
       throw new Error(`the private key is encrypted with ${algorithm}, ${LEGACY_KEY_HINT}`, { cause: error })
-    // OpenSSL's error for a wrong password depends on the bytes that it decrypts to.
+    // Report any failure on an encrypted key as a wrong password, because OpenSSL's error varies with the garbage that it decrypts.
     throw key.includes('ENCRYPTED')
       ? new Error('ssl.key.password is wrong or missing', { cause: error })
       : error
@@ -147,7 +147,7 @@ function identityOf(blocks: readonly string[], passphrase: string): Identity {
   let next = certificates.find((each) => each.checkPrivateKey(key))
   if (next === undefined) throw new Error('the private key does not match the certificate')
   checkValidity(next)
-  // A keystore lists certificates in any order, and may hold unrelated ones.
+  // Build the chain by following issuers: a keystore lists certificates in any order, and may hold unrelated ones.
   const chain: X509Certificate[] = []
   while (next !== undefined && !chain.includes(next)) {
     const subject: X509Certificate = next

@@ -5,7 +5,7 @@ import { isIP } from 'node:net'
 import * as x509 from '@peculiar/x509'
 import type { CertificateOptions, KeyAndCertificate } from '../../tls.ts'
 
-/** Passes views: Node 20 rejects an `ArrayBuffer` of another realm, such as jsdom's. */
+/** A Web Crypto provider that wraps buffers in views, because Node 20 rejects an `ArrayBuffer` of another realm, such as jsdom's. */
 const PROVIDER = {
   getRandomValues: webcrypto.getRandomValues.bind(webcrypto),
   subtle: {
@@ -75,7 +75,7 @@ export async function issueCertificate(
   return toPem(certificate, keys.privateKey)
 }
 
-/** Starts a day early, to allow for clock skew. */
+/** A certificate's validity period. It starts a day early, to allow for clock skew. */
 function validity(days: number): { notBefore: Date; notAfter: Date } {
   return {
     notBefore: new Date(Date.now() + (Math.min(days, 0) - 1) * DAY_MS),

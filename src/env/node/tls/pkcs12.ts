@@ -17,7 +17,7 @@ export function pkcs12ToPem(bytes: Buffer, password: string): string[] {
   return store.safeContents.flatMap(({ safeBags }) => safeBags.map(toPem))
 }
 
-/** The library decodes only RSA keys and certificates, and leaves others as ASN.1. */
+/** Converts one entry of the store to PEM. The library decodes only RSA keys and certificates, and leaves others as ASN.1. */
 function toPem({ type, cert, key, asn1 }: forge.pkcs12.Bag): string {
   if (cert instanceof Object) return forge.pki.certificateToPem(cert)
   if (key instanceof Object) return forge.pki.privateKeyToPem(key)
