@@ -136,7 +136,7 @@ export class RequestDispatcher {
       if (decoded instanceof RequestLimitError) {
         this.#counters.violationCount++
         const failure = requestTooLarge(name, decoded.limit)
-        this.#respond(pending, reject(services, name, request.body, context, failure))
+        this.#respond(pending, reject(services, api, request.body, context, failure))
         return
       }
       const { channel, frame } = exchange

@@ -22,15 +22,20 @@ export interface ApiTraits<K extends ClientApiName, S = BrokerServices> {
   readonly audit: Audit<K>
   /** Default: `request-time`. */
   readonly quota?: ApiQuota
-  /** The request's frame counts against `queued.max.request.bytes`, and therefore not against its user's share of memory. */
-  readonly isFrameInWriteBudget?: true
+  /** The request's frame is not charged to its user's share of memory. `queued.max.request.bytes` alone bounds such frames. */
+  readonly isFrameExemptFromShare?: true
   /**
    * The request's buffer is released when the response is sent, so that the pool can reuse the buffer. The handler must keep no view of
    * the frame after that, unless it holds the buffer itself, as the log does for the batches that it has taken.
    */
   readonly releasesFrame?: true
-  /** Whether a request is served although its connection has closed. Absent or null: the request is dropped. */
+  /** Whether a request that waits behind another request is served after its connection has closed. Absent or null: it is not. */
   readonly afterClose?: (request: RequestOf<K>) => AfterClose | null
+  /** The fields that a response needs even if a limit has rejected the request. */
+  readonly rejectionFields?: (
+    services: BrokerServices,
+    context: RequestContext,
+  ) => Partial<ResponseInputOf<K>>
 }
 
 /** Why a request may be served after its connection has closed (`dispatch/outlives-connection.ts`). */

@@ -44,7 +44,7 @@ type Limits = ApiLimits<ClientApiName>
  */
 export interface ServedApi extends Omit<
   Declaration,
-  'limits' | 'isFrameInWriteBudget' | 'releasesFrame' | 'afterClose'
+  'limits' | 'isFrameExemptFromShare' | 'releasesFrame' | 'afterClose' | 'rejectionFields'
 > {
   readonly name: ClientApiName
   readonly requestShape: Shape
@@ -52,9 +52,10 @@ export interface ServedApi extends Omit<
   readonly itemBytes: Limits['itemBytes']
   readonly workBytes: Limits['workBytes']
   readonly retains: Limits['retains']
-  readonly isFrameInWriteBudget: boolean
+  readonly isFrameExemptFromShare: boolean
   readonly releasesFrame: boolean
   readonly afterClose: Declaration['afterClose']
+  readonly rejectionFields: Declaration['rejectionFields']
 }
 
 /**
@@ -90,9 +91,10 @@ export class ApiTable {
         itemBytes,
         workBytes,
         retains,
-        isFrameInWriteBudget: declaration.isFrameInWriteBudget ?? false,
+        isFrameExemptFromShare: declaration.isFrameExemptFromShare ?? false,
         releasesFrame: declaration.releasesFrame ?? false,
         afterClose: declaration.afterClose,
+        rejectionFields: declaration.rejectionFields,
       })
       this.#overlapByKey.set(apis[name].key, OVERLAP_KINDS[pipelining])
       if (isReadOnly) this.#readOnlyKeys.add(apis[name].key)

@@ -5,7 +5,6 @@ import { errorResponse } from '../../protocol/error-response.ts'
 import type { RequestFailure } from '../../protocol/error-response.ts'
 import { encodeBoundedResponse } from '../../protocol/frame.ts'
 import type { RequestHeader } from '../../protocol/frame.ts'
-import { clusterFields } from './topics/metadata.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { ServedApi } from './api-table.ts'
 
@@ -33,17 +32,15 @@ function responseTooLarge({ name, isReadOnly }: ServedApi, sizeMax: number): Req
  */
 export function reject(
   services: BrokerServices,
-  api: ClientApiName,
+  api: ServedApi,
   request: RequestOf<ClientApiName> | null,
   context: RequestContext,
   failure: RequestFailure,
 ): ResponseInputOf<ClientApiName> | null {
-  services.limits.report(api, context, failure.message)
-  const response = errorResponse(api, context.apiVersion, request, failure)
+  services.limits.report(api.name, context, failure.message)
+  const response = errorResponse(api.name, context.apiVersion, request, failure)
   if (response === null) context.connection.close(failure.message)
-  if (response === null || api !== 'Metadata') return response
-  // Include the brokers even in an error response, because clients replace their broker list with that of any Metadata response.
-  return { ...(response as ResponseInputOf<'Metadata'>), ...clusterFields(services, context) }
+  return response && ({ ...response, ...api.rejectionFields?.(services, context) } as typeof response)
 }
 
 /**
@@ -67,7 +64,7 @@ export function encodeOrReject(
   const frame = encodeWithin(name, header, response, sizeMax)
   if (frame !== null) return frame
   const failure = responseTooLarge(api, sizeMax)
-  const rejection = reject(services, name, body, context, failure)
+  const rejection = reject(services, api, body, context, failure)
   const errorFrame = rejection && encodeWithin(name, header, rejection, sizeMax)
   if (errorFrame === null) context.connection.close(failure.message)
   return errorFrame

@@ -15,11 +15,11 @@ const ITEM_BYTES = 512
 const REQUEST_BYTES = 1024
 /** The memory for each byte of a request's frame: the byte itself, its text as UTF-16, and a copy. */
 const BYTES_PER_FRAME_BYTE = 4
-/** A request of at most this size is served even beyond its user's share, one at a time, so that heartbeats and commits continue. */
+/** A request of at most this size is served even beyond its user's share, so that heartbeats and commits continue. */
 const LIGHT_REQUEST_BYTES = 16 * 1024
 /** How long a connection is muted if its user is close to a limit, or if the client would retry a rejected request at once. */
 const BACKOFF_MS = 20
-/** A fetch may wait for records only while its user is below this fraction of its share. The rest is for other requests. */
+/** A fetch above `LIGHT_REQUEST_BYTES` may wait for records only while its user is below this fraction of its share. */
 const WAITING_FRACTION = 0.9
 /** A fetch that does not wait holds its memory only while it reads, so it may exceed the share up to this factor. */
 const POLL_FACTOR = 1.25
@@ -29,7 +29,7 @@ const POLL_PAUSE_MS_MAX = 500
 /** Estimates the memory that a request takes while it is in progress, in bytes. */
 export function estimateMemory({ services, api, body, context }: ClientCall): number {
   const { requestShape, workBytes, itemBytes = ITEM_BYTES } = api
-  const frameBytes = api.isFrameInWriteBudget ? 0 : context.requestBytes * BYTES_PER_FRAME_BYTE
+  const frameBytes = api.isFrameExemptFromShare ? 0 : context.requestBytes * BYTES_PER_FRAME_BYTE
   return (
     REQUEST_BYTES +
     frameBytes +

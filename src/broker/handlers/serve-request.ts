@@ -5,7 +5,7 @@
  *   1. Check the request against its user's share of memory.
  *   2. Wait while the user has too many unread responses.
  *   3. Forward the request if another broker must handle it. That broker starts again at step 1.
- *   4. Charge the client's quotas.
+ *   4. Start metering for the client's quotas, which are charged when the later steps return.
  *   5. Authorize the request.
  *   6. Check the limits on the state that the request leaves behind.
  *   7. Call the handler.
@@ -13,7 +13,7 @@
  *
  * The steps know no API by name: the differences between APIs are in their declarations (`api-declaration.ts`).
  *
- * Invariant: a pipelined request reaches step 3 in the turn in which it starts, and steps 4 to 7 run in one turn. The requests of a
+ * Invariant: nothing is awaited before step 3 of a pipelined request, or between steps 4 and 7 of any request. The requests of a
  * connection therefore keep their order. Data plane.
  */
 import { sleep } from '../../base/wait.ts'
@@ -44,7 +44,11 @@ export interface Forwarder<Call, Response> {
 
 type Result<Response> = Response | LocalResponse | Promise<Response | LocalResponse>
 
-/** Steps 1 and 2, which apply only to a user whose memory is limited. @param forwarder - Null if the request must not be forwarded. */
+/**
+ * Serves a request, beginning with steps 1 and 2, which apply only to a user whose memory is limited.
+ *
+ * @param forwarder - Null if the request must not be forwarded.
+ */
 export function serveRequest<Call extends ClientCall, Response = never>(
   call: Call,
   forwarder: Forwarder<Call, Response> | null,
@@ -56,7 +60,7 @@ export function serveRequest<Call extends ClientCall, Response = never>(
 
   const bytes = estimateMemory(call)
   const failure = admitToMemory(call, user, bytes)
-  if (failure !== null) return reject(services, api.name, body, context, failure)
+  if (failure !== null) return reject(services, api, body, context, failure)
 
   const result = mustWaitForReader(call, user)
     ? routeAfterReader(call, forwarder, user)
@@ -88,7 +92,7 @@ async function routeAfterReader<Call extends ClientCall, Response>(
     if (!mustWaitForReader(call, user)) return route(call, forwarder)
   } while (clock.monotonicMs() < deadlineMs)
   const limit = "the user's unread responses exceed its share of memory.in.flight.max.bytes"
-  return reject(services, api.name, body, context, busy(api, limit))
+  return reject(services, api, body, context, busy(api, limit))
 }
 
 /** Step 3. A client over TCP finds the right broker itself, so only the requests of WebSocket clients are forwarded. */

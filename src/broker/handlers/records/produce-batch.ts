@@ -220,7 +220,12 @@ function storedBytesOf({ batch }: RecordsJob, { recompressed }: ValidRecords): n
   return recompressed === null ? batch.length : BATCH_HEADER_BYTES + recompressed.block.length
 }
 
-/** A conflict may only be reported once the state that it relies on is confirmed. @returns Null for any other failure. */
+/**
+ * A conflict with an append condition, such as a wrong expected offset, may only be reported once the records that cause it are
+ * committed and this broker is known to lead.
+ *
+ * @returns The wait for that confirmation. Null if the failure is not a conflict.
+ */
 function confirmFailure(
   { services, pending }: ProduceCall,
   partition: Partition,

@@ -1,4 +1,4 @@
-/** Builds the responses to Produce requests. Every check of a request or of a batch reports its failure as a `ProduceError`. */
+/** Builds the responses to Produce requests. Each check of the handler reports its failure as a `ProduceError`. */
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/apis.ts'
 import { errorByCode, errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import type { InvalidRecord } from '../../../records/produce-rejection.ts'

@@ -45,7 +45,7 @@ export const produceApi: ApiDeclaration<'Produce'> = {
   handle: handleProduce,
   quota: 'produced-bytes',
   pipelining: 'record-writes',
-  isFrameInWriteBudget: true,
+  isFrameExemptFromShare: true,
   releasesFrame: true,
   afterClose: ({ acks }) => (acks === 0 ? { kind: 'unawaited' } : null),
   // The response can have up to `RECORD_ERRORS_MAX` record errors, whatever the size of the request.

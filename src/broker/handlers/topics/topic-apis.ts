@@ -2,7 +2,7 @@
 import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { handleCreatePartitions, handleCreateTopics, handleDeleteTopics } from './topic-mutations.ts'
 import { handleDescribeTopicPartitions } from './describe-topic-partitions.ts'
-import { handleMetadata } from './metadata.ts'
+import { clusterFields, handleMetadata } from './metadata.ts'
 import { topicRules } from './topic-rules.ts'
 import { BY_REQUEST, BY_STATE, CONFIG_LIST_BYTES } from '../api-limits.ts'
 import { createdTopics, topicChange } from '../change-audit.ts'
@@ -13,6 +13,8 @@ export const topicApis = {
     retryError: 'LEADER_NOT_AVAILABLE',
     isReadOnly: true,
     audit: 'audited by its handler',
+    // Clients replace their list of brokers with that of any Metadata response.
+    rejectionFields: clusterFields,
   }),
   DescribeTopicPartitions: anyBroker(topicRules.DescribeTopicPartitions, handleDescribeTopicPartitions, {
     limits: BY_STATE,
