@@ -2,7 +2,7 @@
  * Millrace for browsers: the client over WebSocket, bound to what a page or a worker has. Bundled without
  * dependencies (scripts/vite.browser.config.ts); it runs under a Content-Security-Policy without `unsafe-eval`.
  */
-// Closing by `await using` is in no library that a page's project has by default: its types would not compile without.
+// Includes the types for `await using`. A browser project's default `lib` lacks them, and the client's declarations need them.
 /// <reference lib="esnext.disposable" preserve="true" />
 import { Client as PortableClient } from './client/client.ts'
 import type { ClientArguments, ClientOptions } from './client/client-options.ts'

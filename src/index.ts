@@ -1,8 +1,8 @@
 /**
  * Millrace on Node: the client, and brokers in this process.
  *
- * `millrace/testing` starts brokers for tests, `millrace/browser` is the client in a browser, `millrace/client` the client
- * for an environment of one's own, `millrace/protocol` the messages.
+ * `millrace/testing` starts brokers for tests, `millrace/browser` is the client for browsers, `millrace/client` is the client for
+ * a custom environment, and `millrace/protocol` has the protocol messages.
  */
 export { Client } from './node/client.ts'
 export type { NodeClientOptions } from './node/client.ts'

@@ -8,19 +8,22 @@
 import type { Cancel } from '../env/index.ts'
 import type { Cluster } from './cluster/cluster.ts'
 
-/** Time until the first check, in ms. A route that creates a producer for each request holds those of this period. */
+/**
+ * The time until the first idleness check, in ms. An application that creates a producer per request keeps each in memory at
+ * least this long.
+ */
 const FIRST_CHECK_MS = 100
 /** The time between checks doubles up to this, in ms. */
 const CHECK_INTERVAL_MS_MAX = 1_000
 
 interface ActivityHooks {
   isBusy(): boolean
-  /** Releases everything through which the client or the environment reaches the owner. */
+  /** Removes the timers and watchers that keep the producer or consumer from being garbage-collected. */
   suspend(): void
   resume(): void
 }
 
-/** Starts suspended. */
+/** Tracks whether one producer or consumer has work. It starts suspended. */
 export class Activity {
   readonly #cluster: Cluster
   readonly #owner: object
@@ -47,7 +50,7 @@ export class Activity {
     this.#hooks.resume()
   }
 
-  /** Moves the next check. After `Infinity` there is none. */
+  /** Reschedules the next idleness check. `Infinity` cancels it. */
   checkAfter(delayMs: number): void {
     if (this.#state !== 'active') return
     this.#cancelCheck()

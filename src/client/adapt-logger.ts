@@ -3,7 +3,7 @@ import type { LogFields, Logger } from '../env/index.ts'
 
 type PinoLogger = Record<keyof Logger, (fields: object, message: string) => void>
 
-/** Returns any other logger as it is. */
+/** Wraps a pino logger. Any other logger is returned unchanged. */
 export function adaptLogger(logger: Logger): Logger {
   if (!isPino(logger)) return logger
   const pino: PinoLogger = logger
@@ -16,7 +16,7 @@ export function adaptLogger(logger: Logger): Logger {
   return { debug: method('debug'), info: method('info'), warn: method('warn'), error: method('error') }
 }
 
-/** winston and loglevel have `levels` too, but as a flat table. */
+/** Recognizes pino by `levels.values`. winston and loglevel have `levels` too, but as a flat table. */
 function isPino(logger: Logger): logger is Logger & PinoLogger {
   const { levels } = logger as { readonly levels?: { readonly values?: unknown } | null }
   return typeof levels?.values === 'object'

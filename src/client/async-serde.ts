@@ -11,7 +11,7 @@ const DEFERRED = Symbol.for('millrace.deferredValue')
 export const ASYNC_SCHEMA_CAUSE =
   "its schema is asynchronous, and this call cannot wait for it. Use a synchronous schema for client.keys() and a table's keys"
 
-/** The twin of a serializer, which producers call in its place. */
+/** The asynchronous form of a serializer (its "twin"), which producers call instead of the synchronous form. */
 export type AsyncSerializer<T> = (value: T) => Payload | Promise<Payload>
 
 /** Returns the synchronous form of `twin`, which throws if it would have to wait. */
@@ -19,7 +19,7 @@ export function withAsyncTwin<T>(twin: AsyncSerializer<T>): Serializer<T> {
   const serialize = (value: T): Payload => {
     const result = twin(value)
     if (!isPending(result)) return result
-    result.catch(() => undefined) // The error below takes its place.
+    result.catch(() => undefined) // Ignore a rejection: the error below is reported instead.
     throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot serialize the value: ${ASYNC_SCHEMA_CAUSE}`)
   }
   return Object.assign(serialize, { [TWIN]: twin })
@@ -33,7 +33,7 @@ export function isPending(result: Payload | Promise<Payload>): result is Promise
   return typeof result === 'object' && result !== null && 'then' in result
 }
 
-/** Marks a deserializer's promise: the application gets its value. Any other promise is delivered as it is. */
+/** Marks a deserializer's promise, so that the application receives the resolved value. An unmarked promise is delivered as a promise. */
 export function deferred<T>(promise: Promise<T>): T {
   return Object.assign(promise, { [DEFERRED]: true }) as T
 }

@@ -12,8 +12,8 @@ export function checkObject(what: string, value: unknown): void {
 
 /**
  * @param what - Such as `the options of a client`.
- * @param known - All names that there are.
- * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for a name that is none, too.
+ * @param known - The valid option names.
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT` if `options` is not an object or has an unknown name.
  */
 export function checkOptions(what: string, options: unknown, known: Readonly<Record<string, true>>): void {
   checkObject(what, options)
@@ -44,9 +44,9 @@ export function flag(name: string, value: boolean): boolean {
 }
 
 /**
- * One of the functions of an option that is an object of functions; undefined without the option.
+ * Returns the function `name` of an option, such as `serialize` of `value`. Undefined if the option is absent.
  *
- * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, such as for `json` in the place of `json()`.
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for example if `json` is passed instead of `json()`.
  */
 export function functionOf<N extends string, F>(
   option: string,
@@ -60,7 +60,7 @@ export function functionOf<N extends string, F>(
   throw new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
-/** Topics by name. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Validates a list of topic names. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkTopics(topics: unknown): void {
   if (Array.isArray(topics) && topics.every((topic) => typeof topic === 'string' && topic !== '')) return
   const message = `Cannot use topics: ${show(topics)}, expected an array of names, such as ['events']`
@@ -73,7 +73,7 @@ export function checkPartitions(attempted: string, partitions: unknown): void {
 }
 
 /**
- * An array of what is like the example: text, or objects that have its parts. Numbers are whole ones.
+ * Validates an array whose elements are shaped like `example`: strings, or objects with its properties. Numbers must be integers.
  *
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
  */
@@ -86,7 +86,7 @@ export function checkList(
     if (typeof example === 'string') return typeof one === 'string'
     const parts = (one ?? {}) as Partial<Record<string, unknown>>
     return Object.entries(example).every(([name, wanted]) => {
-      const part = parts[name] ?? undefined // `typeof null` is that of an object
+      const part = parts[name] ?? undefined // Null becomes undefined, because `typeof null` is 'object'.
       return typeof wanted === 'number' ? Number.isSafeInteger(part) : typeof part === typeof wanted
     })
   }

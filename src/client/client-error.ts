@@ -226,12 +226,12 @@ const OWN_CONFIGS: ReadonlySet<string> = new Set([
   'errors.deadletterqueue.copy.record.enable',
 ])
 
-/** Recognizes the words in which Kafka rejects one of them. */
+/** Whether the message is Kafka's rejection of one of `OWN_CONFIGS`. */
 function isUnknownOwnConfig(message: string): boolean {
   return OWN_CONFIGS.has(/^Unknown (?:topic|group) config name: (.*)$/.exec(message)?.[1] ?? '')
 }
 
-/** A broker's message may name the same attempt, with double quotes. */
+/** Removes the "Cannot …" prefix from a broker's message if it repeats `attempted`. The broker uses double quotes. */
 function withoutAttempt(detail: string, attempted: string): string {
   const prefix = `${attempted.replaceAll("'", '"')}: `
   return detail.startsWith(prefix) ? detail.slice(prefix.length) : detail
@@ -253,7 +253,7 @@ export function throwIfAborted(signal: AbortSignal | undefined, attempted: strin
   if (signal?.aborted === true) throw abortedError(attempted, signal)
 }
 
-/** The failures that a message names. A call may have hundreds of thousands. */
+/** The maximum number of failures that an error message lists. A call may have hundreds of thousands. */
 const NAMED_FAILURES_MAX = 100
 
 /** Throws one error for all failed items, with the code of the first; returns when there are none. */

@@ -58,12 +58,12 @@ interface Part {
 /** Connects to a cluster on first use, and creates producers, consumers, queues and an admin interface. */
 export class Client {
   readonly #cluster: Cluster
-  /** What the client has made and not closed. `Cluster.activeParts` keeps those alive that have work. */
+  /** The components that the client has created and not closed, held weakly. `Cluster.activeParts` keeps the busy ones alive. */
   readonly #open = new IterableWeakMap<Part, null>()
   #admin: Admin | null = null
   #schemas: SchemaRegistry | null = null
   #keySession: KeySession | null = null
-  /** What is made from now on is closed from the beginning. */
+  /** Whether the client is in the last phase of closing. Components created from then on are closed at once. */
   #isEnding = false
 
   /**
@@ -273,7 +273,7 @@ export class Client {
     else works.deferredClose = closing
   }
 
-  /** Leaves the producers open, because work that does not await `close()` may still send. */
+  /** Closes the readers and flushes the producers. The producers stay open, because work that does not await `close()` may still send. */
   async #flushAll(): Promise<void> {
     await this.#closeAll(isReader)
     const active = [...this.#open].filter(([one]) => this.#cluster.activeParts.has(one))
@@ -291,12 +291,13 @@ export class Client {
     )
     if (drains.length > 0) await Promise.all(drains)
     if (this.#keySession !== null && this.#keySession.works.count > 0) {
-      // The work may still send, and may be in a loop that ends only with its consumer.
+      // Stop the work under locks and close the readers together, but keep the producers open. The work may still send, and may
+      // be in a loop that ends only when its consumer closes.
       await Promise.all([this.#keySession.stop(), ...this.#startClosing(isReader)])
     }
     await this.#closeAll()
-    // Again for what was made meanwhile: it could do nothing without connections but try again. Only once: an application may make
-    // a new consumer whenever one has ended.
+    // Close the components that were created meanwhile, which would otherwise retry forever without connections. Do so only once,
+    // because an application may create a new consumer whenever one ends.
     this.#isEnding = true
     await this.#closeAll()
     if (this.#keySession !== null) await this.#keySession.close()

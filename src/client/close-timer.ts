@@ -7,7 +7,7 @@ import type { Cancel, Clock } from '../env/index.ts'
 
 /** The part of the timeout that the first step leaves to the later ones: a tenth, and at most this many ms. */
 const RESERVE_MS_MAX = 1_000
-/** Later steps that fit into the reserve. */
+/** The number of later steps among which the reserved time is divided. */
 const LATER_STEPS = 8
 
 export class CloseTimer {

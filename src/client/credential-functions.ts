@@ -82,8 +82,8 @@ async function connectWithCurrent(
   try {
     return await network.connect(url, { ...options, tls: { ...options.tls, ...certificate } })
   } catch (error) {
-    // During a rotation, the function can read the new certificate and the old key. Its next result may be usable.
-    // The NetworkError is not the cause, because that would make this a denial, which no loop retries.
+    // Make this error retriable: during a rotation, `getCertificate` can read the new certificate with the old key, and its next
+    // result may be valid. The `NetworkError` is not used as the cause, because `isDenial` would then prevent retries.
     if (!(error instanceof NetworkError && error.message.includes(CERTIFICATE_UNUSABLE))) throw error
     throw new ClientError('CLIENT_CANNOT_CONNECT', error.message, { retriable: true, cause: error.cause })
   }

@@ -6,7 +6,7 @@ import type { Cluster } from './cluster/cluster.ts'
 /** The resource type in DescribeConfigs. */
 const TOPIC = 2
 const POLICY = 'cleanup.policy'
-/** A warning must not hold up the call that it belongs to. */
+/** The timeout of the config lookup, in ms. It is short, so that a warning does not delay the call that triggers it. */
 const LOOKUP_MS = 2000
 
 /** @param policy - The policy that the topic is about to get. Default: the one that it has. */
@@ -23,13 +23,13 @@ export function warnOfDropping({ ports }: Cluster, groupId: string, formerTopic:
   )
 }
 
-/** Empty if the topic is missing, or the caller may not read its configs. */
+/** Returns the topic's `cleanup.policy`; empty if the topic is missing, or the caller may not read its configs. */
 async function readPolicy(cluster: Cluster, topic: string): Promise<string> {
   const body = { resources: [{ resourceType: TOPIC, resourceName: topic, configurationKeys: [POLICY] }] }
   const aborter = new AbortController()
   const cancel = cluster.ports.clock.after(LOOKUP_MS, () => aborter.abort())
   const response = await askAnyBroker(cluster, 'DescribeConfigs', () => body, { signal: aborter.signal })
-    .catch(() => null) // The caller's own requests report an outage.
+    .catch(() => null) // Ignore a failure: the caller's own requests report an outage.
     .finally(cancel)
   return response?.results[0]?.configs.find(({ name }) => name === POLICY)?.value ?? ''
 }

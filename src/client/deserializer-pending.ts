@@ -1,4 +1,4 @@
-/** How a synchronous deserializer waits, as for a schema that it must fetch. */
+/** The error that a synchronous deserializer throws when it must wait, for example for a schema that it has to fetch. */
 
 /** A consumer or queue that catches it calls the deserializer again when `ready` resolves. Other partitions continue meanwhile. */
 export class DeserializerPending extends Error {

@@ -30,9 +30,9 @@ export class Monitor {
   }
   /** Responses received from any broker. */
   responseCount = 0
-  /** By open producer or consumer: adds its current values to a snapshot. */
+  /** For each open producer or consumer, a function that adds its current values to a snapshot. */
   readonly gauges = new Map<object, (stats: ClientStats) => void>()
-  /** The same for suspended consumers, which the application may have dropped. @internal */
+  /** Like `gauges`, for suspended consumers. They are held weakly, because the application may have dropped them. @internal */
   readonly weakGauges = new IterableWeakMap<object, (stats: ClientStats) => void>()
   readonly #listeners: { readonly [E in EventName]: Set<Listener<E>> } = {
     connect: new Set(),

@@ -1,6 +1,6 @@
 /**
- * Finds offsets by time, or the first and last ones, at the leaders of the partitions (ListOffsets), and tries again
- * where a leader has moved.
+ * Looks up offsets by timestamp, or the earliest and latest offsets, at the partition leaders (ListOffsets). Retries when a
+ * leader has moved.
  */
 import type { ResponseOf } from '../protocol/apis.ts'
 import { errorByCode } from '../protocol/errors.ts'
@@ -9,7 +9,7 @@ import { brokerError, ClientError, errorAt } from './client-error.ts'
 import type { Cluster } from './cluster/cluster.ts'
 import { callLeaders } from './cluster/leader-calls.ts'
 
-/** In place of a timestamp. */
+/** The special timestamps that request the latest and the earliest offset. */
 export const LATEST = -1
 export const EARLIEST = -2
 /** The record with the largest timestamp (KIP-734). */
@@ -28,7 +28,7 @@ export interface OffsetAnswer {
   readonly offset: number
   readonly timestamp: number
   readonly leaderEpoch: number
-  /** Null when the rest counts. */
+  /** Null if the lookup succeeded. The offset, timestamp and epoch are valid only then. */
   readonly error: ClientError | null
 }
 
@@ -37,7 +37,10 @@ export interface LookupOptions {
   /** On the monotonic clock. */
   readonly deadlineMs: number
   readonly signal?: AbortSignal | undefined
-  /** The leaders respond once no key that was placed by a smaller partition count can follow the offset. */
+  /**
+   * The topic's partition count. Leaders respond only once no record whose key was placed by a smaller count can follow the
+   * returned offset.
+   */
   readonly partitionCount?: number
 }
 

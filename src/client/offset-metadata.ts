@@ -1,4 +1,4 @@
-/** The note that a group member stores with a commit that has no metadata of the application; see group/partition-baseline.ts. */
+/** The commit metadata that a group member stores when the application gives none. See group/partition-baseline.ts. */
 const PREFIX = 'millrace.partitions='
 const BASELINE = /^millrace\.partitions=(\d{1,9})$/
 
@@ -11,7 +11,7 @@ export function findBaseline(metadata: string | null): number | null {
   return match === null ? null : Number(match[1])
 }
 
-/** Stored metadata as the application committed it. */
+/** Returns the commit metadata as the application gave it: the client's own baseline text becomes ''. */
 export function applicationMetadata<T extends string | null>(metadata: T): T | '' {
   return findBaseline(metadata) === null ? metadata : ''
 }

@@ -11,10 +11,13 @@ import { ClientError } from './client-error.ts'
 import type { ClientConfig, ClientPorts } from './client-options.ts'
 
 const REMINDER_MS = 30_000
-/** A retry waits for its own backoff and then for that of its connection, so a lasting failure repeats within this many. */
+/**
+ * An outage ends after this many maximum backoffs without a failure. A retry waits for its own backoff and then for its
+ * connection's, so a lasting failure recurs within that time.
+ */
 const QUIET_BACKOFFS = 3
 const QUIET_MS_MIN = 1000
-/** Further causes of one outage appear only in the reminders. */
+/** The maximum number of causes per outage that get their own warning. Further causes appear only in the reminders. */
 const CAUSES_MAX = 100
 
 export interface FailureFields {
@@ -42,7 +45,10 @@ export class OutageLog {
   #outage: Outage | null = null
   #isClosed = false
 
-  /** @param isAnyBrokerSilent - A request that hangs fails only at its timeout, so an outage lasts while one does. */
+  /**
+   * @param isAnyBrokerSilent - Whether any broker is unresponsive. An outage does not end meanwhile, because a hanging request
+   * fails only at its timeout.
+   */
   constructor(
     ports: Pick<ClientPorts, 'clock' | 'logger'>,
     { backoff }: Pick<ClientConfig, 'backoff'>,

@@ -45,7 +45,7 @@ export interface QueueSettings {
   readonly deadLetterTopic: string
 }
 
-/** Null restores the default. */
+/** A change of a queue's settings. Null restores a setting's default. */
 export type QueueSettingsChange = {
   readonly [Name in keyof QueueSettings]?: QueueSettings[Name] | null | undefined
 }

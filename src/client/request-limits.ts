@@ -1,6 +1,7 @@
 /**
- * Refuses a request that exceeds a Millrace broker's limit on items or text. The broker stops decoding such a request, and for most
- * APIs can only close the connection, which looks like a failure that a retry would cure. Apache Kafka has no such limits.
+ * Rejects a request that exceeds a Millrace broker's limit on array items or text. The broker stops decoding such a request, and
+ * for most APIs can only close the connection, which the client would mistake for a retriable failure. Apache Kafka has no such
+ * limits.
  */
 import { apis } from '../protocol/apis.ts'
 import type { ApiName, RequestInputOf } from '../protocol/apis.ts'
@@ -9,7 +10,10 @@ import { decodeRequest, encodeRequest, ITEMS_PER_REQUEST_MAX, RequestLimitError 
 import { countItems } from '../protocol/schema/request-cost.ts'
 import { brokerError } from './client-error.ts'
 
-/** A cheap upper bound. It also counts the arrays that the request's version leaves out. */
+/**
+ * A cheap check of whether the request may exceed the item limit. It overestimates, because it also counts arrays that the
+ * request's version omits.
+ */
 export function mayHaveTooManyItems<A extends ApiName>(api: A, body: RequestInputOf<A>): boolean {
   return countItems(apis[api].request.shape, body) > ITEMS_PER_REQUEST_MAX
 }
@@ -22,7 +26,7 @@ export function checkRequestLimits<A extends ApiName>(
 ): void {
   const pieces = encodeRequest(api, version, 0, null, body)
   const size = pieces.reduce((sum, { length }) => sum + length, 0)
-  // An item takes at least one byte, and the limit on text is higher.
+  // A request this small exceeds neither limit: an item takes at least one byte, and the limit on text is higher.
   if (size <= ITEMS_PER_REQUEST_MAX) return
   const frame = new Uint8Array(size)
   let position = 0

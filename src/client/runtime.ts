@@ -16,7 +16,7 @@ interface Runtime {
   diagnostics: Diagnostics | null
   streams: NodeStreams | null
   signalListeners: SignalListeners | null
-  /** The leases of the locks in whose work the current code runs. */
+  /** The leases of the locks whose `work` callback the current code runs in. */
   heldLocks: CallContext<readonly object[]> | null
   /** Identifies the turn of a group's handler in which the current code runs. */
   handlerTurn: CallContext<object> | null

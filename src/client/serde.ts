@@ -80,7 +80,7 @@ export function json<T>(): Serde<T | null>
 export function json<T>(options?: JsonOptions): Serde<T | null>
 export function json(first?: StandardSchema | JsonOptions, second?: JsonOptions): Serde<unknown> {
   const options = isStandardSchema(first) ? second : first
-  // `map` passes an item and its index. Such an item need not be options, so it is not checked.
+  // When `json` is a callback of `map`, it receives an item and its index. The item is then not validated as options.
   const isCallback = typeof second === 'number'
   if (options && isPlain(options) && !isCallback)
     checkOptions('the options of json', options, { getters: true })
@@ -113,7 +113,7 @@ function parse(bytes: Uint8Array): unknown {
   return JSON.parse(decodeUtf8Anew(bytes, 0, bytes.length))
 }
 
-/** `JSON.stringify` gives no text for a function or a symbol, and a record without a value deletes its key. */
+/** Rejects a function or a symbol. `JSON.stringify` returns undefined for them, which would be sent as a tombstone. */
 function refuseAccidentalTombstone(value: unknown): void {
   if (typeof value !== 'function' && typeof value !== 'symbol') return
   const message = `Cannot encode the value as JSON: it is a ${typeof value}. Give data, or null for a tombstone`
@@ -141,7 +141,7 @@ function stringify(value: unknown, readsGetters: boolean): string | undefined {
     }
     if (!isPromise(item) && !hidesContents(item)) return item
     if (isThenable(item)) refuse('it holds a promise. Await it first')
-    // Within a larger value, another built-in object is often a handle that is not meant to be stored.
+    // Within a larger value, reject only a `Map` or a `Set`. Other built-in objects are often handles that are not meant to be stored.
     if (written !== '{}' && !['Map', 'Set'].includes(tagOf(item))) return item
     const isEmpty = 'size' in item && item.size === 0
     return isEmpty

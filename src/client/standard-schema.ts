@@ -30,7 +30,10 @@ export function isStandardSchema(value: unknown): value is StandardSchema {
   return typeof standard?.validate === 'function'
 }
 
-/** The output is boxed, so that the result is a promise only if the schema is asynchronous. @throws {ClientError} `CLIENT_BAD_FORMAT`. */
+/**
+ * Validates a value. The output is wrapped in an object, so that the result is a promise only if the schema is asynchronous.
+ * @throws {ClientError} `CLIENT_BAD_FORMAT`.
+ */
 export function validate<Output>(
   schema: StandardSchema<unknown, Output>,
   value: unknown,

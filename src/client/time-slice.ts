@@ -11,7 +11,7 @@ import type { Clock } from '../env/index.ts'
 const SLICE_MS = 10
 /** Checks after which a slice ends if the clock has not moved at all, as under fake timers. */
 const FROZEN_CHECKS_MAX = 128
-/** Calls of `isOverSampled` per clock reading while records take less than `QUICK_MS` together. */
+/** `isOverSampled` reads the clock once per this many calls, as long as those calls together take less than `QUICK_MS`. */
 const SAMPLE_STRIDE = 16
 const QUICK_MS = 0.2
 

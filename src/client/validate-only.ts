@@ -1,7 +1,8 @@
 /**
  * Reads an admin call's request for a dry run.
  *
- * Invariant: such a request is honoured or rejected, in options also if it is misspelled. Ignoring it would make the change.
+ * Invariant: such a request is either honoured or rejected, even if its option name is misspelled. Ignoring the request would
+ * make the change for real.
  */
 import { editDistance } from '../base/edit-distance.ts'
 import { flag } from './check-options.ts'
@@ -21,14 +22,15 @@ export function isRequested(options: { readonly validateOnly?: boolean | undefin
   throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use option '${name}': did you mean 'validateOnly'?`)
 }
 
-/** For a call that changes something and has no dry run. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Rejects a dry-run option in a call that changes something and has no dry run. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function rejectDryRun(method: string, options: unknown): void {
   const [name] = requestedNames(options)
   if (name !== undefined) throw noDryRun(method, name)
 }
 
 /**
- * An item may be the application's own row, with fields such as `validTo`. So a similar name is no request here.
+ * Rejects a dry-run field in an item of a call. Merely similar names are allowed, because an item may be the application's own
+ * row, with fields such as `validTo`.
  *
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
  */
@@ -46,12 +48,12 @@ function requestedNames(options: unknown): string[] {
   return namesOf(given).filter((name) => (given[name] ?? false) !== false && isDryRunName(name))
 }
 
-/** The usual names are also found in a prototype. */
+/** The object's own keys, plus the two usual dry-run names, which may be inherited from a prototype. */
 function namesOf(given: object): string[] {
   return ['validateOnly', 'dryRun', ...Object.keys(given)]
 }
 
-/** A database or a form may give `1` or `'true'`, and ignoring those would make the change. */
+/** Whether a value requests a dry run. It accepts values such as `1` and `'true'`, which a database or a form may supply. */
 function isTrue(value: unknown): boolean {
   return typeof value === 'string' ? !/^(false|no|off|0|)$/i.test(value) : Boolean(value)
 }

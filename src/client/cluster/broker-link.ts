@@ -622,7 +622,7 @@ export class ReadyLink {
       // Retry through the link instead of this connection, because a token of another user needs a new connection.
       return await this.#link.request(api, body, { ...options, isDenialFinal: () => true })
     } catch (error) {
-      // Text is measured only now, because that takes as long as encoding it.
+      // Check the request's size limits only after the connection has closed, because measuring text takes as long as encoding it.
       if (
         error instanceof ChannelError &&
         error.code === 'CHANNEL_CLOSED' &&

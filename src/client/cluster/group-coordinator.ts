@@ -74,7 +74,7 @@ export class GroupCoordinator {
         const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates ${this.#subject}`
         throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
       }
-      // A transaction's requests belong with its records, and keep no session alive.
+      // Keep a transaction's requests on the connection of its records. Unlike heartbeats, they keep no session alive, so they may wait.
       const chosen = this.#kind === 'transactional ID' ? link : this.#cluster.bypassRecords(link)
       const ready = await chosen.unthrottled(`Cannot send ${api}`, options.signal)
       const response = await ready.request(api, bodyFor(ready), options)

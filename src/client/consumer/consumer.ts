@@ -510,7 +510,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const partition = this.#partitions[(this.#nextPartitionIndex + step) % count]!
       if (partition.isStopped || this.#isDeferred(partition, nowMs)) continue
       if (partition.leftover === null && partition.currentChunk()?.mustInflate === true) {
-        // As with the fetcher's overdraft, half of the memory is kept for partitions that are nearly caught up.
+        // Keep half of the memory for decompressed batches for partitions that are nearly caught up, as `Fetcher` does beyond its limit.
         inflatedShare ??= this.#inflatedShare()
         const hasBacklog = partition.highWatermark - partition.position > BACKLOG_RECORDS
         if (inflatedShare >= (hasBacklog ? 0.5 : 1)) continue
@@ -520,7 +520,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         found = this.#read(partition)
       } catch (error) {
         if (error === partition.error && this.#dropIfDeleted(partition.topic, error)) return this.#find()
-        // The records before the error must finish first. The same error then occurs again.
+        // Let the unfinished records before the error finish first. The next read of the partition throws the same error again.
         if (partition.taken?.isEmpty === false) {
           partition.taken.holdUntilEmpty()
           continue

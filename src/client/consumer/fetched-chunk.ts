@@ -274,8 +274,8 @@ export class FetchedChunk {
     if (this.#failure !== null) throw this.#failure
     const records: ConsumerRecord<K, V>[] = []
     const startPosition = this.#position
-    // A part that continues a decompressed batch ends with that batch. The partition thus comes to hold no decompressed
-    // bytes, and other partitions can use the memory.
+    // If this read continues a decompressed batch, stop at the end of that batch. The partition then holds no decompressed bytes,
+    // and other partitions can use the memory.
     const inflatedBytesMax = this.#batchInflatedBytes > 0 ? 0 : BYTES_PER_PART
     this.#partInflated = { size: this.#batchInflatedBytes }
     try {

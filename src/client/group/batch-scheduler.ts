@@ -115,7 +115,7 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
     return found
   }
 
-  /** Takes records until the partitions that are not blocked have a full batch, and returns how many those have. */
+  /** Takes records until the unblocked partitions together have a full batch. Returns the number of their collected records. */
   #collect(isFree: (window: PartitionWindow<K, V>) => boolean, mayTake: boolean): number {
     const { lookAhead, slice } = this.#ports
     let count = 0

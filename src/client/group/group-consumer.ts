@@ -346,7 +346,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     )
   }
 
-  /** The parameters do not name `K` and `V`, which would keep a consumer from being assigned to one of wider types. */
+  /**
+   * Implements `run` and `runBatches`. The parameter types avoid `K` and `V`, so that a consumer stays assignable to a consumer
+   * of wider types.
+   */
   async #run(
     config: GroupRunConfig<Unchecked, Unchecked>,
     options: ReadOptions,

@@ -17,11 +17,11 @@ import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { RecordHandler } from './workers.ts'
 
 /**
- * The keys may exceed twice the busy ones by this many before the free ones are dropped. The limit is the member's: with one for
- * each window, every idle partition would keep up to twice `concurrency` keys.
+ * Keys without unfinished records ("free" keys) are dropped when the number of keys exceeds twice the busy keys by this many. The
+ * limit applies to the whole member. With a limit per window, every idle partition would keep up to twice `concurrency` keys.
  */
 const FREE_KEYS_MAX = 1_000
-/** A longer string is identified by its bytes, so that free keys take little memory. */
+/** The longest string key that is stored as it is. A longer key is identified by a hash of its bytes, to save memory. */
 const KEY_LENGTH_MAX = 256
 
 /** The newest unfinished record of one key; null while the key is free. */
@@ -42,11 +42,11 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   readonly #handler: RecordHandler<K, V>
   readonly #concurrency: number
   /**
-   * The keys of each window. A key stays when it becomes free, because a `Map` that deletes an entry for each record keeps
-   * finished records alive through its replaced tables.
+   * The keys of each window. A key is not deleted when its last record finishes: with one deletion per record, the `Map`'s
+   * discarded internal tables would keep finished records in memory.
    */
   #keys = new WeakMap<PartitionWindow<K, V>, Map<unknown, KeyQueue<K, V>>>()
-  /** The queues in `#keys`, and the number at which the free ones are dropped. */
+  /** All queues in `#keys`. When their number reaches `#queuesMax`, the empty queues are dropped. */
   #queues: KeyQueue<K, V>[] = []
   #queuesMax = FREE_KEYS_MAX
   /** The records whose predecessor has finished. */
@@ -170,7 +170,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   }
 }
 
-/** Drops the records behind a job that was given up. `#queues`, or an abandoned handler, would keep them in memory. */
+/** Unlinks the records queued behind a discarded job. Otherwise `#queues`, or an abandoned handler, would keep them in memory. */
 function discard<K, V>(job: KeyJob<K, V>): void {
   job.successor = null
   if (job.queue !== null) job.queue.newest = null

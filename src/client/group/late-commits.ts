@@ -29,7 +29,7 @@ export interface HandlerTurn {
   offset: number
 }
 
-/** A series of handler calls that may each have other partitions (see look-ahead-run.ts). */
+/** A series of handler calls, each of which may cover different partitions (see look-ahead-run.ts). */
 export interface MixedTurn {
   /** The records of the last call. */
   calls(): readonly HandlerTurn[]

@@ -29,9 +29,12 @@ import type { WorkerPorts } from './workers.ts'
 
 /** How many records a partition may be ahead of its oldest unfinished one. A crash repeats up to this many. */
 const LOOK_AHEAD_RECORDS = 10_000
-/** How long a revocation fills gaps, in ms. With the classic protocol, the whole group waits meanwhile. */
+/**
+ * How long a revocation keeps processing unfinished records that lie below finished ones, in ms. With the classic protocol, the
+ * whole group waits meanwhile.
+ */
 const FILL_GAPS_MS = 10_000
-/** How often all handlers together may be abandoned, before the member waits for one of them. */
+/** The limit on abandoned handlers, as a multiple of `concurrency`. At the limit, the member waits for one of them to end. */
 const ABANDONED_ROUNDS_MAX = 10
 
 /** The records of one call of the handler. */
@@ -79,7 +82,7 @@ interface Worker<K, V> extends Deadline {
   isAbandoned: boolean
 }
 
-/** `split` follows the last attempt of a batch. */
+/** What follows a handler call. `split` divides a batch into halves after its last attempt. */
 type Step = NextStep | { readonly kind: 'split' }
 
 const PASS: Step = { kind: 'pass' }
@@ -193,7 +196,7 @@ export class LookAheadRun<K, V> {
     const { handlers, deadlines, lateCommits } = this.#ports
     let stopWaiting: () => void
     const abandon = (): void => {
-      // The member must lose its partitions before the record's key is free.
+      // Check the timeouts first, so that the member loses its partitions before the next record of this key can start.
       this.#checkTimeouts()
       worker.isAbandoned = true
       this.#ports.onAbandoned(recordOf(worker.job.entries[0]!))
@@ -287,11 +290,11 @@ export class LookAheadRun<K, V> {
       job = slice.isOver() ? null : this.#nextJob(this.#workers.size - 1)
       this.#wake()
     }
-    // The replaced tables of a `Set` refer to ended workers until a full garbage collection, and would keep their records.
+    // Release the job's records. The discarded internal tables of a `Set` refer to ended workers until a full garbage collection.
     worker.job = { entries: [], failureCount: 0, isHalf: false }
   }
 
-  /** Replaces records that the handler may have changed. Returns whether they may still start afterwards. */
+  /** Deserializes the records again, because the handler may have modified them. Returns whether they may still start afterwards. */
   async #decodeAgain(entries: readonly Entry<K, V>[]): Promise<boolean> {
     for (const [{ decoded }, group] of groupBy(entries, ({ part }) => part)) {
       const offsets = group.map(({ offset }) => offset)
@@ -339,7 +342,7 @@ export class LookAheadRun<K, V> {
     return step
   }
 
-  /** Ends the worker's call. */
+  /** Applies the outcome of the worker's handler call: finishes its records, or returns them to the scheduler for a retry. */
   #apply(worker: Worker<K, V>, step: Step): void {
     const { job, overdueId } = worker
     const { entries } = job

@@ -79,7 +79,8 @@ export class LookAhead<K, V> {
     const owned = ports.progress.get(partition)
     if (owned === null) return true
     const name = nameOf(owned)
-    // A partition that was lost during its revocation may still have a window that fills gaps.
+    // Close the partition's old window. If the partition was lost during its revocation, that window may still be processing
+    // unfinished records.
     if (ports.windows.get(name)?.isOpen === false) ports.windows.get(name)!.close()
     const window = ports.windows.get(name) ?? new PartitionWindow(ports, owned, partition)
     ports.windows.set(name, window)

@@ -131,7 +131,7 @@ export class GroupOffsets {
   }
 
   /**
-   * Commits the newest offset again in those of the partitions in which a delayed commit has replaced it. It sends no
+   * Commits the newest offset again in each of these partitions where a delayed commit has overwritten it. It sends no
    * request unless a commit has gone unanswered.
    *
    * @throws {ClientError} As `commit`.

@@ -11,11 +11,14 @@ import { runtime } from '../runtime.ts'
 
 /** A signal serves at least this many records, and lasts at least `USE_MS_MIN`, so that replacing it costs little. */
 const RECORDS_MIN = 100
-/** In this many ms, a process starts fewer than `LISTENERS_MAX` requests. */
+/** The minimum lifetime of a signal, in ms. In that time, a process starts fewer than `LISTENERS_MAX` requests. */
 const USE_MS_MIN = 50
-/** The limit that `fetch` sets. The first signal keeps the default, so that a handler's own leak still warns once. */
+/**
+ * The listener limit of a signal, equal to the limit that `fetch` sets. A partition's first signal keeps Node's default, so that
+ * a handler's own listener leak still causes one warning.
+ */
 const LISTENERS_MAX = 1500
-/** Node's default limit, which each of several handlers that share a signal gets in addition. */
+/** The additional listeners allowed for each further handler that shares a signal. It equals Node's default limit. */
 const LISTENERS_PER_HANDLER = 10
 /** How many replaced signals are kept alive for their listeners. The oldest are kept. */
 const LISTENED_MAX = 100

@@ -26,7 +26,7 @@ const MEMBER_BYTES_FACTOR = 2
 export interface Entry<K, V> {
   readonly window: PartitionWindow<K, V>
   readonly part: Part<K, V>
-  /** Counts the records that the window has taken. Offsets cannot, because compaction leaves gaps between them. */
+  /** The record's index among all records that the window has taken. Offsets cannot serve as a count, because compaction removes some. */
   readonly sequence: number
   /** Copies of the record's fields, which a handler may overwrite. */
   readonly offset: number
@@ -62,7 +62,7 @@ export interface WindowPorts<K, V> {
   /** The limits of one window: the records from its oldest unfinished one on, and the bytes that it keeps in memory. */
   readonly recordsMax: number
   readonly bytesMax: number
-  /** How long a revocation lets gaps start, in ms. */
+  /** How long after a revocation gaps (unfinished records below a finished one) may still start, in ms. */
   readonly fillMs: number
   /** The sums over all windows, and the windows that wait for room. */
   readonly total: { count: number; bytes: number; readonly held: Set<PartitionWindow<K, V>> }
@@ -92,7 +92,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
   #startEndOffset = Infinity
   /** Set when the partition is revoked: its last position, and until when gaps may start. */
   #revocation: { readonly position: number; readonly endMs: number; readonly cancel: Cancel } | null = null
-  /** The partition that the consumer must not deliver, and the condition that ends this. */
+  /** The partition whose delivery this window has suspended, and the condition for resuming it. */
   #hold: { readonly partition: AssignedPartition; readonly isOver: () => boolean } | null = null
   #isEnded = false
 
@@ -206,7 +206,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.#ports.total.held.add(this)
   }
 
-  /** Lets no further record start. When the running ones have ended, the partition returns to the oldest unfinished one. */
+  /** Lets no further record start. When the running records have ended, the partition seeks back to the oldest unfinished record. */
   close(): void {
     if (this.#isEnded) return
     this.#startEndOffset = -1
@@ -305,7 +305,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
 
   #endIfIdle(): void {
     const oldest = this.#oldest
-    // The records that were running at the revocation have left no gap if they have failed.
+    // Once nothing is running, only records below the highest finished offset may start. A failed record above that offset is not a gap.
     if (this.#runningCount === 0)
       this.#startEndOffset = Math.min(this.#startEndOffset, this.#highestFinishedOffset)
     // If the oldest record cannot finish in time, the next owner repeats all later ones anyway.

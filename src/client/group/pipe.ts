@@ -58,7 +58,8 @@ export async function pipeRecords<K, V>(
   try {
     await run(async (record) => {
       let chunk: unknown = map === undefined ? record : map(record)
-      // A needless `await` would let `map` run for another partition, and change an object that it reuses.
+      // Await only a promise. A needless `await` would let `map` run for another partition, and modify a reused object before it
+      // is written.
       if (isThenable(chunk)) chunk = await chunk
       if (chunk !== undefined && chunk !== null) await writer.write(chunk)
     }, stop.signal)

@@ -11,7 +11,7 @@ interface TimedOut {
   readonly failures: Map<number, RecordFailure>
   /** The partition's last offset in the latest call that timed out. */
   lastOffset: number
-  /** Half the size of that call. */
+  /** The size limit of a batch that retries those records: half the size of the call that timed out. */
   recordsMax: number
 }
 
@@ -28,7 +28,7 @@ export class TimedOutRecords {
     }
   }
 
-  /** Gives a record that has timed out before its failed attempts back. Hot path. */
+  /** Restores the failed attempts of a record that timed out under an earlier assignment. Hot path. */
   restoreFailure<K, V>(entry: Entry<K, V>): void {
     if (entry.deliveryCount === 0) entry.failure ??= this.#find(entry)?.failures.get(entry.offset) ?? null
   }
@@ -39,7 +39,7 @@ export class TimedOutRecords {
     return found !== null && entry.offset <= found.lastOffset ? found.recordsMax : null
   }
 
-  /** Returns what is known of the record's partition, after dropping what the group has passed. */
+  /** Returns the timeout history of the record's partition, after dropping the entries below the committed offset. */
   #find<K, V>({ window: { owned } }: Entry<K, V>): TimedOut | null {
     const found = this.#partitions.size === 0 ? undefined : this.#partitions.get(nameOf(owned))
     if (found === undefined) return null

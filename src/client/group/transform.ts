@@ -418,7 +418,7 @@ function isAbortOf(signal: AbortSignal, error: unknown): boolean {
   )
 }
 
-/** A serializer may return anything, and the producer checks that only later. */
+/** The size of a payload, or 0 for an invalid one. A serializer may return anything, and the producer checks the result only later. */
 function sizeOf(payload: Payload): number {
   if (typeof payload === 'string') return payload.length
   return ArrayBuffer.isView(payload) ? payload.byteLength : 0

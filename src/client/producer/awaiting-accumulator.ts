@@ -27,9 +27,9 @@ export function createAccumulator<K, V>(
 class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   readonly #cluster: Cluster
   readonly #config: ProducerConfig<K, V>
-  /** Rejects the sends that wait for a validation, their own or an earlier one. The values are their records. */
+  /** The sends that wait for a validation, their own or an earlier send's. Maps each send's reject function to its records. */
   readonly #waiting = new Map<(error: Error) => void, readonly CapturedRecord<K, V>[]>()
-  /** Resolves when the last of them has entered the accumulator or has failed. */
+  /** Resolves when the last waiting send has entered the accumulator or has failed. */
   #tail: Promise<unknown> = Promise.resolve()
 
   constructor(cluster: Cluster, config: ProducerConfig<K, V>) {
@@ -125,7 +125,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   }
 }
 
-/** `Promise.all` takes only about two million promises. These never reject. */
+/** Awaits promises that never reject. It uses a loop, because `Promise.all` accepts only about two million promises. */
 async function allResolved(promises: readonly Promise<unknown>[]): Promise<void> {
   for (const promise of promises) await promise
 }

@@ -77,7 +77,7 @@ export class BatchOutcomes {
     if (wrongLeaderCount > 0) this.#cluster.metadata.updateSoon('wrong leader', link)
   }
 
-  /** Once for each batch. The connection takes no request until it has logged in. */
+  /** Renews the login token and retries a denied batch, at most once per batch. The connection takes no request until it has logged in. */
   #retryWithNewToken({ queue, batch }: SentBatch, link: BrokerLink): boolean {
     const renewToken = link.ready?.renewToken ?? null
     if (renewToken === null || this.#denied.has(batch)) return false
@@ -114,7 +114,7 @@ export class BatchOutcomes {
         this.#tooLarge(queue, batch, error())
         return false
       case 'out-of-order':
-        // By itself: its predecessor is on its way again, or fails.
+        // The rejection is expected if an earlier batch is being retried or has failed, so send this batch again.
         if (queue.hasGapBefore(batch)) this.#again(queue, batch)
         else this.#lostTrack(queue, batch, error())
         return false
@@ -167,7 +167,10 @@ export class BatchOutcomes {
     return true
   }
 
-  /** Independent sends with key conditions share a batch, so only those with a conflict fail. */
+  /**
+   * Fails a rejected batch. Independent sends with key conditions share a batch, so after a key conflict only the conflicting
+   * records fail.
+   */
   #refused(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer, error: ClientError): void {
     if (one.errorMessage?.endsWith(PARTITIONS_ADDED) === true)
       reportAddedPartitions(this.#cluster, batch.topic)
@@ -233,7 +236,7 @@ export class BatchOutcomes {
     this.#ports.onRequeued(queue)
   }
 
-  /** The broker's memory of the producer does not fit ours though nothing before the batch is missing. */
+  /** Handles a batch whose sequence or epoch the broker rejects although no earlier batch is missing. */
   #lostTrack(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
     queue.lostTrack()
     // Only the coordinator may bump a transactional producer's epoch.
@@ -243,8 +246,9 @@ export class BatchOutcomes {
   }
 
   /**
-   * Also splits a batch that may be in the log, as any may after a change of leader. Its halves keep its sequence numbers and are
-   * never renumbered. If it was written after all, under a higher limit, the leader rejects them as out of sequence.
+   * Splits a batch that is too large into halves, even if it may be in the log, as any batch may after a leader change. The
+   * halves then keep its sequence numbers and are never renumbered. If the batch was written after all, under a higher limit, the
+   * leader rejects the halves as out of sequence.
    */
   #tooLarge(queue: PartitionQueue, batch: ProducerBatch, error: ClientError): void {
     if (batch.recordCount < 2 || batch.isAtomic || batch.hasOutcome) {
@@ -252,7 +256,7 @@ export class BatchOutcomes {
       return
     }
     if (batch.predecessorFailure !== null) {
-      // Its parts must not be sent, so nothing can show whether an earlier attempt was written.
+      // The halves must not be sent after a failed predecessor, so no response can show whether an earlier attempt was written.
       this.fail(queue, batch, batch.mayBeInLog ? deliveryUnknown(batch, error) : error)
       return
     }
@@ -277,7 +281,8 @@ export class BatchOutcomes {
       successor.predecessorFailure ??= successorError(successor, error)
       if (unsent.has(successor) && !successor.mayBeInLog) failed.push(successor)
     }
-    // First, because a settled batch lets waiting records in, which must neither join nor follow a failed one.
+    // Drop all failed batches before reporting them as settled. Settling admits waiting records, which must neither join nor
+    // follow a failed batch.
     for (const each of failed) {
       queue.drop(each)
       each.fail(each === batch ? error : each.predecessorFailure!)
@@ -288,7 +293,7 @@ export class BatchOutcomes {
     }
   }
 
-  /** Fails what waited too long and is not in flight: at the very time for which the sender has the timer set. */
+  /** Fails the unsent batches whose delivery timeout has passed. The deadline is computed exactly as for the sender's timer. */
   expire(queue: PartitionQueue, nowMs: number): void {
     if (nowMs < queue.oldestUnsentAtMs + this.#config.deliveryTimeoutMs) return
     for (const batch of queue.unsent()) {
@@ -297,7 +302,7 @@ export class BatchOutcomes {
     }
   }
 
-  /** Sends nothing to the partition for a while, the longer the more often it came to nothing. If access is denied, its waiting batches fail. */
+  /** Pauses sending to the partition, with a backoff that grows with `failureCount`. If access is denied, its waiting batches fail. */
   postpone(queue: PartitionQueue, failureCount: number, cause: Error): void {
     const denial = isDenial(cause) ? cause : this.#cluster.findDenial(queue.topic)
     if (denial !== null)

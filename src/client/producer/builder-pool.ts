@@ -6,9 +6,9 @@
  */
 import { BatchBuilder } from '../../records/batch-builder.ts'
 
-/** Memory kept, in bytes: that of the full batches in flight to a few brokers. */
+/** The maximum memory that the pool keeps, in bytes. It is enough for the full batches in flight to a few brokers. */
 const SPARE_BYTES_MAX = 16 * 1024 * 1024
-/** Builders kept: those of small batches, each a request of its own, as many as may reasonably be in flight. */
+/** The maximum number of builders that the pool keeps. It is enough for many small batches in flight, each in its own request. */
 const SPARE_COUNT_MAX = 1024
 
 export class BuilderPool {
@@ -28,7 +28,7 @@ export class BuilderPool {
     return builder
   }
 
-  /** @param batch - What the builder sealed, if its memory is free; null keeps only the builder's own. */
+  /** @param batch - The batch that the builder sealed, if its memory can be reused. With null, only the builder's own memory is kept. */
   give(builder: BatchBuilder, batch: Uint8Array | null): void {
     if (batch !== null) builder.recycle(batch)
     const bytes = builder.capacity

@@ -16,7 +16,7 @@ import type { ProducerConfig, SendableRecord } from './producer-options.ts'
 
 type Serializers<K, V> = Pick<ProducerConfig<K, V>, 'serializeKey' | 'serializeValue'>
 
-/** The public fields are those of any record, because the producer warns about others. */
+/** Its public fields are only those of an ordinary record, because the producer warns about unknown fields. */
 export class CapturedRecord<K, V> {
   /** `Jobs.add` sets it once the queue's topics are known. */
   topic: string
@@ -85,8 +85,8 @@ export class CapturedRecord<K, V> {
   }
 
   /**
-   * As `serialize`, for a record whose send comes later and is not the application's to await. So its bytes are copied too. The
-   * key and value stay, for the subscribers that trace the send.
+   * Like `serialize`, but also copies the bytes, because the record is sent later and the application cannot await that send. The
+   * key and value are kept for tracing subscribers.
    */
   holdBack(serializers: Serializers<K, V>): void {
     const key = (this.key = copied(this.key))
@@ -123,7 +123,7 @@ export class CapturedRecord<K, V> {
   }
 }
 
-/** The `slice` of a `Buffer` would not copy. The generic one does, and keeps the class. */
+/** Copies a byte array and keeps its class. It uses the `slice` of `Uint8Array`, because the `slice` of a `Buffer` does not copy. */
 function copied<T>(value: T): T {
   return isBytes(value) ? (Uint8Array.prototype.slice.call(value) as T) : value
 }

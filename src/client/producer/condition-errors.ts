@@ -85,13 +85,14 @@ export function conditionError(
     const { expectedOffset, currentOffset } = conflict
     const cause = `expected offset ${expectedOffset}, but the partition is at ${currentOffset}`
     const error = new OffsetConflictError(batch, cause, currentOffset)
-    // The leader recognizes an idempotent batch in its log, so a taken offset is another writer's.
+    // The leader would recognize an idempotent batch that is already in its log, so another writer must have taken the offset.
     return isIdempotent && currentOffset > expectedOffset ? error : unlessInDoubt(batch, error)
   }
   const keyConflict = parseKeyConflict(message ?? '')
   if (keyConflict !== null) {
     const error = new KeyConflictError(batch, keyConflict.retryOffset, !keyConflict.isCertain)
-    // An attempt that is still on its way meets a certain conflict too, but may reach a leader that knows more keys.
+    // A certain conflict also rejects any attempt that is still in transit. After an uncertain conflict, such an attempt may
+    // still succeed on a leader that knows more keys.
     return isIdempotent && keyConflict.isCertain ? error : unlessInDoubt(batch, error)
   }
   // Earlier releases reject any check that they do not know with this message.
@@ -120,7 +121,7 @@ export function findKeyConflicts(
   return new Set(indexes.filter((index) => index >= 0 && index < recordCount))
 }
 
-/** The error of a batch that was not sent again, because the one at whose end it was to be appended has failed. */
+/** The error for a batch that is not sent again, because it expected to be appended directly after a batch that has failed. */
 export function successorError(batch: Records, cause: Error): Error {
   const reason = `it expected to follow a write that has failed`
   if (cause instanceof OffsetConflictError) return new OffsetConflictError(batch, reason, cause.currentOffset)

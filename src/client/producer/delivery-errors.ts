@@ -7,7 +7,7 @@ import type { OutageLog } from '../outage-log.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 
-/** `deliveryTimeoutMs` is over. */
+/** The error for a batch whose `deliveryTimeoutMs` has passed. */
 export function deliveryTimedOut(
   batch: ProducerBatch,
   deliveryTimeoutMs: number,
@@ -82,7 +82,7 @@ export function serializerError(part: 'key' | 'value', topic: string, thrown: un
   return new ClientError('CLIENT_BAD_FORMAT', message, { cause: thrown })
 }
 
-/** What came in the way of a record before it was in a batch, in the client's words. */
+/** Converts an error that occurred before a record entered a batch into a `ClientError` that names the topic. */
 export function sendError(topic: string, error: Error): Error {
   if (error instanceof ClientError) return error.topic === undefined ? errorAt(error, { topic }) : error
   return new ClientError('CLIENT_BAD_ARGUMENT', `Cannot send a record to '${topic}': ${error.message}`, {
@@ -99,7 +99,7 @@ export function deliveryDenied(batch: ProducerBatch, cause: ClientError): Client
   return new ClientError('CLIENT_DELIVERY_UNKNOWN', message, options)
 }
 
-/** Such a broker would append the batch without checking it. */
+/** The error for a batch with a condition that the broker does not support. That broker would append the batch without checking it. */
 export function conditionsUnsupported(batch: ProducerBatch): ClientError {
   const [option, release] =
     (batch.duplicateChecks & CHECKS_NAME) !== 0

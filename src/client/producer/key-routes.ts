@@ -12,7 +12,7 @@ export interface KeyRoute {
   readonly isNew: boolean
   /** For a new key, the number of partitions among which it chose. Otherwise 0, as before the table is ready. */
   readonly partitionCount: number
-  /** With an earlier timestamp, tables would prefer a record that the key has in another partition. */
+  /** The minimum timestamp of the new record. With an earlier one, tables would prefer the key's record in another partition. */
   readonly timestampMin: number
 }
 
@@ -21,7 +21,7 @@ export interface KeyRouter {
   /** The routes of the rows that were returned with this offset and are still known, the latest first. */
   listIssued(key: Uint8Array, nextOffset: number): readonly KeyRoute[]
   findCurrent(key: Uint8Array): KeyRoute | null
-  /** A leader knows more partitions than a route did. */
+  /** Called when a leader reports more partitions than a route was computed with. */
   onPartitionsAdded(): void
 }
 

@@ -1,13 +1,13 @@
 /**
- * Where records without a key go: to one partition for a batch at a time (KIP-480), and past those that are held up while
- * another is free (KIP-794), since what may go anywhere need not wait for a broker that is slow or gone.
+ * Chooses the partition for records without a key. They go to one partition for a batch at a time (KIP-480). Partitions whose
+ * broker is slow or unreachable are skipped while another partition is free (KIP-794).
  *
- * Called once a batch, not once a record.
+ * Called once per batch, not once per record.
  */
 import type { Random } from '../../env/index.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 
-/** Partitions that are looked at for one that is free: of a topic with thousands, all may lie behind one busy broker. */
+/** The maximum number of partitions examined to find a free one. A topic may have thousands, all led by one busy broker. */
 const LOOKS_MAX = 64
 
 /**

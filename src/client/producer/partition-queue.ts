@@ -28,7 +28,7 @@ import { NO_CONDITION } from '../../records/append-conditions.ts'
 import { setProducerFields } from '../../records/batch-builder.ts'
 import type { ProducerBatch, ProducerIdentity } from './producer-batch.ts'
 
-/** Sequences are int32 and go round within the positive ones. */
+/** Sequence numbers are int32 and wrap around to 0. */
 const SEQUENCE_COUNT = 0x8000_0000
 
 /**
@@ -69,7 +69,7 @@ export class PartitionQueue {
   #topicId: string | null = null
   /** Nothing is sent before this, on the monotonic clock: the pause before a retry. */
   notBeforeMs = 0
-  /** Why nothing could be sent, or was taken, when that was last tried; null after something was. */
+  /** The error that last prevented or rejected a send to this partition; null after an acknowledgement. */
   trouble: Error | null = null
   /** The `Cluster.generation` to which the identity belongs. @internal */
   generation = 0
@@ -155,17 +155,18 @@ export class PartitionQueue {
     if (retry !== undefined) return this.#inFlight.length === 0 ? retry : null
     const batch = this.#fresh.peek()
     if (batch === undefined) return null
-    // A duplicate costs the sequence numbers, and a successor whose response is lost could then not be confirmed.
+    // Do not pipeline behind a batch with duplicate checks. A duplicate leaves a sequence gap, after which a later batch whose
+    // response is lost could not be confirmed.
     if ((this.#inFlight.at(-1)?.duplicateChecks ?? 0) !== 0) return null
     if (isIdempotent) {
-      if (this.#isBroken) return null // `needsIdentity`, once nothing is in flight
+      if (this.#isBroken) return null // `needsIdentity` becomes true once nothing is in flight.
       if (this.#inFlight.length > 0 && options.nowMs >= this.#knownUntilMs) return null
     } else if (this.#inFlight.length > 0 && batch.expectedOffset !== NO_CONDITION) {
       return null // Without sequence numbers, the broker would append it after rejecting its predecessor.
     }
     if (batch !== this.open || options.isFlushing) return batch
     if (options.lingerMs === 0) return this.#inFlight.length === 0 ? batch : null
-    // The sum, as in the timer for it: the difference of the same times may round to less, and nothing would wake again.
+    // Compare with the same sum as the linger timer. A difference of the times may round down, and no timer would then fire again.
     return options.nowMs >= batch.createdAtMs + options.lingerMs ? batch : null
   }
 
@@ -203,10 +204,10 @@ export class PartitionQueue {
     if (batch.identity !== null && batch.identity === this.#identity) this.#isBroken = true
   }
 
-  /** Puts the halves of a batch that is to be retried in its place; its numbers are theirs. */
+  /** Replaces a rejected batch with its two parts in the retry list. The parts take over its sequence numbers. */
   replace(batch: ProducerBatch, head: ProducerBatch, tail: ProducerBatch): void {
     remove(this.#inFlight, batch)
-    // The next whole number belongs to the next batch, which may not have been sent yet.
+    // Give the tail a fractional order: the next whole number belongs to the next batch, which may not have been sent yet.
     const nextOrder = [...this.#inFlight, ...this.#retries].reduce(
       (lowest, { order }) => (order > batch.order ? Math.min(lowest, order) : lowest),
       Math.floor(batch.order) + 1,
@@ -238,7 +239,10 @@ export class PartitionQueue {
     for (const part of this.#retries) if (part.original === original) part.mayBeInLog = false
   }
 
-  /** The broker does not know our numbers any more though nothing is missing: start over when possible. */
+  /**
+   * Marks the numbering as broken, because the broker has lost the producer's sequence state. The partition restarts at sequence
+   * 0 when possible.
+   */
   lostTrack(): void {
     this.#isBroken = true
   }
@@ -301,7 +305,7 @@ export class PartitionQueue {
 function remove(batches: ProducerBatch[], batch: ProducerBatch): boolean {
   const place = batches.indexOf(batch)
   if (place === 0)
-    batches.shift() // as a rule; `splice` would make an array of it
+    batches.shift() // The usual case. `splice` would allocate an array.
   else if (place > 0) batches.splice(place, 1)
   return place >= 0
 }

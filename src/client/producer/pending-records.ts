@@ -9,7 +9,7 @@ import type { SendGroup } from './producer-batch.ts'
 import type { Delivery, SendableRecord } from './producer-options.ts'
 import type { SendConditions } from './send-conditions.ts'
 
-/** The records of one `send` or `sendAll`, of one topic when they are in line. */
+/** The records of one `send` or `sendAll`. While they wait in line, they all belong to one topic. */
 export interface Waiting<K, V> {
   readonly records: readonly SendableRecord<K, V>[]
   /** The first of `records` that has not entered a batch. */
@@ -68,7 +68,7 @@ export class WaitingLine<K, V> {
       failWaiting(waiting, error)
   }
 
-  /** Fails those whose time is over. */
+  /** Fails the sends whose deadline has passed. */
   expire(nowMs: number, errorOf: () => Error): void {
     for (let waiting = this.#line.peek(); waiting !== undefined; waiting = this.#line.peek()) {
       if (waiting.deadlineMs > nowMs) return

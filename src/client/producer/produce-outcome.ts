@@ -8,7 +8,7 @@ import { errorByCode } from '../../protocol/errors.ts'
 export type ProduceOutcome =
   /** In the log. */
   | { readonly kind: 'written' }
-  /** Larger than the topic takes, by what it holds or by its setting. */
+  /** The batch exceeds a size limit of the topic. */
   | { readonly kind: 'too-large' }
   /** The sequence does not fit what the broker knows of the producer. */
   | { readonly kind: 'out-of-order' }

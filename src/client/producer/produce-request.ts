@@ -16,8 +16,8 @@ import type { ProducerBatch } from './producer-batch.ts'
 export const LAST_VERSION_WITH_NAMES = 12
 
 /**
- * Largest batch that is sent, in bytes. Brokers close the connection on which a request of more than 100 MiB is announced, and the
- * batches of all other partitions go with it: tried again and again, one record would hold them all up. The rest is for the header.
+ * The largest batch that is sent, in bytes. Brokers close a connection on a request of more than 100 MiB, which fails the batches
+ * of all other partitions too, on every retry. The remaining 64 KiB are for the request header.
  */
 const SENT_BATCH_BYTES_MAX = 100 * 1024 * 1024 - 64 * 1024
 
@@ -50,7 +50,7 @@ type TopicData = RequestInputOf<'Produce'>['topicData'][number]
 
 export class ProduceRequest {
   #topics: TopicBatches[] = []
-  /** Made when there is a second topic. */
+  /** An index of `#topics` by name, created when a second topic is added. */
   #byName: Map<string, TopicBatches> | null = null
   /** Bytes of the batches. */
   size = 0
@@ -83,7 +83,10 @@ export class ProduceRequest {
     for (const { sent } of this.#topics) for (const one of sent) visit(one)
   }
 
-  /** @throws {ClientError} `MESSAGE_TOO_LARGE` for a batch that no broker takes, unless set to. It is alone: nothing fits beside it. */
+  /**
+   * @throws {ClientError} `MESSAGE_TOO_LARGE` for a batch above the default request limit of brokers. Such a batch is always
+   * alone in its request.
+   */
   checkSize(): void {
     if (this.size <= SENT_BATCH_BYTES_MAX) return
     const { batch } = this.#topics[0]!.sent[0]!

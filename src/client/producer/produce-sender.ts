@@ -78,7 +78,7 @@ export class ProduceSender {
   readonly #targets = new Map<BrokerLink, ProduceTarget>()
   /** Leaders that could not be reached when that was last tried. */
   readonly #unreachable = new WeakSet<BrokerLink>()
-  /** Known until metadata changes. */
+  /** The cached route of each queue. It is cleared when the metadata changes. */
   readonly #routes = new Map<PartitionQueue, Route>()
   /** What a round of `#drain` sends; empty between rounds. */
   readonly #requests = new Map<ProduceTarget, ProduceRequest>()
@@ -86,7 +86,7 @@ export class ProduceSender {
   #isAcquiring = false
   #isClosed = false
   #isSuspended = true
-  /** When to look again at the latest. */
+  /** Schedules the next `#drain` at the earliest deadline. */
   readonly #alarm: Alarm
 
   /**
@@ -121,13 +121,13 @@ export class ProduceSender {
     })
   }
 
-  /** The queue has something to send. Cheap when it is known. */
+  /** Marks the queue as having something to send. This is cheap if the queue is already active. */
   activate(queue: PartitionQueue): void {
     this.#active.add(queue)
     this.schedule()
   }
 
-  /** Looks at the end of the turn what may be sent. */
+  /** Schedules a `#drain` for the end of the event loop turn. */
   schedule(): void {
     if (this.#isDrainScheduled || this.#isClosed || this.#isSuspended) return
     this.#isDrainScheduled = true
@@ -146,7 +146,7 @@ export class ProduceSender {
     if (target === undefined || queue.isRetrying || queue.isFull(this.#config)) return false
     if (!target.isLate && !this.#unreachable.has(target.link))
       return target.unanswered.length < this.#config.inFlightMax
-    // Nothing may be left that waits for it: so that it is known when it is back.
+    // Reconnect to detect when the broker is back, because no batch may be left that would trigger a connection attempt.
     if (target.link.ready === null) this.#connect(target)
     return false
   }
@@ -211,7 +211,7 @@ export class ProduceSender {
     this.#alarm.set(wakeAtMs)
   }
 
-  /** Takes note when a broker is late; returns when to look again at the latest. */
+  /** Marks the broker as late if it is slow to respond. Returns the latest time for the next check. */
   #look(target: ProduceTarget, nowMs: number): number {
     if (target.isLate) return Infinity
     if (nowMs < target.lateAtMs) return target.lateAtMs
@@ -220,7 +220,7 @@ export class ProduceSender {
     return Infinity
   }
 
-  /** Puts the queue's next batch into its leader's request if it may leave; returns when to look again at the latest. */
+  /** Adds the queue's next batch to its leader's request if the batch may be sent. Returns the latest time for the next check. */
   #choose(queue: PartitionQueue, nowMs: number): number {
     const { deliveryTimeoutMs, idempotent, lingerMs } = this.#config
     this.#outcomes.expire(queue, nowMs)
@@ -268,7 +268,7 @@ export class ProduceSender {
       request = new ProduceRequest()
       this.#requests.set(target, request)
     }
-    // One batch a partition and request: the rest goes into the next round of `#drain`.
+    // A request holds one batch per partition. Further batches go into the next round of `#drain`.
     if (request.hasRoomFor(batch)) request.add(queue, batch, route.topicId)
     return expiresAtMs
   }
@@ -301,7 +301,7 @@ export class ProduceSender {
     target.connectingSinceMs = this.#cluster.ports.clock.monotonicMs()
     target.link.connect().then(
       () => {
-        target.connectingSinceMs = Infinity // the link's watcher schedules
+        target.connectingSinceMs = Infinity // The link's watcher schedules the next drain.
         target.isLate = false
         this.#unreachable.delete(target.link)
       },

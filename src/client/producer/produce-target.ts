@@ -13,7 +13,7 @@ export class ProduceTarget {
   readonly link: BrokerLink
   /** Oldest first. */
   readonly unanswered: UnansweredRequest[] = []
-  /** None of the batches in flight without an outcome was begun before, on the monotonic clock. */
+  /** A lower bound of the creation times of the in-flight batches without an outcome, on the monotonic clock. */
   oldestAtMs = Infinity
   /** When the current connection attempt began, on the monotonic clock; Infinity if there is none. */
   connectingSinceMs = Infinity

@@ -24,7 +24,7 @@ export class SendGroup {
   /** @internal */
   onFailed: ((error: Error) => void) | null = null
   readonly #ranges: DeliveredRange[] = []
-  /** Records without an outcome, and 1 more until all were handed to a batch. */
+  /** The number of records without an outcome, plus 1 until all records have been handed to batches. */
   #unsettledCount = 1
   #error: Error | null = null
   #resolve!: (ranges: readonly DeliveredRange[]) => void
@@ -102,19 +102,19 @@ export class ProducerBatch {
   /** The sealed batch; null while records may be appended. */
   bytes: Uint8Array | null = null
   recordCount = 0
-  /** Bytes that count against the producer's bound. */
+  /** The bytes that count against `bufferBytesMax`. */
   bufferedBytes = 0
   /** Set when it is first sent, if the producer is idempotent. */
   identity: ProducerIdentity | null = null
   baseSequence = -1
-  /** Place among the batches of its partition, from the first time it is sent; retries go by it. */
+  /** The batch's position among the batches of its partition, assigned when it is first sent. Retries are sent in this order. */
   order = -1
   attemptCount = 0
-  /** An attempt ended, or was waited for no longer, with the batch perhaps in the log. Only a later response can disprove it. */
+  /** Whether an attempt failed or timed out and may have written the batch. Only a later response can disprove that. */
   mayBeInLog = false
   /** Shared by the parts of a batch that was split while it may have been in the log. @internal */
   original: object | null = null
-  /** Why the last attempt came to nothing. */
+  /** Why the last attempt failed. */
   lastFailure: ClientError | null = null
   /** Whether the waiting callers have been notified. */
   hasOutcome = false
@@ -130,7 +130,7 @@ export class ProducerBatch {
   duplicateChecks = 0
   /** It holds a conditional `sendAll`, and must not be split. */
   isAtomic = false
-  /** The failure of the batch at whose end this one expects to be appended. It must not land behind another writer's records. */
+  /** The failure of the batch that this batch expects to follow. This batch must then not be appended after another writer's records. */
   predecessorFailure: Error | null = null
   #firstWaiter: Waiter | null = null
   #lastWaiter: Waiter | null = null
@@ -234,7 +234,7 @@ export class ProducerBatch {
     this.#notify()
   }
 
-  /** Moves what is waited for to two batches that hold this one's records, at these places. */
+  /** Moves the waiting callers to the two parts of this batch. `places` gives each record's new batch and index. */
   moveWaiters(
     head: ProducerBatch,
     tail: ProducerBatch,
@@ -262,7 +262,7 @@ export class ProducerBatch {
 
   #notify(): void {
     this.hasOutcome = true
-    // Garbage in the old generation may refer to this batch, and every minor collection would then copy its waiters.
+    // Release the waiters. Garbage in the old generation may refer to this batch, and every minor collection would then copy them.
     this.#firstWaiter = this.#lastWaiter = null
     if (this.#watchers === null) return
     for (const watcher of this.#watchers) watcher()

@@ -84,7 +84,7 @@ export class IdentitySource {
     const body = { transactionalId: null, transactionTimeoutMs: NO_TRANSACTION_TIMEOUT_MS }
     await retry(cluster, policy, async () => {
       if (this.current !== null) return
-      // Two brokers may respond, and an unused id costs nothing.
+      // The request may go to two brokers. That is harmless, because an unused ID costs nothing.
       const response = await askAnyBroker(cluster, 'InitProducerId', () => body, { signal })
       if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)
       this.#current = { producerId: response.producerId, producerEpoch: response.producerEpoch }

@@ -252,7 +252,7 @@ export class Producer<K = Payload, V = Payload> {
 
   async #close(): Promise<void> {
     if (!this.#activity.isSuspended) await this.#finishWork()
-    // The sends reject too, but a handler that a shutdown has left behind reports nothing.
+    // Log the unsent records. Their sends reject too, but during a shutdown the application may no longer report that.
     const count = this.#isClosed ? 0 : this.#accumulator.countRecords()
     if (count > 0)
       this.#cluster.ports.logger.warn(

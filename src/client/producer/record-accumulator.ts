@@ -50,15 +50,15 @@ export class RecordAccumulator<K, V> {
   readonly #sender: ProduceSender
   readonly #pool: BuilderPool
   readonly #codecs = new CodecSet()
-  /** Null while it encodes a record, whose serializers and partitioner may send others meanwhile. */
+  /** The reusable encoder. It is null while in use, because a serializer or partitioner may send other records meanwhile. */
   #encoder: RecordEncoder<K, V> | null
   readonly #slots = new Map<string, TopicSlot<K, V>>()
   /** The topics with records that are waiting for buffer space, in the order in which they are served. */
   readonly #crowded = new Set<TopicSlot<K, V>>()
   #bufferedBytes = 0
-  /** What no record can be sent without: a codec that loads. */
+  /** Pending while the compression codec loads. No record can be sent until then. */
   #preparing: Promise<void> | null
-  /** Why there will be none. */
+  /** Why the compression codec failed to load. */
   #codecError: ClientError | null = null
   #cancelLineTimer: Cancel | null = null
   #flushCount = 0
@@ -86,7 +86,7 @@ export class RecordAccumulator<K, V> {
     this.#preparing = compression === 'none' ? null : this.#prepare(this.#codecs.load(compression))
   }
 
-  /** Whether no record is without an outcome, and no request is in progress for one. */
+  /** Whether every record has an outcome, and no lookup or producer ID request is in progress. */
   get isIdle(): boolean {
     for (const slot of this.#slots.values()) if (!slot.isIdle) return false
     return !this.#sender.isAcquiring
@@ -269,9 +269,9 @@ export class RecordAccumulator<K, V> {
   }
 
   /**
-   * Puts records into batches until one must wait; the rest gets in line, each behind its own topic.
+   * Puts records into batches until one must wait. The remaining records join the waiting lines of their topics.
    *
-   * @param own - The slot whose turn it is: its line does not make it wait. Null for newcomers.
+   * @param own - The slot whose waiting line is being served, so that this line does not block the records. Null for a new send.
    */
   #enter(waiting: Waiting<K, V>, own: TopicSlot<K, V> | null, signal?: AbortSignal): void {
     const { records, group, resolve, reject, conditions } = waiting
@@ -299,7 +299,10 @@ export class RecordAccumulator<K, V> {
     this.#admit() // Admit the records whose topics need not wait.
   }
 
-  /** The records are in line already, so that a serializer that sends others or closes the producer finds them there. */
+  /**
+   * Serializes records that are already in line. They are queued first, because a serializer may send other records or close the
+   * producer.
+   */
   #serialize(records: readonly CapturedRecord<K, V>[]): void {
     const free = this.#encoder
     this.#encoder = null
@@ -322,7 +325,7 @@ export class RecordAccumulator<K, V> {
     return this.#cluster.ports.clock.monotonicMs() + this.#config.lineTimeoutMs
   }
 
-  /** Fails those whose time in line is over, and comes back for the next. */
+  /** Fails the waiting sends whose deadline has passed, and sets the timer for the next deadline. */
   #expireLines(): void {
     const nowMs = this.#cluster.ports.clock.monotonicMs()
     let nextMs = Infinity
@@ -378,7 +381,7 @@ export class RecordAccumulator<K, V> {
       const exists = await awaitPartitions(this.#cluster, [{ topic: slot.name, partition }], { deadlineMs })
       if (!exists) slot.verifiedDeadlineMs = deadlineMs
     } catch (thrown) {
-      // Otherwise the records wait until their own deadlines.
+      // After a retriable error, the records keep waiting until their own deadlines.
       if (!(thrown instanceof ClientError && thrown.retriable)) slot.line.failAll(toError(thrown))
     }
     slot.isLookingUp = false
@@ -405,17 +408,21 @@ export class RecordAccumulator<K, V> {
     this.#admit()
   }
 
-  /** Keeps the topic in use, and finds batches that wait for a topic or a partition that will not come back by itself. */
+  /** Keeps the topic's metadata in use, and handles batches that wait for a topic or partition that no longer exists. */
   #checkBusyTopic(slot: TopicSlot<K, V>): void {
     const cluster = this.#cluster
     cluster.findTopic(slot.name)
-    // A deleted topic is not created again for earlier batches. This one was not deleted: the new cluster never had it.
+    // Create the topic if it is missing because the client has moved to another cluster. A deleted topic is not recreated for
+    // earlier batches.
     if (slot.partitionCount === 0 && this.#config.mayCreateTopics && cluster.isOfPreviousCluster(slot.name))
       this.#lookUp(slot)
     if (!slot.isCheckingCount && slot.orphanedQueues.length > 0) void this.#failOrphanedBatches(slot)
   }
 
-  /** It waits for several updates first, because a broker that lags behind can report an earlier, smaller topic of this name. */
+  /**
+   * Fails the batches of partitions that no longer exist. It first waits for several metadata updates, because a lagging broker
+   * can report an earlier, smaller topic of this name.
+   */
   async #failOrphanedBatches(slot: TopicSlot<K, V>): Promise<void> {
     const { partition } = slot.orphanedQueues.at(-1)!
     const limits = { deadlineMs: this.#cluster.ports.clock.monotonicMs() + this.#config.deliveryTimeoutMs }
@@ -475,7 +482,7 @@ export class RecordAccumulator<K, V> {
       if (route !== null && input.timestamp < route.timestampMin)
         input = { ...input, timestamp: route.timestampMin }
       queue = this.#chooseQueue(slot, route?.partition ?? record.partition, input.key, conditions)
-      if (this.#isClosed) throw closedError() // by one of these functions
+      if (this.#isClosed) throw closedError() // A serializer or the partitioner may have closed the producer.
       const { sizeMax } = encoder
       if (conditions !== null) checkQueue(conditions, queue, input.key)
       let batch = conditions?.batch ?? queue.open
@@ -500,7 +507,7 @@ export class RecordAccumulator<K, V> {
       batch.bufferedBytes += grown
       this.#bufferedBytes += grown
       if (index === 0) this.#sender.activate(queue)
-      if (index === 0 && grown >= this.#config.batchBytesMax) queue.open = null // it need not wait for company
+      if (index === 0 && grown >= this.#config.batchBytesMax) queue.open = null // The batch is full, so it need not linger.
       if (group !== null) batch.awaitGroup(group, index)
       else batch.awaitOne(index, input.timestamp, resolve!, reject!)
     } catch (thrown) {
@@ -554,7 +561,7 @@ export class RecordAccumulator<K, V> {
     )
   }
 
-  /** The partition for records without a key: the same while its batch is open, unless it is held up; then another. */
+  /** The partition for records without a key. It changes when its batch is closed or its leader is slow. */
   #sticky(slot: TopicSlot<K, V>): number {
     const { queues, partitionCount, stickyPartition } = slot
     if (stickyPartition >= 0 && queues[stickyPartition]!.open !== null) return stickyPartition
@@ -564,7 +571,7 @@ export class RecordAccumulator<K, V> {
     return slot.stickyPartition
   }
 
-  /** Lets records without a key leave a partition before its batch does. */
+  /** Makes records without a key switch to another partition, although this partition's batch has not been sent. */
   #heldUp(queue: PartitionQueue): void {
     const slot = this.#slots.get(queue.topic)
     if (slot?.stickyPartition === queue.partition) slot.stickyPartition = -1
@@ -622,7 +629,7 @@ function notingFailure(conditions: SendConditions, reject: (error: Error) => voi
 let capturedResolve: (delivery: Delivery) => void
 let capturedReject: (error: Error) => void
 
-/** The executor of every promise of `send`: one function for all, where a closure for each would be made otherwise. */
+/** The shared executor of every `send` promise. It avoids allocating a closure per send. */
 function captureSettlers(resolve: (delivery: Delivery) => void, reject: (error: Error) => void): void {
   capturedResolve = resolve
   capturedReject = reject

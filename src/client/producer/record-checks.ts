@@ -25,13 +25,13 @@ const WRITE_OPTIONS: Readonly<Record<keyof WriteOptions, true>> = {
   notBefore: true,
 }
 
-/** Why something cannot be sent as a record; null: it may be one. Called for every record. */
+/** The error for a value that cannot be sent as a record, or null if its shape is valid. Called for every record. */
 export function recordFault(record: unknown, conditions: SendConditions | null): ClientError | null {
   const { topic, value, expectedOffset, keyUnchangedSince } = (record ?? {}) as Partial<
     SendableRecord<unknown, unknown>
   > &
     WriteOptions
-  // Such a field is never the send's condition. It is harmless only if the options have one.
+  // These are options of a send, and have no effect as fields of a record. Reject them unless the options have a condition too.
   if ((expectedOffset !== undefined || keyUnchangedSince !== undefined) && !hasOffsetCondition(conditions)) {
     const name = expectedOffset === undefined ? 'keyUnchangedSince' : 'expectedOffset'
     const message = `Cannot send a record with the field ${name}: it is an option. Use send(record, { ${name} })`
@@ -39,7 +39,7 @@ export function recordFault(record: unknown, conditions: SendConditions | null):
   }
   if (typeof topic === 'string' && topic !== '') {
     if (value !== undefined) return null
-    // A deletion, unless the value has another name here, such as the `messages` of kafkajs.
+    // A record without a value is a tombstone, unless an unknown field, such as the `messages` of kafkajs, suggests a mistake.
     const other = Object.keys(record as object).find((name) => !Object.hasOwn(RECORD_PARTS, name))
     if (other === undefined) return null
     const message = `Cannot send a record without value to '${topic}': it has '${other}', expected { topic: 'events', value: 'text' }, or value: null${suggestion(other)}`
@@ -50,7 +50,7 @@ export function recordFault(record: unknown, conditions: SendConditions | null):
   return new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
-/** As `recordFault`, for many: the first that there is. */
+/** Like `recordFault`, for an array of records. Returns the first error. */
 export function recordsFault(records: unknown, conditions: SendConditions | null): ClientError | null {
   if (!Array.isArray(records)) {
     const message = `Cannot send ${show(records)}: expected an array of records`

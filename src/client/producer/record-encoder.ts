@@ -19,7 +19,7 @@ const SCRATCH_BYTES = 1024
 /** Framing of a record without headers: length 5, attributes 1, timestamp 10, offset 5, two lengths 5 each, count 1. */
 const FRAMING_BYTES_MAX = 32
 
-/** Largest header framing beside its bytes: two lengths, and a little of the count. */
+/** The maximum framing of one header, in bytes: two lengths, and a share of the header count. */
 const HEADER_FRAMING_BYTES_MAX = 15
 
 interface MutableInput {
@@ -84,7 +84,7 @@ export class RecordEncoder<K, V> {
 
   #keyBytes(topic: string, key: K): Uint8Array | null {
     const payload = serialized('key', topic, this.#serializeKey, key)
-    // The value's serializer runs next, and may write into the buffer that the key's has returned.
+    // Copy the key: the value serializer runs next, and may reuse the buffer that the key serializer returned.
     if (typeof payload === 'object' && payload !== key && isBytes(payload)) return this.#keyText.copy(payload)
     return payloadBytes(payload, 'key', topic, this.#keyText)
   }
@@ -130,7 +130,7 @@ class Scratch {
   encode(text: string): Uint8Array {
     const sizeMax = text.length * BYTES_PER_UNIT_MAX
     if (sizeMax > this.#bytes.length) this.#bytes = new Uint8Array(Math.max(SCRATCH_BYTES, 2 * sizeMax))
-    // Not measured first and then written: 100 characters take 60 ns this way and 230 ns that way (Node 20).
+    // Encoding directly takes 60 ns for 100 characters. Measuring the size first would take 230 ns (Node 20).
     const { written } = encoder.encodeInto(text, this.#bytes)
     return this.#bytes.subarray(0, written)
   }

@@ -21,7 +21,7 @@ export const SCHEMA_ID_HOLDER = Symbol.for('millrace.schemaIdHolder')
 /** A cluster whose registry has issued an ID. */
 export interface Issuer {
   readonly clusterId: string | null
-  /** Of its brokers. */
+  /** The URLs of its brokers. */
   readonly urls: readonly string[]
 }
 
@@ -30,7 +30,7 @@ export interface SchemaIdHolder {
   readonly id: number
   /** Null for a registry with a URL. */
   readonly issuer: Issuer | null
-  /** Makes it call `SchemaIdGuard.offer` at its next use. */
+  /** Makes the holder call `SchemaIdGuard.offer` at its next use. */
   offerAgain(): void
   /**
    * Looks the schema up again. It never rejects.
@@ -45,7 +45,7 @@ export interface SchemaIdHolder {
 /** The error for a record with this key and value, or null if it has no outdated schema ID. */
 export type FindStaleId = (key: Payload, value: Payload) => ClientError | null
 
-/** What was true when a holder was added or last checked. */
+/** The state at the time when a holder was added or last checked. */
 interface Checked {
   readonly id: number
   readonly issuer: Issuer | null
@@ -58,7 +58,7 @@ interface Checked {
 
 type Due = readonly [SchemaIdHolder, Checked]
 
-/** Beyond this, the oldest topic ID is forgotten. */
+/** The maximum number of remembered topic IDs. The oldest is evicted first. */
 const TOPICS_MAX = 10_000
 
 const guards = new IterableWeakMap<SchemaIdGuard, null>()

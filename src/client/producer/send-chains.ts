@@ -1,6 +1,6 @@
 /**
- * Links each send with an expected offset to the unsettled sends at whose end it expects to be appended. It must fail with them, even
- * while it still waits for buffer space: otherwise it could land behind another writer's records.
+ * Links each send with an expected offset to the unsettled sends that it expects to follow directly. A send must fail if one of
+ * those fails, even while it waits for buffer space. Otherwise it could be appended after another writer's records.
  */
 import { NO_CONDITION } from '../../records/append-conditions.ts'
 import type { SendableRecord } from './producer-options.ts'

@@ -31,17 +31,17 @@ const NAMES = ['expectedOffset', 'keyUnchangedSince', 'token'] as const
 /** Each is a number or `NO_CONDITION`. */
 type ConditionValues = Readonly<Record<(typeof NAMES)[number], number>>
 
-/** Of one `send` or `sendAll`. */
+/** The conditions of one `send` or `sendAll`. */
 export interface SendConditions extends ConditionValues {
   readonly job: JobOptions | null
   /** Several records with an expected offset or a key condition. They get a batch of their own, or none of them is sent. */
   readonly isAtomic: boolean
   /** The sends at whose end this one expects to be appended. */
   readonly predecessors: SendConditions[]
-  /** Of an atomic send, or one with an expected offset: where its first record went, and why it has failed. */
+  /** The queue of the first record, and the send's failure. Set only for an atomic send, or a send with an expected offset. */
   queue: PartitionQueue | null
   failure: Error | null
-  /** Of an atomic send. */
+  /** The batch of an atomic send. */
   batch: ProducerBatch | null
 }
 
@@ -74,7 +74,7 @@ export function conditionsOf(
   }
 }
 
-/** Notes a failure at once, before the send's promise reports it, for the sends that expect to follow. */
+/** Records a send's failure at once, before its promise rejects, so that the sends that expect to follow it fail too. */
 export function noteFailure(conditions: SendConditions | null, error: Error): void {
   if (conditions !== null && conditions.expectedOffset !== NO_CONDITION) conditions.failure ??= error
 }
@@ -113,7 +113,7 @@ export function mayJoin(
   if (conditions === null) return batch.requiredChecks === 0
   if (conditions.isAtomic || conditions.token !== batch.token) return false
   if (batch.duplicateChecks !== (conditions.job?.checks ?? 0)) return false
-  // One response can then name all duplicates.
+  // Limit the record count, so that one response can name all duplicates.
   if (batch.duplicateChecks !== 0) return batch.recordCount < RECORD_ERRORS_MAX
   if (conditions.keyUnchangedSince !== NO_CONDITION)
     return !batch.isAtomic && batch.recordCount < KEYED_RECORDS_MAX && batch.keys?.has(key!.join()) === false
@@ -151,9 +151,10 @@ export function hasId(conditions: SendConditions | null): boolean {
 }
 
 /**
- * Replaces the record's own headers of these names.
+ * Adds the condition headers to a record, replacing its own headers of these names.
  *
- * @param isFirst - Of its batch, for an expected offset; of its key, for a key condition. That record's condition covers the others.
+ * @param isFirst - Whether the record is the first of its batch (for an expected offset) or of its key (for a key condition).
+ * That record's condition covers the later records.
  */
 export function withConditions(
   input: RecordInput,

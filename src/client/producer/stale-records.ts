@@ -8,7 +8,7 @@ import type { ProducerBatch } from './producer-batch.ts'
 import type { SendableRecord } from './producer-options.ts'
 import type { FindStaleId } from './schema-id-guard.ts'
 
-/** Makes each such waiting record fail when its turn comes. */
+/** Marks each waiting record with a stale schema ID, so that it fails when its turn comes. */
 export function failStaleRecords<K, V>(
   records: readonly SendableRecord<K, V>[],
   findStaleId: FindStaleId,
@@ -20,7 +20,7 @@ export function failStaleRecords<K, V>(
   }
 }
 
-/** The error for a batch that has such a record, or null. */
+/** The error for a batch that has a record with a stale schema ID, or null. */
 export function findStaleBatchError(
   batch: ProducerBatch,
   codecs: CodecSet,

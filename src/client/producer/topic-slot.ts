@@ -16,7 +16,7 @@ export class TopicSlot<K, V> {
    * recreated with fewer partitions.
    */
   partitionCount = 0
-  /** Where records without a key go, for one batch at a time; -1: to be drawn. */
+  /** The partition for records without a key, for one batch at a time; -1 if a new one must be chosen. */
   stickyPartition = -1
   /** The sends that are waiting for metadata or buffer space. */
   readonly line = new WaitingLine<K, V>()
@@ -30,7 +30,7 @@ export class TopicSlot<K, V> {
     this.name = name
   }
 
-  /** Nothing waits for the topic, or for what becomes of a record in it. */
+  /** Whether the topic has no waiting record, no batch without an outcome, and no lookup in progress. */
   get isIdle(): boolean {
     const isSettled = (queue: PartitionQueue): boolean => queue.isIdle && queue.inFlightCount === 0
     return this.line.count === 0 && !this.isLookingUp && this.queues.every(isSettled)
@@ -55,7 +55,7 @@ export class TopicSlot<K, V> {
     return partition !== undefined && partition >= this.partitionCount
   }
 
-  /** Takes on how many partitions the topic has. */
+  /** Updates the topic's partition count, and creates the missing queues. */
   learn(partitionCount: number): void {
     for (let partition = this.queues.length; partition < partitionCount; partition++)
       this.queues.push(new PartitionQueue(this.name, partition))

@@ -60,7 +60,7 @@ const AFTER_TIMEOUT: ReadonlySet<string> = new Set([
 interface Call<A extends ApiName> {
   /** Completes "Cannot …". */
   readonly action: string
-  /** It belongs to the current epoch, and so to that epoch's cluster. */
+  /** The request body. It belongs to the current epoch, so it is sent only to that epoch's cluster. */
   readonly body?: RequestInputOf<A>
   /** Instead of `body`: builds a request for whichever cluster an attempt goes to. */
   readonly bodyInAnyCluster?: () => RequestInputOf<A>
@@ -88,7 +88,7 @@ export class TransactionSession {
   #protocol: 1 | 2 | null
   #needsEpoch = true
   #initializing: Promise<void> | null = null
-  /** The APIs of which an attempt under the current epoch has no known outcome. */
+  /** The APIs for which a request under the current epoch has an unknown outcome. */
   readonly #inDoubt = new Set<ApiName>()
   #fatal: TransactionError | null = null
   /** When the current transaction first wrote, on the monotonic clock. */
@@ -241,7 +241,8 @@ export class TransactionSession {
       // The cluster that the client has left aborts the transaction after its timeout.
       if (!isEmpty && this.findClusterChange() === null) throw this.#sessionError(thrown)
     }
-    // Even if nothing was sent: the sequence numbers were discarded, and restarting them would look like duplicates.
+    // The older protocol needs a new epoch even if nothing was sent: the sequence numbers were discarded, and restarted ones
+    // would look like duplicates.
     this.#needsEpoch = this.isOldProtocol
   }
 
@@ -303,7 +304,7 @@ export class TransactionSession {
     return this.failed(new TransactionError(cause.retriable ? 'abortable' : 'fatal', cause))
   }
 
-  /** Names the timeout where it explains a rejection: the broker's error code does not. */
+  /** Adds the transaction timeout to the message if it explains the rejection, because the broker's error code does not mention it. */
   #withTimeout(thrown: unknown): ClientError {
     const cause = asClientError(thrown)
     const { timeoutMs } = this.#config

@@ -26,7 +26,7 @@ export class TransactionWrites implements SenderTransaction {
   readonly #session: TransactionSession
   readonly #buffer: TransactionBuffer
   readonly #failing = new AbortController()
-  /** False while the partition is being added. */
+  /** Whether the coordinator has added each partition to the transaction. False while the request is in progress. */
   readonly #partitions = new Map<PartitionQueue, boolean>()
   readonly #toAdd: PartitionQueue[] = []
   /** Coordinator requests run one at a time, so that later offsets replace earlier ones. */

@@ -60,8 +60,9 @@ export class Transaction<K = Payload, V = Payload> {
     options?: NoInfer<Options>,
   ): Promise<Delivery>
   /**
-   * The same. The compiler erases type parameters when it compares overloads, so `records.map(tx.send, tx)` compiles although it passes
-   * an index. Both declare one, or the parameters of a test double would get no types.
+   * An overload with the same behavior. The compiler erases type parameters when it compares overloads, so `records.map(tx.send,
+   * tx)` compiles although it passes an index. Both overloads declare a type parameter, because the parameters of a test double
+   * would otherwise get no types.
    */
   send<_Options extends WriteOptions = WriteOptions>(
     record: SendableRecord<K, V>,
@@ -76,7 +77,7 @@ export class Transaction<K = Payload, V = Payload> {
     records: readonly SendableRecord<K, V>[],
     options?: NoInfer<Options>,
   ): Promise<readonly DeliveredRange[]>
-  /** The same; see `send`. */
+  /** An overload with the same behavior. See `send` for its purpose. */
   sendAll<_Options extends WriteOptions = WriteOptions>(
     records: readonly SendableRecord<K, V>[],
     options?: WriteOptions,
