@@ -1,11 +1,11 @@
 /**
- * What people type, as values: times, durations, sizes, partitions, `key=value`. Each function throws commander's
+ * Parses command-line values: times, durations, sizes, partitions, `key=value`. Each function throws commander's
  * `InvalidArgumentError`, whose message commander puts after the name of the option.
  */
 import { InvalidArgumentError } from 'commander'
 import { findDuration, findSize } from '../src/base/units.ts'
 
-/** `15m`, `1h30m`, `500ms`, `7d` in ms. */
+/** Parses a duration such as `15m`, `1h30m`, `500ms` or `7d` into milliseconds. */
 export function parseDuration(text: string): number {
   const duration = findDuration(text)
   if (duration === null)
@@ -13,7 +13,7 @@ export function parseDuration(text: string): number {
   return duration
 }
 
-/** `512`, `64k`, `10MiB` (1024s) and `10MB` (1000s) in bytes. */
+/** Parses a size into bytes. `64k` and `10MiB` use powers of 1024, `10MB` uses powers of 1000, and `512` is plain bytes. */
 export function parseSize(text: string): number {
   const bytes = findSize(text)
   if (bytes === null) throw new InvalidArgumentError('Expected a size such as 512, 64KiB or 10GB.')
@@ -28,12 +28,12 @@ export function parseRate(text: string): number {
   return bytes
 }
 
-/** From this many digits on a bare number is ms since 1970 (2001 and later), never a year. */
+/** A bare number with at least this many digits is read as milliseconds since 1970 (2001 or later), never as a year. */
 const EPOCH_MS_DIGITS_MIN = 12
 
 /**
- * A moment, in ms since 1970: `15m` (ago), `2026-01-31`, `2026-01-31T12:00`, with `Z` or an offset, or the ms
- * themselves. A time without a zone is local time, a date alone begins at local midnight.
+ * Parses a time into milliseconds since 1970. It accepts `15m` (ago), `2026-01-31`, `2026-01-31T12:00` with an optional `Z` or
+ * UTC offset, or the milliseconds themselves. A time without a zone is local time, and a date alone means local midnight.
  */
 export function parseTime(text: string, nowMs: number): number {
   const ago = findDuration(text)
@@ -55,7 +55,10 @@ export function parseTime(text: string, nowMs: number): number {
   return time
 }
 
-/** `Date.parse` turns 30 February into 2 March, and shifts a local time that daylight saving skips. */
+/**
+ * Rejects dates and times that do not exist. `Date.parse` would turn 30 February into 2 March, and shift a local time that
+ * daylight saving skips.
+ */
 function checkTimeExists(text: string, timeMs: number): void {
   const date = text.slice(0, 'YYYY-MM-DD'.length)
   if (!new Date(date).toISOString().startsWith(date))
@@ -75,7 +78,7 @@ export function parseCount(text: string): number {
   return parseWhole(text, 0, Number.MAX_SAFE_INTEGER)
 }
 
-/** A whole number within both bounds, both included. */
+/** Parses a whole number from `min` to `max`, inclusive. */
 export function parseWhole(text: string, min: number, max: number): number {
   const value = /^\d{1,16}$/.test(text.replaceAll('_', '')) ? Number(text.replaceAll('_', '')) : Number.NaN
   if (value >= min && value <= max) return value
@@ -114,7 +117,7 @@ export function parsePort(text: string): number {
   return parseWhole(text, 0, 65_535)
 }
 
-/** Most partitions that `parsePartitions` writes out; a topic has at most 10,000. */
+/** The maximum number of partitions that a range may expand to. A topic has at most 10,000. */
 const PARTITIONS_MAX = 10_000
 
 /** `0`, `0,2` or `0-3,7` as sorted numbers; may be given several times. */
@@ -137,7 +140,7 @@ export function parseTopicPartitions(
   text: string,
   previous: ReadonlyMap<string, readonly number[] | null> = new Map(),
 ): ReadonlyMap<string, readonly number[] | null> {
-  const separator = text.indexOf(':') // which no topic has in its name
+  const separator = text.indexOf(':') // A topic name cannot contain a colon.
   const topic = separator < 0 ? text : text.slice(0, separator)
   if (topic === '') throw new InvalidArgumentError('Expected a topic, such as events, or events:0,2-4.')
   const known = previous.get(topic)
@@ -145,14 +148,14 @@ export function parseTopicPartitions(
   return new Map(previous).set(topic, isAll ? null : parsePartitions(text.slice(separator + 1), known ?? []))
 }
 
-/** `10`, `+10` or `-10`: so many offsets further or back. */
+/** Parses a relative offset such as `10`, `+10` or `-10`. A negative number moves backward. */
 export function parseShift(text: string): number {
   const shift = /^[+-]?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
   if (Number.isSafeInteger(shift)) return shift
   throw new InvalidArgumentError('Expected a whole number such as 10 or -10.')
 }
 
-/** A `key=value` that may be given several times; the last one counts. The value may be empty and hold `=`. */
+/** Parses a repeatable `key=value` option, in which the last value of a key wins. The value may be empty or contain `=`. */
 export function parseKeyValue(
   text: string,
   previous: ReadonlyMap<string, string> = new Map(),
@@ -173,8 +176,8 @@ export function parseHeader(
 }
 
 /**
- * `key=value` of a setting, where a key in `.ms` also takes `7d` and one in `.bytes` also `10GiB`. Which numbers and words each key
- * allows is left for the broker to judge.
+ * Parses a setting given as `key=value`. A key ending in `.ms` also accepts a duration such as `7d`, and a key ending in `.bytes` a size
+ * such as `10GiB`. The broker validates the value.
  */
 export function parseSetting(
   text: string,
@@ -197,7 +200,7 @@ const SEPARATOR_ESCAPES: ReadonlyMap<string, string> = new Map([
   ['\\', '\\'],
 ])
 
-/** Text in which `\t`, `\n`, `\r`, `\0` and `\\` stand for what they name, as shells leave them to us. */
+/** Replaces the escapes `\t`, `\n`, `\r`, `\0` and `\\`, which shells pass through literally, with their characters. */
 export function unescape(text: string): string {
   return text.replace(/\\([tnr0\\])/g, (_, letter: string) => SEPARATOR_ESCAPES.get(letter)!)
 }

@@ -16,15 +16,18 @@ export interface CommandConfig extends ProfileSecurity {
 type Entries = ReadonlyMap<string, string>
 
 const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
-/** librdkafka's other names. As there, the last line for a setting wins. */
+/** librdkafka's aliases for settings. As in librdkafka, the last line for a setting wins. */
 const ALIASES: ReadonlyMap<string, string> = new Map([
   ['metadata.broker.list', 'bootstrap.servers'],
   ['sasl.mechanisms', 'sasl.mechanism'],
 ])
 const READ_KEY = /^(security\.protocol$|sasl\.|ssl\.)/
-/** Such as `kafka.bootstrap.servers` or `BOOTSTRAP_SERVERS`. */
+/** Matches keys that clearly name brokers, such as `kafka.bootstrap.servers` or `BOOTSTRAP_SERVERS`. */
 const ADDRESS_KEY = /bootstrap.?(server|controller)|broker.?list|brokers\W*$/i
-/** Such as `kafka.hosts`, or kcat's flag. It names brokers if its value has a port and is no web address. */
+/**
+ * Matches keys that may name brokers, such as `kafka.hosts` or kcat's `-b`. Such a key counts if its value has a port and is not
+ * an HTTP URL.
+ */
 const VAGUE_ADDRESS_KEY = /bootstrap|broker|server|host|^-b\b/i
 const ZERO_WIDTH = /[\u00ad\u200b\u2060\ufeff]/g
 const KEY_AND_SEPARATOR = /^[^\S\r\n]*[\w.\u00ad\u200b\u2060-]*[^\S\r\n]*/gm
@@ -32,12 +35,12 @@ const SECTION_LINE = /^\s*\[.+\]\s*$/m
 const ADDRESS_LINES = /^\s*(?:bootstrap\.servers|metadata\.broker\.list)\s*[=:](.*)/gm
 const LIBRDKAFKA_LINE =
   /^\s*(metadata\.broker\.list|sasl\.(mechanisms|username|password)|ssl\.(ca|certificate|key)\.location)\s*=/m
-/** A key that only Java has, or an address that is escaped or continued. */
+/** Matches a line that shows that the file uses Java's syntax: a Java-only key, or an address with an escape or line continuation. */
 const JAVA_LINE =
   /^\s*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate)|bootstrap\.servers.*\\)/m
 
 /**
- * Its errors never quote a value, which may be a secret.
+ * Reads the properties file. Errors never quote a value, which may be a secret.
  *
  * @param hasAddress - Whether a flag names the brokers.
  */
@@ -49,7 +52,7 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
   if (entries === null) throw invalid('it has a malformed escape. Write each backslash twice')
   const bootstrap = entries.get('bootstrap.servers')
   if (bootstrap === undefined && !hasAddress) {
-    // The default address may be another cluster's.
+    // Reject a file that seems to name brokers in an unsupported form, because the default address could belong to a different cluster.
     const keys = [...entries.keys()]
     if (!keys.some((key) => READ_KEY.test(key)) || [...entries].some(seemsToNameBrokers))
       throw invalid(
@@ -59,7 +62,7 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
   const addresses = new Set(Array.from(text.matchAll(ADDRESS_LINES), ([, value]) => value!.trim()))
   if (!hasAddress && addresses.size > 1 && SECTION_LINE.test(text))
     throw invalid('its sections name different brokers. Use a file for each cluster, or pass --bootstrap')
-  // The default would be a connection without TLS.
+  // Reject a garbled `security.protocol` key, because ignoring it would connect without TLS.
   if (!entries.has('security.protocol') && [...entries.keys()].some(isDamagedProtocolKey))
     throw invalid('the line for security.protocol has a character that is not ASCII. Type that line again')
   const protocol = entries.get('security.protocol')?.toUpperCase() ?? 'PLAINTEXT'
@@ -78,7 +81,7 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
   const credential = (name: string): string | undefined => {
     const jaas = entries.get('sasl.jaas.config') ?? ''
     if (entries.has(`sasl.${name}`) || jaas === '') return entries.get(`sasl.${name}`)
-    // Java requires the final semicolon, which is easy to forget.
+    // Also accept an entry without the final semicolon, which Java requires but is easy to forget.
     const entry = parseJaasEntry(jaas) ?? parseJaasEntry(`${jaas}\n;`)
     if (entry === undefined && jaas.includes('\u00a0'))
       throw invalid('sasl.jaas.config has a no-break space. Replace it with a normal space')
@@ -89,7 +92,10 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
   return { ...common, saslMechanism, username: credential('username'), password: credential('password') }
 }
 
-/** A line from a web page may have no-break or zero-width spaces around its key, which would become part of the key. */
+/**
+ * Normalizes no-break and zero-width spaces around keys. Lines copied from a web page may have them, and they would become part
+ * of the key.
+ */
 function withPlainKeys(text: string): string {
   return text.replace(KEY_AND_SEPARATOR, (start) => start.replace(ZERO_WIDTH, '').replace(/\s/g, ' '))
 }
@@ -100,7 +106,7 @@ function isDamagedProtocolKey(key: string): boolean {
 
 function seemsToNameBrokers([key, value]: readonly [string, string]): boolean {
   if (READ_KEY.test(key)) return ADDRESS_KEY.test(key)
-  // In `export NAME=…` and `-X name=…`, the key is only the first word.
+  // Include the value up to its `=`, because in `export NAME=…` and `-X name=…` the parsed key is only the first word.
   const name = `${key} ${/^[^=]*(?==)/.exec(value)?.[0] ?? ''}`
   return ADDRESS_KEY.test(name) || (VAGUE_ADDRESS_KEY.test(name) && /^(?!.*https?:).*:\d{2,5}\b/.test(value))
 }
@@ -123,7 +129,7 @@ function parseEntries(text: string): Entries | null {
   return entries
 }
 
-/** Kafka's clients ignore a listener name or protocol before an address. Millrace's own schemes stay. */
+/** Removes a listener name or protocol before each address, which Kafka's clients ignore. Millrace's own URL schemes are kept. */
 function addressesOf(servers: string): string {
   return servers
     .split(/[\s,]+/)

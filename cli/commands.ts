@@ -13,7 +13,7 @@ export interface CommandEntry {
   readonly load: (context: Context) => Promise<Command>
 }
 
-/** What completion scripts call. */
+/** The hidden command that completion scripts call. */
 export const COMPLETE_COMMAND = '__complete'
 
 export const COMMANDS: readonly CommandEntry[] = [

@@ -6,7 +6,7 @@
 
 export type Shell = 'bash' | 'zsh' | 'fish'
 
-/** Readline splits words at `:` and `=`, which addresses hold; so bash hands over the line as it was typed. */
+/** The bash script passes the whole line as typed, because Readline splits words at `:` and `=`, which occur in addresses. */
 const BASH = [
   '# millrace completion for bash: eval "$(millrace completion bash)"',
   '_millrace() {',

@@ -12,12 +12,15 @@ import type { Shell } from './completion-scripts.ts'
 import type { Context } from './context.ts'
 import { ProfileStore } from './profile/profile-store.ts'
 
-/** A line that is being typed must not hang: names that take longer, in ms, are left out. */
+/** The timeout for fetching names, in ms. Completion must not hang, so slower results are dropped. */
 const NAMES_TIMEOUT_MS = 500
 
-/** Any client can name a group. Such a name would disturb the terminal, split into two candidates or be read as a flag. */
+/**
+ * Matches names that would disturb the terminal, split into two candidates or be read as a flag. Any client can create a group
+ * with such a name.
+ */
 const UNSAFE_NAME = /^-|[\p{C}\p{Zl}\p{Zp}]/u
-/** Bash inserts a candidate as it is, whereas zsh and fish quote it. These characters mean nothing to bash in an argument. */
+/** Matches candidates that need no quoting in bash. Bash inserts a candidate unquoted, whereas zsh and fish quote it. */
 const BASH_WORD = /^[\p{L}\p{M}\p{N}._:/@+,=%-]+$/u
 
 export function completionCommand(context: Context): Command {
@@ -91,7 +94,7 @@ export async function complete(
 /** The kinds of names that can be completed. */
 export type Named = 'topics' | 'groups' | 'profiles'
 
-/** What an argument, or the value of an option, of that name is. */
+/** Returns which kind of name an argument or option takes, based on what the argument or option is called. */
 function namedBy(name: string): Named | null {
   if (name === 'profile') return 'profiles'
   if (/^topics?$/.test(name)) return 'topics'
@@ -142,7 +145,7 @@ function flagsOf(command: Command): readonly string[] {
   return visible.flatMap(({ long, short }) => long ?? short ?? [])
 }
 
-/** The argument that the operand at `index` is for; the last one when it takes many. */
+/** Returns the declared argument for the operand at `index`. Extra operands belong to the last argument if it is variadic. */
 function argumentAt(command: Command, index: number): Argument | null {
   const { registeredArguments } = command
   const last = registeredArguments.at(-1)

@@ -56,7 +56,10 @@ export function moveConnectFlags(program: Command, words: readonly string[]): st
   return [...path, ...(isIncomplete ? [] : flags), ...rest]
 }
 
-/** In `cluster quorum remove 2 -b HOST`, commander gives `-b` to `quorum`, which also declares it. `remove` needs the value. */
+/**
+ * Copies a parent command's options to its subcommand. In `cluster quorum remove 2 -b HOST`, commander gives `-b` to `quorum`,
+ * but `remove` needs it.
+ */
 export function passOptionsDown(parent: Command, child: Command): void {
   for (const [name, value] of Object.entries(parent.opts()))
     child.setOptionValueWithSource(name, value, 'cli')

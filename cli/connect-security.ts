@@ -79,7 +79,7 @@ async function tlsOptions({ tls, tlsCa, tlsCert, tlsKey }: ProfileSecurity): Pro
   }
 }
 
-/** Node ignores a CA file that it cannot read, and the broker's certificate would then be blamed. */
+/** Reads and validates a PEM file. Node would silently ignore an invalid CA file, and then report the broker's certificate as the problem. */
 async function readPemFile(what: 'CA' | 'certificate' | 'key', path: string): Promise<string> {
   const blocks = findPemBlocks(await readSecretFile(what, path))
   if (blocks.some(what === 'key' ? (block) => block.includes('PRIVATE KEY-----') : isCertificate))

@@ -60,8 +60,8 @@ export function addConnectOptions(command: Command): Command {
 }
 
 /**
- * Precedence: flags, `--profile`, MILLRACE_BOOTSTRAP, MILLRACE_PROFILE, the default profile. A profile's settings
- * apply to another address only if `--profile` requests it.
+ * Precedence: flags, `--profile`, MILLRACE_BOOTSTRAP, MILLRACE_PROFILE, the default profile. A profile's settings are combined
+ * with a different address only if `--profile` is given explicitly.
  */
 export async function resolveConnection(
   context: Context,
@@ -145,7 +145,7 @@ export async function withClient<T>(
   }
 }
 
-/** A connection across the world, with a proxy in between, may take this long, in ms. */
+/** The minimum timeout of one connection attempt, in ms. It allows for a distant broker behind a proxy. */
 const CONNECT_ATTEMPT_MS_MIN = 5000
 
 /** Turns the protocol's error for a missing topic into a message that suggests the closest existing name. */
@@ -158,7 +158,7 @@ export async function withTopic<T>(client: Client, topic: string, work: () => Pr
   }
 }
 
-/** The failure to show when `topic` is not there; null when it is, so that something else is missing. */
+/** Returns a "topic not found" error with a suggestion. Null if the topic exists, which means that something else is missing. */
 export async function findTopicMissing(client: Client, topic: string): Promise<CommandError | null> {
   const names = await client
     .admin()

@@ -1,4 +1,4 @@
-/** What a command gets from the process it runs in, so that a test can hand it something else. */
+/** The process environment that a command uses: streams, variables and the exit code. Tests can substitute their own. */
 import type { Readable } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../src/index.ts'
@@ -7,7 +7,7 @@ import type { ExitCode } from './exit-codes.ts'
 import { Terminal } from './terminal/terminal.ts'
 
 export interface Context {
-  /** Results, and nothing else. */
+  /** Standard output, which is used only for results. */
   readonly out: Terminal
   /** Errors, progress and summaries. `start --log-format json` replaces it. */
   err: Terminal
@@ -17,9 +17,9 @@ export interface Context {
   exitCode: ExitCode
   /** Called when the reader of stdout has closed the pipe (`millrace tail … | head`). */
   onBrokenPipe: () => void
-  /** Default: a client of the real network. */
+  /** Creates the client. The default uses the real network. */
   readonly createClient?: (options: ConstructorParameters<typeof Client>[0]) => Client
-  /** Waits on the clock of that client. Default: a real timer. */
+  /** Sleeps on the clock of the client from `createClient`. The default is a real timer. */
   readonly sleep?: (delayMs: number, signal?: AbortSignal) => Promise<void>
 }
 
@@ -45,7 +45,7 @@ export function processContext(): Context {
       context.onBrokenPipe()
       return
     }
-    // Such as a full disk behind `>`: what is missing there must not look like the end.
+    // Fail on any other write error, such as a full disk after `>`, so that truncated output is not mistaken for complete output.
     process.stderr.write(`error: Cannot write the output: ${error.message}\n`)
     process.exit(EXIT.failed)
   })

@@ -1,8 +1,8 @@
 /**
- * From whatever was thrown to what the user reads: one sentence of what happened, one of what to do next, and the exit
- * code. Only `code` and `message` are looked at, so that no error class has to be loaded to describe an error.
+ * Converts a thrown value to what the user sees: one sentence on what happened, one on what to do next, and the exit code.
+ * It uses only `code` and `message`, so that no error class has to be loaded to describe an error.
  *
- * An error without a code that is known here is a fault of ours: its stack is shown, since a report needs it.
+ * An error without a known code is treated as a bug in this program, and its stack is shown for the bug report.
  */
 import { FILE_BUSY_HINT } from '../src/internal.ts'
 import { EXIT } from './exit-codes.ts'
@@ -10,7 +10,7 @@ import type { ExitCode } from './exit-codes.ts'
 import { printable } from './terminal/terminal.ts'
 import type { Terminal } from './terminal/terminal.ts'
 
-/** What a command fails with on its own account. Advice is a sentence without a full stop. */
+/** The error for failures that a command detects itself. `advice` is a sentence without a final period. */
 export class CommandError extends Error {
   override readonly name = 'CommandError'
   readonly code = 'COMMAND_FAILED'
@@ -28,7 +28,7 @@ export interface Described {
   readonly message: string
   readonly advice: string | null
   readonly exitCode: ExitCode
-  /** Where it was thrown, for faults of ours; else null. */
+  /** The stack trace if the error is a bug in this program, and otherwise null. */
   readonly stack: string | null
   /** The message lists one error per line. In any other message, a newline is data and is escaped. */
   readonly isList?: true
@@ -42,7 +42,7 @@ interface Rule {
 const START_ADVICE =
   'Start a broker with `millrace start`, or set its address with -b HOST:PORT or MILLRACE_BOOTSTRAP'
 
-/** By code, as the error classes of the broker, the client and the adapters document them. */
+/** The exit code and advice for each error code that the broker, the client and the adapters document. */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['CLIENT_CANNOT_CONNECT', { exitCode: EXIT.cannotConnect, advice: START_ADVICE }],
   ['CLIENT_DISCONNECTED', { exitCode: EXIT.cannotConnect, advice: 'Check the broker log, then retry' }],
@@ -331,13 +331,13 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['LOG_NO_SPACE', { exitCode: EXIT.failed, advice: 'Free space on that volume, then start again' }],
 ])
 
-/** Codes of the protocol that all mean the same here. */
+/** Matches the protocol's authorization errors, which all get the same exit code and advice. */
 const NOT_AUTHORISED = /_AUTHORIZATION_FAILED$/
-/** Codes from the error tables of the protocol, the client and the log: failures, but not faults of this program. */
+/** Matches the error codes of the protocol, the client and the log. These are expected failures, not bugs in this program. */
 const KNOWN_CODE = /^[A-Z][A-Z0-9]*(_[A-Z0-9]+)+$/
-/** How deep errors lie in one another. */
+/** The maximum depth to which a chain of `cause` errors is followed. */
 const CAUSES_MAX = 10
-/** What Node puts on errors of the system, such as `ENOENT`. */
+/** Matches the codes of Node's system errors, such as `ENOENT`. */
 const SYSTEM_CODE = /^E[A-Z0-9]{2,}$/
 
 const SYSTEM_RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
@@ -346,7 +346,7 @@ const SYSTEM_RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['EPERM', { exitCode: EXIT.notAuthorised }],
 ])
 
-/** @param thrown - Anything. */
+/** @param thrown - Any thrown value, not necessarily an `Error`. */
 export function describeError(thrown: unknown): Described {
   if (thrown instanceof CommandError) {
     return { message: thrown.message, advice: thrown.advice, exitCode: thrown.exitCode, stack: null }
@@ -366,7 +366,7 @@ export function describeError(thrown: unknown): Described {
 
 const CORRUPT_CODES = ['LOG_CORRUPT', 'QUORUM_LOG_CORRUPT', 'QUORUM_STATE_CORRUPT']
 
-/** Advice for the causes that need another remedy than the rest of their code. */
+/** Returns specific advice for causes that need a different remedy than is usual for their error code. */
 function adviceForCause(error: Error): string | null {
   const code = codeOf(error)
   if (code === 'CLIENT_CANNOT_CONNECT' && error.message.endsWith('a request timed out'))
@@ -387,7 +387,10 @@ function isCausedByBusyFile(error: Error): boolean {
   return false
 }
 
-/** A failed log or quorum suggests a disk fault. A removed directory or a newer feature level is reported in its place. */
+/**
+ * Returns the root cause if it is a removed data directory or a newer feature level, because the outer log or quorum error would
+ * suggest a disk fault.
+ */
 function plainestOf(error: Error): Error {
   let cause: unknown = error
   for (let depth = 0; cause instanceof Error && depth < CAUSES_MAX; cause = cause.cause, depth++)

@@ -5,17 +5,17 @@
 
 export const EXIT = {
   ok: 0,
-  /** It was tried and did not work: a record was refused, a file is damaged, a port is taken. */
+  /** The operation failed: for example, a record was rejected, a file is corrupt or a port is in use. */
   failed: 1,
-  /** The command line, a setting or a name cannot be what it is: the same call can never work. */
+  /** The command line, a setting or a name is invalid, so the same call can never succeed. */
   usage: 2,
   /** No broker could be reached. */
   cannotConnect: 3,
-  /** The broker, or the operating system, does not allow it. */
+  /** The broker or the operating system denied permission. */
   notAuthorised: 4,
   /** The topic, partition, file or directory does not exist. */
   notFound: 5,
-  /** Ctrl-C ended it before it was done, the way shells count it: 128 and the number of SIGINT. */
+  /** Ctrl-C interrupted the command. As in shells, the code is 128 plus the number of SIGINT. */
   interrupted: 130,
 } as const
 

@@ -1,7 +1,7 @@
-/** Names this command's own form of a flag that people know from Kafka's tools or from `tail`. */
+/** Suggests the equivalent of a flag that users know from Kafka's tools or from `tail`, but that this command lacks. */
 import type { Command } from 'commander'
 
-/** @param message - Commander's error. @returns What to write instead, or null if the flag is not one of those. */
+/** @param message - Commander's error. @returns What to write instead, or null if the flag is not recognized. */
 export function adviceOnForeignFlag(command: Command, path: string, message: string): string | null {
   const flag = /^error: unknown option '([^'=]+)/.exec(message)?.[1]
   const argument = command.registeredArguments[0]?.name() ?? ''
@@ -17,7 +17,7 @@ export function adviceOnForeignFlag(command: Command, path: string, message: str
   if (!['tail', 'consume'].includes(command.name())) return null
   const follows = `${command.name()} follows the topic, unless you pass \`--exit-at-end\``
   if (flag === '--follow') return `Leave it out: ${follows}`
-  // `-f` takes a value here, so it swallows the topic or the next flag, or lacks its own.
+  // Detect `-f` used as "follow". Here it takes a value, so it consumes the topic or the next flag, or fails for lack of a value.
   const short = command.options.find((option) => option.short === '-f')
   const value: unknown = short && command.getOptionValue(short.attributeName())
   const hasSwallowed =

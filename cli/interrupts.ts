@@ -1,7 +1,4 @@
-/**
- * Ctrl-C, SIGTERM and a terminal that goes away: the first asks the command to finish, the second ends the process at
- * once.
- */
+/** Handles Ctrl-C, SIGTERM and SIGHUP. The first signal asks the command to finish, and a second one ends the process at once. */
 import { EXIT } from './exit-codes.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
@@ -10,7 +7,7 @@ export type Interrupt = (typeof SIGNALS)[number]
 /**
  * Calls `handle` for the first signal.
  *
- * @returns What gives the signals back to the system.
+ * @returns A function that removes the signal handlers.
  */
 export function onInterrupt(handle: (signal: Interrupt) => void): () => void {
   let isAsked = false

@@ -3,11 +3,11 @@
 import { processContext } from './context.ts'
 import { run } from './program.ts'
 
-/** A process that has done its work ends by itself; after so long, in ms, something that was forgotten holds it. */
+/** If the process is still alive this many ms after the command has finished, a leaked resource is holding it, and it is forced to exit. */
 const END_MS = 5000
 
 process.exitCode = await run(processContext(), process.argv.slice(2))
-// What was not read of stdin must not keep the process waiting.
+// Close stdin, so that unread input does not keep the process alive.
 process.stdin.destroy()
 setTimeout(() => {
   const held = process.getActiveResourcesInfo().join(', ')

@@ -1,10 +1,10 @@
-/** Finds what was meant by a name that does not exist, for "did you mean …". */
+/** Finds the existing name that is closest to an unknown one, for "did you mean …" suggestions. */
 import { editDistance } from '../src/base/edit-distance.ts'
 
-/** Longer names are compared by their beginning: a suggestion is not worth more work. */
+/** Only this many leading characters are compared, which bounds the work for a suggestion. */
 const COMPARED_LENGTH_MAX = 100
 
-/** The known name that fewest edits lead to, or null when none is near enough to have been meant. */
+/** Returns the known name with the smallest edit distance, or null if none is close enough. */
 export function nearestName(name: string, known: Iterable<string>): string | null {
   const wanted = name.slice(0, COMPARED_LENGTH_MAX).toLowerCase()
   let best: string | null = null

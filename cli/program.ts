@@ -1,6 +1,6 @@
 /**
- * The command tree: what is on the command line is loaded, the rest is only named. Usage errors of commander become
- * exit code 2, in the form that all errors have.
+ * Builds and runs the command tree. Only the commands named on the command line are loaded; the others are placeholders.
+ * Commander's usage errors get exit code 2, and are printed like all other errors.
  */
 import { Command, CommanderError } from 'commander'
 import { COMMANDS, COMPLETE_COMMAND } from './commands.ts'
@@ -12,7 +12,7 @@ import type { ExitCode } from './exit-codes.ts'
 import { adviceOnForeignFlag } from './foreign-flags.ts'
 import { packageVersion } from './version.ts'
 
-/** Codes of commander for what is no failure. */
+/** Commander's error codes that do not mean a failure. */
 const HARMLESS_CODES: ReadonlySet<string> = new Set(['commander.helpDisplayed', 'commander.version'])
 
 const EXAMPLES = `
@@ -71,7 +71,7 @@ export async function run(context: Context, words: readonly string[]): Promise<E
   }
 }
 
-/** What commander complains about, and of which command. */
+/** A usage error from commander, with the command that it concerns. */
 class UsageError extends Error {
   readonly command: string
   readonly hasShownHelp: boolean
@@ -101,7 +101,7 @@ async function printUsageError(
   await printError(context.err, describeError(new CommandError(EXIT.usage, sentence, next)))
 }
 
-/** Gives a command and all below it our way to fail and to show help. */
+/** Configures error handling and help output for a command and all its subcommands. */
 function prepare(command: Command, context: Context, parents = ''): void {
   const path = `${parents}${command.name()}`
   command
@@ -114,7 +114,7 @@ function prepare(command: Command, context: Context, parents = ''): void {
     .configureOutput({
       writeOut: (text) => void context.out.write(text),
       writeErr: (text) => void context.err.write(text),
-      outputError: () => undefined, // printed by `run`
+      outputError: () => undefined, // `run` prints the error.
       getOutHasColors: () => false,
       getErrHasColors: () => false,
     })

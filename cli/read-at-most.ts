@@ -1,4 +1,4 @@
-/** Reads a small input without first reading all of a large one that was named by mistake. */
+/** Reads a stream up to a size limit, so that a large file named by mistake is not read completely. */
 import type { Readable } from 'node:stream'
 
 /** @returns Null if the stream has more than `bytesMax`. It is then destroyed. */

@@ -4,14 +4,14 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 
 export interface StatusServer {
-  /** The one that was chosen for port 0. */
+  /** The bound port, which is useful if port 0 was requested. */
   readonly port: number
   close(): Promise<void>
 }
 
 export type Page = readonly [status: number, text: string]
 
-/** Scrapers and probes are few. */
+/** The connection limit. It is low, because only a few scrapers and probes connect. */
 const CONNECTIONS_MAX = 64
 const IDLE_MS = 10_000
 

@@ -1,7 +1,7 @@
 /** The version of this package, read from its manifest so that there is one place to change. */
 import { readFileSync } from 'node:fs'
 
-/** The manifest lies above `cli/` in a checkout and above `dist/cli/` in a build. */
+/** The possible locations of package.json: above `cli/` in a checkout, and above `dist/cli/` in a build. */
 const MANIFEST_PLACES = ['../package.json', '../../package.json']
 
 export function packageVersion(): string {
@@ -12,7 +12,7 @@ export function packageVersion(): string {
         return String(manifest.version)
       }
     } catch {
-      // Not there: the next place.
+      // Try the next location.
     }
   }
   return 'unknown'

@@ -57,7 +57,7 @@ export async function applyFile(context: Context, flags: ApplyFlags): Promise<vo
   })
 }
 
-/** Prints the changes that were made, also if a step fails. */
+/** Runs the steps, and prints the changes that were made, even if a step fails. */
 async function runSteps(
   steps: readonly Step[],
   print: (rows: readonly Difference[]) => Promise<void>,

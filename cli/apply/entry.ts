@@ -39,7 +39,7 @@ export class Entry {
     return new DeclarationError([...this.path, key], cause)
   }
 
-  /** A list without a value is an error, because it could be a file that was cut short. */
+  /** Reads a list of mappings. A key without a value is an error, not an empty list, because the file could have been truncated. */
   entries(key: string, known: readonly string[]): Entry[] | null {
     const list = this.get(key)
     if (list === undefined) return null
@@ -57,14 +57,14 @@ export class Entry {
     return this.has(key) ? this.#checkText(key, this.get(key)) : undefined
   }
 
-  /** One text, or a list of them. */
+  /** Reads a field that holds either one string or a list of strings. */
   texts(key: string): string[] {
     const list: unknown[] = [this.has(key) ? this.get(key) : []].flat()
     if (this.has(key) && list.length === 0) throw this.error(key, `${key} is an empty list`)
     return list.map((value) => this.#checkText(key, value))
   }
 
-  /** For a field that is not text. Templates put quotes around numbers and booleans. */
+  /** Reads a number or boolean field, and also accepts it in quotes, which templates often add. */
   unquoted(key: string): unknown {
     const value = this.get(key)
     if (typeof value !== 'string') return value

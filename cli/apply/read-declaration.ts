@@ -26,12 +26,12 @@ const ACL_FIELDS = ['user', ...RESOURCE_FIELDS, 'cluster', 'prefixed', 'operatio
 const ENTITY_FIELDS = { user: 'defaultUser', clientId: 'defaultClientId', ip: 'defaultIp' } as const
 const PARTITIONS_MAX = 2 ** 31 - 1
 const REPLICAS_MAX = 2 ** 15 - 1
-/** Lists multiply: four of 100 names are 100 million ACLs. */
+/** The limit on expanded ACLs. An entry's lists multiply: four lists of 100 names expand to 100 million ACLs. */
 const ACLS_MAX = 1_000_000
 
 type DeclaredAclFlags = AclFlags & Required<Pick<AclFlags, 'user' | 'operation' | 'host' | 'cluster'>>
 
-/** @param directory - Where the paths of password files start. @throws {DeclarationError} */
+/** @param directory - The base for relative paths of password files. @throws {DeclarationError} */
 export async function readDeclaration(
   content: unknown,
   directory: string,
@@ -146,7 +146,7 @@ async function passwordOf(
   if ((file === undefined) === (variable === undefined))
     throw new DeclarationError(entry.path, `user ${entry.name()} needs one password. ${sources}`)
   const field = file === undefined ? 'passwordEnv' : 'passwordFile'
-  // A variable that was filled from a file often ends with that file's line end.
+  // Strip a byte order mark and trailing newlines, which a variable often has if it was filled from a file.
   const password =
     file === undefined
       ? (environment[variable!] ?? '').replace(/^\uFEFF|[\r\n]+$/g, '')

@@ -13,9 +13,9 @@ import { findLookalikes, findOverexpansion } from './yaml-faults.ts'
 import type { Lookalike } from './yaml-faults.ts'
 
 const BYTES_MAX = 16 * 1_048_576
-/** Against a file whose aliases expand exponentially. */
+/** The limit on YAML aliases, which guards against exponential expansion. */
 const ALIASES_MAX = 100_000
-/** Characters, with every alias written out. 10,000 topics that share 20 configs have about 7 million. */
+/** The maximum length in characters after all aliases are expanded. 10,000 topics that share 20 configs take about 7 million. */
 const EXPANDED_LENGTH_MAX = 64 * 1_048_576
 
 export class SourceFile {
@@ -54,7 +54,7 @@ export class SourceFile {
 
   private constructor(name: string, text: string) {
     this.#name = name
-    // The library's own messages would quote the line, which may hold a password.
+    // Turn off `prettyErrors`, which would quote the offending line. That line may hold a password.
     const options = {
       lineCounter: this.#lines,
       prettyErrors: false,
@@ -103,13 +103,17 @@ export class SourceFile {
     return (isOfForm ? this.#explain(offset, 0, cause) : null) ?? this.#error(offset, cause, advice, exitCode)
   }
 
-  /** For a file that is well formed, although a value in it is probably a mistake. */
+  /** A warning about a value that is valid YAML but probably a mistake, or null. */
   get warning(): string | null {
     const [first] = this.#lookalikes
     return first === undefined ? null : `${this.#name}, line ${this.#lineOf(first.offset)}: ${first.cause}`
   }
 
-  /** @param slack - In lines. The parser may notice a mistake only in the next line. */
+  /**
+   * Returns a more helpful error if a `Lookalike` on the same line probably caused the problem.
+   *
+   * @param slack - The tolerance in lines, because the parser may notice a mistake only on the next line.
+   */
   #explain(offset: number, slack: number, effect?: string): CommandError | null {
     const line = this.#lineOf(offset)
     const found = this.#lookalikes.find(
@@ -138,7 +142,7 @@ export class SourceFile {
   }
 }
 
-/** After a colon, the library quotes the file, which may hold a password by mistake. */
+/** Removes the part of a parser message after the colon. That part quotes the file, which may contain a password. */
 function withoutText(message: string): string {
   return message.replace(/: [^]*/, '')
 }

@@ -7,14 +7,14 @@ export interface Fault {
   readonly cause: string
 }
 
-/** An unquoted value that probably does not mean what YAML reads. */
+/** An unquoted value that YAML probably interprets differently than the author intended. */
 export interface Lookalike extends Fault {
   readonly startOffset: number
   readonly endOffset: number
 }
 
 const ODD_SPACE = /[\u00a0\u2000-\u200b\u202f\u205f\u3000\ufeff]/.source
-/** Between two words, such a character is part of a name. */
+/** Matches an unusual space at the start or end of a word. Between two words, such a character is accepted as part of a name. */
 const MISPLACED_SPACE = new RegExp(`(?<=^|[\\s:-])${ODD_SPACE}|${ODD_SPACE}(?=$|[\\s#])`)
 const FOREIGN_COMMENT = /(?<=^|\s)\/\/|(?<=^|\s)\/\*/
 

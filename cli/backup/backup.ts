@@ -1,4 +1,4 @@
-/** `millrace backup`: saves one consistent cut of a running cluster to a directory. */
+/** `millrace backup`: saves a consistent snapshot of a running cluster to a directory. */
 import { Command, InvalidArgumentError } from 'commander'
 import { parseDuration } from '../arguments.ts'
 import { addConnectOptions, withClient, withTopic } from '../connect.ts'
@@ -41,7 +41,7 @@ export function backupCommand(context: Context): Command {
       const { topics, groups, sections } = await interruptible(context, (signal) =>
         backUp(reporterOf(context), client, diskDirectory(directory), options, signal),
       ).catch(async (error: unknown) => {
-        // One at a time, for a message that names the topic and suggests another.
+        // Describe the topics one at a time, so that the error names the missing topic and suggests a similar name.
         if (codeOf(error) === 'UNKNOWN_TOPIC_OR_PARTITION')
           for (const name of options.topic ?? [])
             await withTopic(client, name, () => client.admin().describeTopics([name]))

@@ -95,7 +95,7 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
     })
       .catch(rethrow)
       .catch((error: unknown) => {
-        // The usual advice for this code names a flag of `topic create`.
+        // Drop the default advice for this error code, because it names a flag of `topic create`.
         const { code, message } = error as ClientError
         throw code === 'TOPIC_ALREADY_EXISTS' ? new CommandError(EXIT.failed, message) : error
       })

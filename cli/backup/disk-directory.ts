@@ -10,9 +10,9 @@ import { BusyFiles } from '../../src/internal.ts'
 import type { BackupDirectory, Chunks } from '../../src/transfer/backup/backup-directory.ts'
 import { codeOf } from '../errors.ts'
 
-/** The fastest level: a backup competes with retention. */
+/** Use the fastest gzip level, because a backup must read records before retention deletes them. */
 const GZIP_OPTIONS = { level: 1, chunkSize: 2 ** 18 }
-/** Also what a restore sends at once, which should fit a batch of the default size. */
+/** The size of each read. A restore also sends this much at once, so it should fit in a batch of the default size. */
 const CHUNK_BYTES = 2 ** 19
 
 export function diskDirectory(path: string): BackupDirectory {
@@ -58,7 +58,7 @@ export function diskDirectory(path: string): BackupDirectory {
 }
 
 async function* through(chunks: Chunks, transform: Transform): AsyncGenerator<Buffer> {
-  // The pipeline passes its failure on to the transform's reader.
+  // Ignore the pipeline's rejection, because the same error is thrown when the transform is read.
   const feeding = pipeline(chunks, transform).catch(() => undefined)
   try {
     yield* transform

@@ -8,7 +8,7 @@ import { TransferError } from '../../src/transfer/transfer-error.ts'
 import { CommandError, describeError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 
-/** Between two progress lines, in ms. */
+/** The interval between progress updates on a terminal, in ms. */
 const TERMINAL_EVERY_MS = 200
 const LOG_EVERY_MS = 5000
 
@@ -34,7 +34,7 @@ export function reporterOf({ err }: Context): Reporter {
   }
 }
 
-/** Gives a failure of the library its exit code. */
+/** Converts a `TransferError` to a `CommandError` with the matching exit code. */
 export function rethrow(error: unknown): never {
   if (!(error instanceof TransferError)) throw error
   const { kind, message, advice, cause } = error
@@ -56,7 +56,7 @@ export class TransferProgress {
   #bytes = 0
   #shownAtMs = -Infinity
 
-  /** @param total - In the unit of `advance`'s steps. */
+  /** @param total - The total work, in the same unit as the `steps` of `advance`. */
   constructor(terminal: Terminal, label: string, total: number) {
     this.#terminal = terminal
     this.#label = label

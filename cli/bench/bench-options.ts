@@ -3,7 +3,7 @@ import type { ValueKind } from '../../bench/core/values.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { OutputFormat } from '../terminal/output.ts'
 
-/** In the order in which they run: `consume` reads what `produce` wrote. */
+/** The tests, in the order in which they run. `consume` reads what `produce` wrote. */
 export const TESTS = ['produce', 'consume', 'end-to-end'] as const
 export type TestName = (typeof TESTS)[number]
 
@@ -39,7 +39,7 @@ export interface BenchOptions extends ConnectOptions {
   readonly output?: OutputFormat
 }
 
-/** Part of the JSON report, so the names are stable. Null means unlimited. */
+/** The load that a run generates. It is part of the JSON report, so the field names must not change. Null means unlimited. */
 export interface Load {
   readonly recordBytes: number
   readonly values: ValueKind

@@ -22,7 +22,7 @@ export interface BenchRun {
   readonly results: readonly TestReading[]
 }
 
-/** Latencies are null for `consume`, and where too few records lie beyond the percentile. */
+/** The result of one test. Latencies are null for `consume`, and for a percentile with too few records above it. */
 export interface TestResult {
   readonly test: TestName
   readonly records: number
@@ -35,7 +35,7 @@ export interface TestResult {
   readonly p99Ms: number | null
   readonly p999Ms: number | null
   readonly maxMs: number | null
-  /** CPU that this process used. */
+  /** The CPU cores that this process used. */
   readonly clientCores: number
   readonly timeline: TestReading['timeline']
 }
@@ -49,13 +49,13 @@ export interface BenchReport extends Omit<BenchRun, 'results'> {
     readonly cores: number
   }
   readonly results: readonly TestResult[]
-  /** What limits the meaning of the results. */
+  /** Caveats that limit how the results can be interpreted. */
   readonly notes: readonly string[]
 }
 
-/** The load generator has one thread. From this share of a core on, it may be the limit. */
+/** The CPU use, in cores, from which the single-threaded load generator may be the bottleneck. */
 const BUSY_CORES = 0.9
-/** Below this share of `--rate`, the rate counts as missed. */
+/** A run that reaches less than this fraction of `--rate` is reported as having missed the rate. */
 const RATE_SHARE_MIN = 0.9
 
 export const RESULT_COLUMNS: readonly Column<TestResult>[] = [

@@ -25,14 +25,14 @@ import { BenchTopic } from './bench-topic.ts'
 import { replicationSettings } from '../../src/env/node/launch/cluster-settings.ts'
 
 const DURATION_MS_DEFAULT = 10_000
-/** Bounds the disk space that a run without limits takes. */
+/** The default limit on bytes written, which bounds the disk space of a run without explicit limits. */
 const BYTES_DEFAULT = 2 ** 30
 const WARM_UP_MS_DEFAULT = 2000
 const END_TO_END_RATE_DEFAULT = 1000
 const LOCAL_BROKERS_DEFAULT = 3
-/** Each has its own connections and buffers in this process. */
+/** The limit on consumers, each of which has its own connections and buffers in this process. */
 const CONSUMERS_MAX = 2000
-/** As for the other commands, but a loaded cluster gets as long as a distant one. */
+/** The minimum timeout of a connection attempt. It is generous, because a loaded cluster can be as slow as a distant one. */
 const CONNECT_ATTEMPT_MS_MIN = 10_000
 const TMPFS_MAGIC = 0x0102_1994
 
@@ -43,7 +43,7 @@ export async function runBench(
 ): Promise<void> {
   checkFlags(options)
   if (options.html !== undefined) await checkWritable(options.html)
-  // Before the signal handlers: Ctrl-C at a password prompt ends the process.
+  // Resolve the connection before installing the signal handlers, so that Ctrl-C at a password prompt ends the process.
   const remote = options.local === true ? null : await resolveConnection(context, options, true)
   const interrupted = new AbortController()
   const release = onInterrupt(() => interrupted.abort())
@@ -94,7 +94,7 @@ export async function runBench(
       const results = await tests.run(TESTS.filter((test) => named.length === 0 || named.includes(test)))
       await report(context, options, { startedAt, cluster, topic: topic.description, load, results })
     } finally {
-      // The data of local brokers goes with their directory.
+      // Local brokers need no cleanup, because their data is deleted with their directory.
       if (remote !== null) await cleanUp(context, tests, topic, options)
     }
   } catch (error) {
@@ -129,9 +129,9 @@ function checkFlags({ local, brokers, set, groups, consumers, rate, inFlight }: 
     )
 }
 
-/** Before the run, so that a typo does not cost its results. */
+/** Checks before the run that the report can be written, so that a typo in the path does not lose the results. */
 async function checkWritable(path: string): Promise<void> {
-  const existing = await stat(path).catch(() => null) // If it is missing, the directory decides.
+  const existing = await stat(path).catch(() => null) // If the file does not exist, its directory is checked instead.
   if (path === '' || existing?.isDirectory() === true)
     throw new CommandError(EXIT.usage, `Cannot write the report to '${path}': expected a file name`)
   try {
@@ -184,7 +184,7 @@ async function warnOfTmpfs({ err }: Context): Promise<void> {
     )
 }
 
-/** Reports are passed around, so credentials in a URL stay out of them. */
+/** Formats the bootstrap address for the report. Credentials in a URL are removed, because reports get shared. */
 function addressOf(bootstrap: string | readonly string[]): string {
   return [bootstrap]
     .flat()
@@ -200,7 +200,7 @@ async function report({ out, err }: Context, options: BenchOptions, run: BenchRu
   if (options.html !== undefined) await writeFile(options.html, renderHtml(finished, run.results))
 }
 
-/** A failure here is a note: it must not hide the results, or the error that ended the run. */
+/** Deletes the run's groups and topic. A failure is only printed as a note, so that it hides neither the results nor an earlier error. */
 async function cleanUp(
   { err }: Context,
   tests: BenchTests,

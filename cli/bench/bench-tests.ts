@@ -21,7 +21,7 @@ export interface TestReading extends Reading {
 }
 
 interface Dependencies {
-  /** For lookups and cleanup. */
+  /** The client for lookups and cleanup. */
   readonly client: Client
   /** Creates the client of one producer or consumer. */
   readonly connect: () => Client
@@ -38,9 +38,9 @@ const WARM_UP_SHARE = 0.25
 export class BenchTests {
   readonly #dependencies: Dependencies
   readonly #work: WriteWork
-  /** Each ID has a random part, so it is this run's. */
+  /** The consumer groups that this run created. Each ID has a random part, so it cannot belong to another application. */
   readonly #groups: string[] = []
-  /** Of the current test. */
+  /** The clients of the current test. */
   readonly #clients: Client[] = []
 
   constructor(dependencies: Dependencies) {
@@ -170,7 +170,7 @@ export class BenchTests {
     })
   }
 
-  /** One at a time, to stay below the brokers' limits on concurrent handshakes. */
+  /** Connects the clients one at a time, to stay below the brokers' limits on concurrent handshakes. */
   async #connect(count: number): Promise<Client[]> {
     const { connect, signal } = this.#dependencies
     const clients: Client[] = []

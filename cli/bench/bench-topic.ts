@@ -11,7 +11,7 @@ import type { BenchOptions } from './bench-options.ts'
 
 const PARTITIONS_DEFAULT = 6
 const REPLICAS_DEFAULT = 3
-/** Creating or deleting a thousand partitions can outlast the client's default timeout. */
+/** The timeout for creating or deleting the topic. With a thousand partitions, that can exceed the client's default timeout. */
 const CHANGE_MS_MAX = 120_000
 
 /** Part of the JSON report. */
@@ -19,7 +19,7 @@ export interface BenchTopicDescription {
   readonly name: string
   readonly partitions: number
   readonly replicationFactor: number
-  /** Those given with `--config`. */
+  /** The configs given with `--config`. */
   readonly configs: Readonly<Record<string, string>>
   readonly isCreated: boolean
 }
@@ -66,7 +66,7 @@ export class BenchTopic {
       replicationFactor: options.replicationFactor ?? Math.min(REPLICAS_DEFAULT, brokerCount),
       configs: Object.fromEntries(options.config ?? []),
     }
-    // Not interruptible: without the response, it would be unknown whether the topic is this run's.
+    // Do not pass the abort signal: without the response, it would be unknown whether this run created the topic.
     const [created] = await client.admin().createTopics([wanted], { timeoutMs: CHANGE_MS_MAX })
     return new BenchTopic(client, created!.topicId, { ...wanted, isCreated: true })
   }
@@ -74,7 +74,7 @@ export class BenchTopic {
   async deleteIfCreated(): Promise<void> {
     const { name, isCreated } = this.description
     if (!isCreated) return
-    // A broker that does not know the topic may only be behind, so the deletion is still attempted.
+    // Attempt the deletion even if the broker does not know the topic, because its metadata may be stale.
     const currentId = (await findTopic(this.#client, name))?.topicId ?? null
     if (currentId !== null && this.#topicId !== null && currentId !== this.#topicId)
       throw new CommandError(

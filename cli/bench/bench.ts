@@ -15,10 +15,10 @@ import { addOutputOption } from '../terminal/output.ts'
 import { TESTS } from './bench-options.ts'
 import type { BenchOptions, TestName } from './bench-options.ts'
 
-/** Half of the producer's buffer. */
+/** The maximum record size: half of the producer's buffer. */
 const RECORD_BYTES_MAX = 16 * 2 ** 20
 const IN_FLIGHT_BYTES_MAX = 2 ** 30
-/** Of each of --producers, --consumers and --groups; all run in this process. */
+/** The maximum for each of --producers, --consumers and --groups. All clients run in this process. */
 const CLIENTS_MAX = 1000
 const PARTITIONS_MAX = 100_000
 const LOCAL_BROKERS_MAX = 9

@@ -44,7 +44,7 @@ const BROKER_COLUMNS: readonly Column<BalancePlan['brokers'][number]>[] = [
   { name: 'bytesAfter', title: 'AFTER', value: ({ after }) => after.bytes, unit: 'bytes' },
 ]
 
-/** While the controller fails over, a poll fails with one of these. */
+/** The transient errors with which a poll fails during a controller failover. */
 const PASSING = /^(NOT_CONTROLLER|REQUEST_TIMED_OUT|CLIENT_(TIMED_OUT|DISCONNECTED|CANNOT_CONNECT))$/
 const POLL_FAILURES_MAX = 3
 

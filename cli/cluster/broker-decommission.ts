@@ -2,7 +2,7 @@
  * `millrace broker decommission ID`: removes a broker from the cluster. The command can be interrupted at any
  * step and resumed by running it again, because the cluster itself stores all progress.
  *
- *   replicas move away, some at a time ──> its vote is taken ──> "stop it now" ──> it is stopped ──> unregistered
+ *   move replicas in batches ──> remove from the quorum ──> operator stops the broker ──> unregister
  *
  * The broker leaves the metadata quorum while it still runs, because a quorum of two voters would lose its
  * majority if one stopped first.
@@ -99,8 +99,8 @@ export async function decommission(
 }
 
 /**
- * The drain chooses targets without regard to their disks, so every broker that it may choose needs disk
- * space for its share.
+ * Checks that every broker that may receive replicas has disk space for its share, because the drain ignores disk usage when it
+ * chooses targets.
  */
 async function checkRoom(client: Client, id: number): Promise<void> {
   const { brokers, topics } = await viewCluster(client)
@@ -136,14 +136,17 @@ async function isExcluded(client: Client, id: number): Promise<boolean> {
   return described[0]?.configs[0]?.value?.trim().toLowerCase() === 'true'
 }
 
-/** Keeps the balancer from refilling the broker. Clusters without one, and users who may not use it, drain all the same. */
+/**
+ * Excludes the broker from the balancer, which would otherwise move replicas back. The drain continues if the cluster has no balancer
+ * or the user may not use it.
+ */
 async function exclude(client: Client, id: number): Promise<void> {
   const admin = client.admin()
   try {
     await admin.planBalance({ exclude: [id], allowSharedRacks: true })
     await admin.alterConfigs([{ type: 'broker', name: String(id), set: { 'balancer.exclude': true } }])
   } catch (error) {
-    // The drain reports any other obstacle itself.
+    // Rethrow only a lack of disk space. The drain itself reports any other problem.
     if (codeOf(error) === 'KAFKA_STORAGE_ERROR') throw error
   }
 }
@@ -162,7 +165,7 @@ async function unregister(client: Client, id: number): Promise<boolean> {
   }
 }
 
-/** A broker that is gone and still a voter would count against the majority for ever. */
+/** Removes the broker from the quorum's voters. A removed broker that remained a voter would permanently count as a failed one. */
 export async function takeVote({ out }: Context, client: Client, id: number): Promise<void> {
   const admin = client.admin()
   const { voters } = await admin.describeQuorum()
@@ -180,7 +183,7 @@ export async function takeVote({ out }: Context, client: Client, id: number): Pr
 class Drain {
   readonly #client: Client
   readonly #id: number
-  /** Partitions that the broker held when this began. */
+  /** The number of partitions that the broker held when the drain began. */
   #total = 0
   #left: number | null = null
 
@@ -201,7 +204,7 @@ class Drain {
       : `Moved ${counted(this.#total, 'partition')} away from broker ${this.#id}`
   }
 
-  /** Begins what can begin. @returns Whether nothing is left there. */
+  /** Starts the reassignments that can start now. @returns Whether the broker holds no more replicas. */
   async step(progress: Progress): Promise<boolean> {
     const admin = this.#client.admin()
     if (this.#left === null) getBroker((await admin.describeCluster()).brokers, this.#id)

@@ -1,4 +1,4 @@
-/** `millrace broker …`: the command tree of the family; list and describe. */
+/** The `millrace broker` command with its subcommands. `list` and `describe` are implemented here. */
 import { Argument, Command } from 'commander'
 import type { Client, LogDirDescription } from '../../src/index.ts'
 import { parseBrokerId } from '../arguments.ts'
@@ -31,7 +31,7 @@ const LISTED_COLUMNS: readonly Column<ListedBroker>[] = [
   { name: 'commit', title: 'COMMIT', value: ({ build }) => build?.commit ?? null },
 ]
 
-/** A stalled broker must not hold up the list. */
+/** The timeout for querying a broker's version, so that a stalled broker does not delay the list. */
 const BUILD_TIMEOUT_MS = 3000
 
 function listCommand(context: Context): Command {

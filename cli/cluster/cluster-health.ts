@@ -1,4 +1,4 @@
-/** `millrace cluster health`: is the cluster well, and what to do if not; for people and, by its exit code, for scripts. */
+/** `millrace cluster health`: reports the cluster's health and suggests fixes. Scripts can use its exit code. */
 import { Command } from 'commander'
 import type { Client } from '../../src/index.ts'
 import type { OutputOptions } from '../connect.ts'
@@ -70,7 +70,7 @@ export function healthCommand(context: Context): Command {
 async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const admin = client.admin()
   const options = { timeoutMs: CONTROLLER_TIMEOUT_MS }
-  // The controller can resign between the two requests.
+  // One handler covers both requests, because the controller can resign between them.
   const { quorum, reassignments } = await admin
     .describeQuorum(options)
     .then(async (described) => ({
@@ -81,7 +81,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
       if (NO_CONTROLLER.has(codeOf(error))) return { quorum: null, reassignments: [] }
       throw error
     })
-  // Earlier releases have no balancer.
+  // Ignore a failure, because earlier releases have no balancer.
   const balance = reassignments.length === 0 ? null : await admin.describeBalance(options).catch(() => null)
   const topics = await admin.describeTopics(null)
   const cluster = await admin.describeCluster()
@@ -109,13 +109,13 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const queues =
     quorum !== null && topics.some(({ name }) => name === '__consumer_offsets')
       ? await admin.describeQueues(null, options).catch(async (error: unknown) => {
-          // Other findings report unavailable brokers.
+          // Report only a denied request here. Unavailable brokers are covered by other findings.
           if (codeOf(error).endsWith('AUTHORIZATION_FAILED'))
             await context.err.note(`Cannot check the queues: ${describeError(error).message}`)
           return undefined
         })
       : []
-  // Other findings report a key store that is unavailable.
+  // Skip the mirrors if the key store is unavailable, which other findings report.
   const statuses =
     quorum !== null &&
     topics.some(({ name, partitions }) => name === KEY_STORE_TOPIC && partitions[0]?.leader !== null)
@@ -170,7 +170,7 @@ async function show(context: Context, health: Health, options: OutputOptions): P
   }
 }
 
-/** On standard error, so that scripts read the same findings with and without notes. */
+/** Prints the notes to stderr, so that the findings that scripts read from stdout are unaffected. */
 async function printNotes({ err }: Context, { notes }: Health): Promise<void> {
   for (const { message, advice } of notes) await err.note(`${message}. ${advice}`)
 }

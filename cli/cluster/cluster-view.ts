@@ -1,4 +1,4 @@
-/** What the commands about brokers look at together: brokers, and how many replicas each holds and leads. */
+/** The view that the broker commands share: the brokers, and how many replicas each one holds and leads. */
 import type { BrokerDescription, Client, ClusterDescription, TopicDescription } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -6,16 +6,16 @@ import type { Column } from '../terminal/output.ts'
 
 export interface BrokerRow extends BrokerDescription {
   readonly isController: boolean
-  /** Partitions it leads. */
+  /** The number of partitions that the broker leads. */
   readonly leaders: number
   readonly replicas: number
-  /** Replicas of it that are not in sync. */
+  /** The number of the broker's replicas that are not in the ISR. */
   readonly outOfSync: number
 }
 
 export interface ClusterView {
   readonly cluster: ClusterDescription
-  /** All, internal ones too. */
+  /** All topics, including internal ones. */
   readonly topics: readonly TopicDescription[]
   readonly brokers: readonly BrokerRow[]
 }
@@ -54,7 +54,7 @@ export async function viewCluster(client: Client): Promise<ClusterView> {
   return { cluster, topics, brokers }
 }
 
-/** @throws {CommandError} There is no such broker; names those that there are. */
+/** @throws {CommandError} If there is no such broker. The message lists the existing brokers. */
 export function getBroker<B extends BrokerDescription>(brokers: readonly B[], id: number): B {
   const found = brokers.find((broker) => broker.id === id)
   if (found !== undefined) return found

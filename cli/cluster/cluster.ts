@@ -1,4 +1,7 @@
-/** `millrace cluster …`: the command tree of the family; describe and quorum. Voters are changed in quorum-voters.ts. */
+/**
+ * The `millrace cluster` command with its subcommands. `describe` and `quorum` are implemented here, and voter changes in
+ * quorum-voters.ts.
+ */
 import { Command } from 'commander'
 import type { Client, QuorumDescription, QuorumReplica } from '../../src/index.ts'
 import type { OutputOptions } from '../connect.ts'

@@ -94,7 +94,10 @@ async function upgrade(context: Context, client: Client, options: UpgradeOptions
   await context.out.line(`Upgraded ${summary}`)
 }
 
-/** The responding broker knows only its own levels. A broker that does not respond is not counted. */
+/**
+ * Whether any broker supports a higher level than requested. Every broker is queried, because each knows only its own levels.
+ * Unresponsive brokers are ignored.
+ */
 async function hasNewerBroker(client: Client, levels: Levels): Promise<boolean> {
   const level = levels.get(MILLRACE_VERSION)
   if (level === undefined) return false
@@ -116,7 +119,7 @@ async function validate(client: Client, levels: Readonly<Record<string, number>>
   try {
     await client.admin().updateFeatures(levels, { validateOnly: true })
   } catch (cause) {
-    // The controller of an older release names the levels that it supports, but not what to do.
+    // Add advice, because the error of an older controller lists its supported levels but no remedy.
     if (cause instanceof Error && cause.message.includes('the controller supports'))
       throw new CommandError(EXIT.failed, cause.message, FINISH_ROLLING, { cause })
     if (codeOf(cause) !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw cause

@@ -5,7 +5,7 @@ import { targetsOf } from '../../src/placement/disk-room.ts'
 import type { Move } from './moves.ts'
 
 const SIDES = ['leader', 'follower'] as const
-/** Below the limit of a config value. A longer list is replaced by `*`. */
+/** The maximum length of a list of throttled replicas, which is below the limit for a config value. A longer list is replaced by `*`. */
 const LIST_LENGTH_MAX = 30_000
 
 export async function setThrottles(
@@ -41,7 +41,7 @@ export async function setThrottles(
   await admin.alterConfigs([...(await rateChanges(admin, bytesPerSecond, involved)), ...lists])
 }
 
-/** Throttles that another reassignment may still need stay. */
+/** Removes the throttles, except those that another reassignment in progress may still need. */
 export async function removeThrottles(admin: Admin, topics: readonly string[]): Promise<void> {
   const moving = await admin.listPartitionReassignments(null)
   const set = Object.fromEntries(SIDES.map((side) => [listKey(side), null]))

@@ -67,7 +67,7 @@ export function addMoveOptions(command: Command): Command {
     .option('--wait', 'wait for completion; Ctrl-C stops waiting but does not cancel')
 }
 
-/** @param command - Follows `millrace` in the advice. */
+/** @param command - The subcommand to show after `millrace` in the advice. */
 export async function startMoves(
   context: Context,
   client: Client,
@@ -141,7 +141,7 @@ export async function manageMoves(
 }
 
 /**
- * A broker that does not report its disk is assumed to have enough space.
+ * Checks that the target brokers have disk space for the moves. A broker that does not report its disk is assumed to have enough space.
  * @param moves - `share` is the fraction of the partition's size that counts; 1 by default.
  * @returns The cause for an error message, or null if everything fits.
  */

@@ -12,7 +12,7 @@ interface RecoverOptions {
   readonly yes?: boolean
 }
 
-/** Partitions that the report names; the JSON output has all. */
+/** The maximum number of partitions that the report lists. The JSON output has all of them. */
 const NAMED_MAX = 20
 
 export function recoverQuorumCommand(context: Context): Command {

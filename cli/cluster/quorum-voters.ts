@@ -48,7 +48,7 @@ export function removeVoterCommand(context: Context): Command {
   )
 }
 
-/** How many there are, and how many of them must run. */
+/** Describes how many voters there are, and how many of them must run. */
 export function votersLeft(count: number): string {
   return `${Math.floor(count / 2) + 1} of ${counted(count, 'voter')} must run`
 }

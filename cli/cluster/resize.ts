@@ -1,6 +1,6 @@
 /**
- * `millrace cluster grow` and `shrink`: everything that follows from a new number of brokers, namely replicas, balance and
- * voters. The cluster keeps what is done, so either command can be repeated after an interruption.
+ * `millrace cluster grow` and `shrink`: adjust replicas, balance and voters to a new number of brokers. The cluster stores the
+ * progress, so either command can be repeated after an interruption.
  */
 import { Argument, Command } from 'commander'
 import { findLostLogs } from '../../src/health/loss-findings.ts'
@@ -22,7 +22,7 @@ interface GrowOptions extends RunOptions {
   readonly yes?: boolean
 }
 
-/** The replicas and voters that tolerate one failure. */
+/** The number of replicas and voters that tolerates one failure. */
 const SAFE_COUNT = 3
 
 export function growCommand(context: Context): Command {
@@ -65,7 +65,7 @@ export function shrinkCommand(context: Context): Command {
         const plan = await client.admin().startBalance(goalOf({ ...options, exclude }))
         await context.err.line(describePlan(plan))
         if (!(await followRun(context, client))) return
-        // The balancer does not wait for reassignments that others have started.
+        // Wait for the drain too, because the balancer does not wait for reassignments that it did not start.
         for (const id of exclude) if (!(await untilDrained(context, client, id))) return
         const staying = brokers.filter(({ id }) =>
           plan.brokers.some((row) => row.brokerId === id && !row.isExcluded),
@@ -89,7 +89,7 @@ async function grow(context: Context, client: Client, options: GrowOptions): Pro
   const { brokers: rows } = await admin.planBalance(goalOf(options))
   const { brokers } = await admin.describeCluster()
   const staying = brokers.filter(({ id }) => rows.some((row) => row.brokerId === id && !row.isExcluded))
-  // A second replica would make writes with min.insync.replicas=2 depend on both brokers.
+  // With two brokers, keep one replica. A second replica would make writes with min.insync.replicas=2 depend on both brokers.
   const { replicationFactor = staying.length >= SAFE_COUNT ? SAFE_COUNT : 1 } = options
   const plan = await admin.startBalance(goalOf({ ...options, replicationFactor }))
   await context.err.line(describePlan(plan))
@@ -106,7 +106,10 @@ async function grow(context: Context, client: Client, options: GrowOptions): Pro
     )
 }
 
-/** Once another broker has copied the empty log, the records of a returning volume are only set aside. */
+/**
+ * Warns if a partition's only replica has lost its log. Once another broker has copied the empty log, a recovered volume's records
+ * are only set aside, not served again.
+ */
 async function warnOfLostLogs(context: Context, client: Client, { yes = false }: GrowOptions): Promise<void> {
   const [lost] = findLostLogs(await client.admin().describeTopics(null))
   if (lost === undefined) return
@@ -119,7 +122,10 @@ async function warnOfLostLogs(context: Context, client: Client, { yes = false }:
     throw new CommandError(EXIT.failed, 'Cannot grow the cluster: it was cancelled; nothing was changed')
 }
 
-/** Adds voters until three stay, in other racks and on other machines where possible. Dedicated controllers are left as they are. */
+/**
+ * Adds voters until three remain after the leaving brokers are gone, preferring distinct racks and machines. A quorum with
+ * dedicated controllers is not changed.
+ */
 async function fillQuorum(
   { out, err }: Context,
   client: Client,
@@ -131,7 +137,7 @@ async function fillQuorum(
   const voterIds = (await admin.describeQuorum()).voters.map(({ nodeId }) => nodeId)
   if (!voterIds.every((id) => brokers.some((broker) => broker.id === id))) return
   const kept = brokers.filter(({ id }) => voterIds.includes(id) && !leavingIds.includes(id))
-  // Two voters fail twice as often as one.
+  // Use three voters or one, never two: a quorum of two fails twice as often as a single voter.
   const wanted = staying.length >= SAFE_COUNT ? SAFE_COUNT : 1
   const shared = ({ rack, host }: BrokerDescription): number =>
     2 * kept.filter((voter) => rack !== null && voter.rack === rack).length +

@@ -1,4 +1,7 @@
-/** `millrace cluster restore-points` and `millrace cluster claim-bucket`: what the bucket keeps, and which cluster uses it. */
+/**
+ * `millrace cluster restore-points` and `millrace cluster claim-bucket`: manage the bucket's restore points, and which cluster
+ * owns the bucket.
+ */
 import { Command } from 'commander'
 import type { RestorePointDescription } from '../../src/index.ts'
 import { addConnectOptions, withClient } from '../connect.ts'

@@ -97,7 +97,7 @@ async function configure(
     if (dryRun) return context.err.line('The changes are valid; nothing was changed')
   }
   const own = await describe(name)
-  // The cluster default lists only what is set. One broker supplies the rest.
+  // The cluster-wide resource lists only the settings that are set, so take the other settings from one broker.
   const inherited =
     id === null
       ? (await describe(String(broker.id))).filter(

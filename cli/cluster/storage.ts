@@ -18,7 +18,7 @@ const RESTORE_POINT_TIMEOUT_MS = 600_000
 interface StorageRow {
   readonly topic: string
   readonly partition: number
-  /** Of the largest replica. */
+  /** The size of the largest replica on disk. */
   readonly localBytes: number
   readonly remote: LogDirDescription['partitions'][number]['remote']
 }
@@ -84,7 +84,7 @@ export function storageCommand(context: Context): Command {
   )
 }
 
-/** An unreachable broker is left out with a note, as one that is down is left out of the metadata. */
+/** Describes the log directories of the live brokers. An unreachable broker is skipped with a note. */
 async function describeReachable({ err }: Context, admin: Admin): Promise<LogDirDescription[]> {
   const live = (await admin.describeCluster()).brokers.filter(({ isFenced }) => !isFenced)
   const results = await Promise.allSettled(live.map(({ id }) => admin.describeLogDirs([id])))

@@ -11,7 +11,7 @@ import { LocalCluster } from '../../src/env/node/launch/local-cluster.ts'
 export interface DemoBroker {
   readonly id: number
   readonly port: number
-  /** Null while it is dead. */
+  /** Null while the broker is not running. */
   readonly pid: number | null
 }
 
@@ -20,7 +20,7 @@ export class DemoCluster {
   readonly #settings: Settings
   readonly #directory: string
   #cluster: LocalCluster | null = null
-  /** A killed broker counts as dead before its process has exited. */
+  /** The brokers that were killed. They count as dead even before their process has exited. */
   readonly #killed = new Set<number>()
   readonly #atExit = (): void => this.destroy()
 
@@ -48,14 +48,14 @@ export class DemoCluster {
     })
   }
 
-  /** Resolves when all serve. */
+  /** Starts the brokers, and resolves when all are ready. */
   async start(): Promise<void> {
     const options = { main: process.argv[1]!, directory: this.#directory, settings: this.#settings }
     this.#cluster = await LocalCluster.plan(this.#count, options)
     await Promise.all(this.ids.map((id) => this.restart(id)))
   }
 
-  /** `kill -9`. */
+  /** Kills a broker with SIGKILL. */
   kill(id: number): void {
     this.#killed.add(id)
     void this.#cluster?.findChild(id)?.kill('SIGKILL')

@@ -6,10 +6,10 @@ import type { Client, Consumer, Producer } from '../../src/index.ts'
 import { judge } from './demo-verdict.ts'
 import type { Verdict } from './demo-verdict.ts'
 
-/** Records a second: easy to follow by eye, and enough that something is always on its way when the leader dies. */
+/** Records per second. The rate is slow enough to watch, and high enough that records are in flight when the leader dies. */
 export const RATE = 500
 const TICK_MS = 10
-/** A tail that is given nothing for this long, in ms, though there is more, will not be given it: it is lost. */
+/** How long to wait for the live consumer to make progress, in ms. Records that it has not received by then count as lost. */
 const TAIL_SILENCE_MS = 5000
 
 export class DemoLoad {
@@ -41,7 +41,7 @@ export class DemoLoad {
     return this.#tailed.length
   }
 
-  /** Longest time between two acknowledgements, the present wait included, in ms. */
+  /** The longest time between two acknowledgements, including the current wait, in ms. */
   get longestGapMs(): number {
     return this.#timer === null
       ? this.#longestGapMs
@@ -52,7 +52,7 @@ export class DemoLoad {
     const startMs = performance.now()
     this.#lastAckMs = startMs
     this.#timer = setInterval(() => {
-      // By the clock, not by ticks: a tick that comes late brings all that are due.
+      // Compute the count from the elapsed time, so that a late tick sends all records that are due.
       const dueCount = Math.floor(((performance.now() - startMs) * RATE) / 1000)
       while (this.#sentCount < dueCount) this.#send()
     }, TICK_MS)
@@ -64,7 +64,7 @@ export class DemoLoad {
     this.#timer = null
   }
 
-  /** Waits for what is on its way and for the tail, reads the log from the beginning, and compares. */
+  /** Waits for pending sends and for the live consumer, then reads the log from the beginning and compares the results. */
   async finish(): Promise<Verdict & { readonly longestGapMs: number }> {
     this.stop()
     await Promise.all(this.#pending)
@@ -79,7 +79,7 @@ export class DemoLoad {
     return { ...judge(seen), longestGapMs: this.#longestGapMs }
   }
 
-  /** Waits until the tail was given so many records, or gets no more of them. */
+  /** Waits until the live consumer has received `count` records, or stops making progress. */
   async #tailUntil(count: number): Promise<void> {
     let seenCount = -1
     let grownMs = performance.now()
@@ -96,7 +96,7 @@ export class DemoLoad {
     const number = this.#sentCount++
     const sent = this.#producer.send({ topic: this.#topic, value: String(number) }).then(
       () => this.#acked(number),
-      () => undefined, // Not acknowledged, so not promised: it counts for nothing.
+      () => undefined, // A record that was not acknowledged has no guarantee, so it is not counted.
     )
     this.#pending.add(sent)
     void sent.then(() => this.#pending.delete(sent))
@@ -113,7 +113,7 @@ export class DemoLoad {
     try {
       for await (const { value } of this.#tail) this.#tailed.push(numberOf(value))
     } catch {
-      // Closed while it waited; whatever it missed is counted as lost.
+      // The consumer was closed while it waited. Any records that it missed are counted as lost.
     }
   }
 }

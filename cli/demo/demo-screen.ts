@@ -1,6 +1,6 @@
 /**
- * What the demo draws. On a terminal one picture that changes in place, under it what happened; elsewhere only lines: what
- * happened, and the counts once in a while.
+ * The demo's output. On a terminal, it redraws a status display in place, with a list of events below. Otherwise it prints one
+ * line per event, and the counts at intervals.
  *
  *   broker 1  leader     in sync      localhost:40001  process 4711
  *   broker 2  follower   in sync      …
@@ -16,11 +16,11 @@ import { humanCount } from '../../src/base/human-count.ts'
 import { displayWidth, fit } from '../terminal/terminal.ts'
 import type { Terminal } from '../terminal/terminal.ts'
 
-/** Between two pictures, in ms; one bar of the charts is as long. */
+/** The interval between redraws, in ms. Each bar of the charts covers one interval. */
 const FRAME_MS = 250
-/** Between two lines of counts where there is no picture, in ms. */
+/** The interval between lines of counts if the output is not a terminal, in ms. */
 const LINE_MS = 2000
-/** Bars that are kept: the whole demo, as far as the screen is wide enough. */
+/** The number of bars that are kept, which covers the whole demo. A narrow screen shows fewer. */
 const BARS_MAX = 80
 const BARS = '▁▂▃▄▅▆▇█'
 
@@ -59,12 +59,12 @@ export class DemoScreen {
     this.#seen = seen
   }
 
-  /** From now on there are counts to show. */
+  /** Starts showing the counts of `load`. */
   watch(load: LoadSeen): void {
     this.#load = load
   }
 
-  /** Something happened. */
+  /** Shows an event with its elapsed time. */
   note(text: string): void {
     const line = `${((performance.now() - this.#startMs) / 1000).toFixed(1).padStart(6)} s  ${text}`
     this.#notes.push(line)
@@ -72,13 +72,13 @@ export class DemoScreen {
     else void this.#out.line(line)
   }
 
-  /** The last picture stays. */
+  /** Stops redrawing, and leaves the last frame on the screen. */
   stop(): void {
     clearInterval(this.#timer)
     if (this.#out.isTty) this.#draw()
   }
 
-  /** Counts what has come since the last time, and shows it. The screen does so by itself at intervals. */
+  /** Samples the counts since the previous tick, and shows them. A timer calls this at intervals. */
   tick(): void {
     if (this.#load !== null) this.#count(this.#load)
     if (this.#out.isTty) this.#draw()

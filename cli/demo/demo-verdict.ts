@@ -1,26 +1,26 @@
-/** What became of the demo's records, by their numbers, in the order in which they were sent. Pure: what was seen in, counts out. */
+/** Counts the demo's lost, duplicated and reordered records. Each record is identified by its sequence number. Pure. */
 import { counted } from '../terminal/format.ts'
 
 export interface Seen {
-  /** In any order. */
+  /** The numbers of the acknowledged records, in any order. */
   readonly acknowledged: readonly number[]
-  /** As the tail was given them, live. */
+  /** The numbers in the order in which the live consumer received them. */
   readonly tailed: readonly number[]
-  /** As they are in the log, read from the beginning at the end. */
+  /** The numbers in log order, read from the beginning after the run. */
   readonly log: readonly number[]
 }
 
 export interface Verdict {
   readonly acknowledged: number
-  /** Records that the tail was given, live. */
+  /** The number of records that the live consumer received. */
   readonly tailed: number
-  /** Records in the log, read from the beginning at the end. */
+  /** The number of records in the log after the run. */
   readonly read: number
-  /** Acknowledged, and not in the log or not given to the tail. */
+  /** Acknowledged records that are missing from the log, or that the live consumer did not receive. */
   readonly lost: number
-  /** In the log, or given to the tail, more than once. */
+  /** Records that are in the log, or were received by the live consumer, more than once. */
   readonly duplicated: number
-  /** In the log, or given to the tail, after one that was sent later. */
+  /** Records that follow a later-sent record, in the log or at the live consumer. */
   readonly reordered: number
 }
 
@@ -37,12 +37,12 @@ export function judge({ acknowledged, tailed, log }: Seen): Verdict {
   }
 }
 
-/** Whether everything that was promised was kept. */
+/** Whether records were acknowledged, and none was lost, duplicated or reordered. */
 export function isKept({ acknowledged, lost, duplicated, reordered }: Verdict): boolean {
   return acknowledged > 0 && lost + duplicated + reordered === 0
 }
 
-/** The end of the demo in one sentence. */
+/** Summarizes the demo's result in one sentence. */
 export function describeVerdict(verdict: Verdict): string {
   const { acknowledged, lost, duplicated, reordered } = verdict
   if (isKept(verdict))

@@ -1,12 +1,12 @@
 /**
- * `millrace demo`: what the cluster promises, live. Three brokers, a process each; a producer with acks=all at a steady rate; a
- * tail; then `kill -9` of the leader, the new leader, and the old one back in the in-sync set. In the end all records are
- * read once more and counted: lost, duplicated, reordered.
+ * `millrace demo`: demonstrates the cluster's guarantees. It runs three broker processes, a producer with acks=all at a steady rate,
+ * and a live consumer. It kills the leader, waits for a new one, and restarts the old one until it rejoins the ISR. Finally it rereads
+ * the log and counts lost, duplicated and reordered records.
  *
- *   start ── 3 s ── kill -9 the leader ── another leads ── 3 s ── start it again ── in sync ── 3 s ── count
+ *   start ── 3 s ── kill -9 the leader ── new leader ── 3 s ── restart the old leader ── in sync ── 3 s ── count
  *
- * Exit code: 0 if nothing acknowledged was lost, duplicated or reordered, 1 if something was or a step did not come, 130
- * after Ctrl-C. It leaves no process and no file behind, however it ends.
+ * Exit code: 0 if no acknowledged record was lost, duplicated or reordered; 1 if one was, or if a step timed out; 130 after
+ * Ctrl-C. It leaves no process and no file behind, however it ends.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { Command } from 'commander'
@@ -24,9 +24,9 @@ import { onInterrupt } from '../interrupts.ts'
 
 const BROKERS = 3
 const TOPIC = 'demo'
-/** How long everything is left alone before, between and after what is done to it, in ms. */
+/** How long the cluster runs undisturbed before, between and after the kill and the restart, in ms. */
 const CALM_MS = 3000
-/** Longest that a step may take, in ms: a multiple of what it takes on a busy machine. */
+/** The timeout of a step, in ms. It is several times what a step takes on a busy machine. */
 const STEP_MS_MAX = 20_000
 /** The interval between two polls of the cluster's metadata, in ms. */
 const LOOK_MS = 50
@@ -95,7 +95,7 @@ async function play(cluster: DemoCluster, screen: DemoScreen, signal: AbortSigna
     screen.update({ brokers: cluster.brokers, leader, isr })
     return { leader, isr }
   }
-  /** Looks until `holds`; a look that fails while a broker dies is as good as none. */
+  /** Polls the partition's state until `holds` is true. Polls that fail while a broker is dying are ignored. */
   const until = async (step: string, holds: (seen: Awaited<ReturnType<typeof look>>) => boolean) => {
     const deadlineMs = performance.now() + STEP_MS_MAX
     for (;;) {
@@ -145,7 +145,7 @@ function tooLate(step: string): CommandError {
   return new CommandError(EXIT.failed, `Cannot ${step}: it took longer than ${STEP_MS_MAX / 1000} s`)
 }
 
-/** The result of a step; fails when it takes too long, or at Ctrl-C. */
+/** Awaits a step, and rejects after a timeout or Ctrl-C. */
 async function withTime<T>(step: string, work: Promise<T>, signal: AbortSignal): Promise<T> {
   const done = new AbortController()
   const timeout = delay(STEP_MS_MAX, null, { signal: AbortSignal.any([signal, done.signal]) }).then(

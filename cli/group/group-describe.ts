@@ -1,4 +1,4 @@
-/** `millrace group describe`: who is in a group, what each has, and how far the group is behind. */
+/** `millrace group describe`: shows a group's members, their assignments, and the group's lag. */
 import { Command } from 'commander'
 import type { Client, GroupDescription, GroupMember, TopicPartition } from '../../src/index.ts'
 import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
@@ -12,7 +12,7 @@ import type { Column } from '../terminal/output.ts'
 
 interface PartitionRow extends TopicPartition {
   readonly group: string
-  /** Null: the group has committed nothing there. */
+  /** Null if the group has no committed offset for the partition. */
   readonly committedOffset: number | null
   /** Null while the partition has no leader to report it. */
   readonly startOffset: number | null
@@ -44,7 +44,7 @@ const PARTITION_COLUMNS: readonly Column<PartitionRow>[] = [
   { name: 'ownerMemberId', title: 'OWNER ID', value: ({ owner }) => owner?.memberId ?? null, isDetail: true },
 ]
 
-/** With the group, where the rows of several stand together. */
+/** The partition columns plus the group's name, for output that combines several groups. */
 const COLUMNS: readonly Column<PartitionRow>[] = [
   { name: 'group', title: 'GROUP', value: ({ group }) => group },
   ...PARTITION_COLUMNS,
@@ -65,7 +65,7 @@ const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
   },
 ]
 
-/** `events:0-2,5 orders:1` for partitions in order. */
+/** Formats sorted partitions compactly, such as `events:0-2,5 orders:1`. */
 export function shortList(partitions: readonly TopicPartition[]): string {
   const topics = new Map<string, string[]>()
   for (let index = 0; index < partitions.length;) {

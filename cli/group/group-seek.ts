@@ -34,13 +34,13 @@ interface SeekOptions extends OutputOptions {
   readonly toOffset?: number
   readonly shift?: number
   readonly byDuration?: number
-  /** Partitions by topic; null: all. */
+  /** The partitions of each topic. Null means all partitions. */
   readonly topic?: ReadonlyMap<string, readonly number[] | null>
   readonly create?: boolean
   readonly dryRun?: boolean
 }
 
-/** Members that are named where they are in the way. */
+/** The maximum number of members that are listed when active members prevent a seek. */
 const NAMED_MEMBERS_MAX = 5
 
 const COLUMNS: readonly Column<PlannedSeek>[] = [
@@ -169,7 +169,7 @@ async function seek(
   if (members.length > 0) await note(`the group cannot be moved now: ${describeUse(members)}`)
 }
 
-/** What is to be moved, with where it is. */
+/** Finds the partitions to seek, with their committed offsets and offset ranges. */
 async function findPartitions(
   client: Client,
   groupId: string,

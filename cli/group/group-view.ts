@@ -1,7 +1,4 @@
-/**
- * A group as its coordinator and the leaders of its partitions know it together: who is in it, what it has committed, and how
- * far that is from the end of each log.
- */
+/** Helpers that query a group's coordinator and its partitions' leaders for the members, committed offsets and log end offsets. */
 import type {
   AdminOptions,
   Client,
@@ -39,7 +36,7 @@ async function groupMissing(client: Client, groupId: string): Promise<CommandErr
   )
 }
 
-/** @throws {CommandError} With the nearest name, if there is no such group. */
+/** @throws {CommandError} If there is no such group. The error suggests the closest name. */
 export async function getGroup(client: Client, groupId: string): Promise<GroupDescription> {
   const [group] = await withGroup(client, groupId, () => client.admin().describeGroups([groupId]))
   return group!
@@ -62,7 +59,7 @@ export async function findGroup(client: Client, groupId: string): Promise<GroupD
   }
 }
 
-/** How a person calls a member: its own name, else its client's, else its id. */
+/** A member's display name: its instance ID, else its client ID, else its member ID. */
 export function memberName({ instanceId, clientId, memberId }: GroupMember): string {
   return instanceId ?? (clientId === '' ? memberId : clientId)
 }
@@ -102,7 +99,7 @@ export async function findRanges(
   return ranges
 }
 
-/** Leaders by partition; none for a topic that was deleted meanwhile. */
+/** The leader of each partition. Empty if the topic has been deleted. */
 async function leadersOf(client: Client, topic: string): Promise<ReadonlyMap<number, number | null>> {
   try {
     const [described] = await client.admin().describeTopics([topic])

@@ -1,4 +1,4 @@
-/** `millrace group …`: the command tree of the family, and listing and deletion. */
+/** The `millrace group` command with its subcommands. `list` and `delete` are implemented here. */
 import { Command, Option } from 'commander'
 import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
@@ -24,7 +24,7 @@ interface DeleteOptions extends ConnectOptions {
   readonly ifExists?: boolean
 }
 
-/** As the protocol names them. */
+/** The group states, as the protocol names them. */
 const STATES = [
   ...['Empty', 'Stable', 'Assigning', 'Reconciling', 'PreparingRebalance', 'CompletingRebalance', 'Dead'],
 ]

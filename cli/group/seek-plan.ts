@@ -8,10 +8,10 @@ import type { TopicPartition } from '../../src/index.ts'
 export type SeekTarget =
   | { readonly kind: 'earliest' }
   | { readonly kind: 'latest' }
-  /** The first record at or after this moment, in ms since 1970; the end where there is none. */
+  /** The first record at or after this time, in ms since 1970. If there is none, the end of the log. */
   | { readonly kind: 'time'; readonly timestampMs: number }
   | { readonly kind: 'offset'; readonly offset: number }
-  /** Records further, or back where it is negative, from what is committed. */
+  /** A number of offsets to add to the committed offset. Negative values move backward. */
   | { readonly kind: 'shift'; readonly by: number }
 
 export interface SeekPartition extends TopicPartition {

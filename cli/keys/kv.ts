@@ -35,7 +35,7 @@ interface WatchOptions extends OutputOptions {
   readonly initial?: boolean
 }
 
-/** More than a value may have, so that the client reports the limit. */
+/** The limit on a value read from stdin. It exceeds the key store's limit, so that the client reports an oversized value. */
 const INPUT_BYTES_MAX = 1024 * 1024
 
 const isBinary = ({ value }: Row): boolean => value !== null && !isUtf8(value)

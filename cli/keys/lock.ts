@@ -25,7 +25,10 @@ interface LockFlags extends ConnectOptions {
   readonly value?: string
 }
 
-/** Each would end this process and leave the command running without the lock; SIGUSR1 would start Node's debugger. */
+/**
+ * The signals to intercept. Each would end this process and leave the command running without the lock, or (SIGUSR1) start Node's
+ * debugger.
+ */
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
 const DEFAULT_TTL_MS = 15_000
 /**
@@ -33,9 +36,9 @@ const DEFAULT_TTL_MS = 15_000
  * the TTL before the broker does, and the command gets half of that time.
  */
 const GRACE_SHARE = 0.05
-/** After this long, the wait for what the command has left running is announced. */
+/** If the command leaves processes running for this long after it exits, a note says that the lock is still held. */
 const NOTICE_MS = 2000
-/** As in shells. */
+/** The exit codes that shells use. */
 const CANNOT_EXECUTE = 126
 const NOT_FOUND = 127
 const SIGNALLED = 128
@@ -61,7 +64,8 @@ export function lockCommand(context: Context): Command {
     withClient(context, flags, async (client) => {
       const { ttl: ttlMs = DEFAULT_TTL_MS, wait: waitMs, value = `${hostname()}:${process.pid}` } = flags
       const waiting = new AbortController()
-      // While the command runs, signals are its to handle: the lock must be kept until it has ended.
+      // A signal aborts the wait for the lock. Once the command runs, signals are forwarded to it, because the lock must be held
+      // until it ends.
       const relay: SignalRelay = { send: () => waiting.abort() }
       const onSignal = (signal: NodeJS.Signals): void => relay.send(signal)
       for (const signal of SIGNALS) process.on(signal, onSignal)
@@ -125,7 +129,7 @@ async function runChild(
   }
   try {
     const code = await exited
-    // A shell dies of SIGTERM at once, while the program that it started is still stopping.
+    // Wait for the whole process group. A shell exits on SIGTERM at once, while the program that it started may still be stopping.
     await (IS_WINDOWS ? killing : untilGroupEnds(child.pid!, notice))
     return code
   } finally {
@@ -136,7 +140,8 @@ async function runChild(
 }
 
 function start(command: Invocation): ChildProcess {
-  // A process group of its own, so that a lost lock also stops what a script has started. That costs the controlling terminal.
+  // Start the command in its own process group, so that losing the lock also stops its child processes. It then has no
+  // controlling terminal.
   if (!IS_WINDOWS)
     return spawn(command.program, command.args, { stdio: 'inherit', env: command.env, detached: true })
   try {

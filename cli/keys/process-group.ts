@@ -1,4 +1,4 @@
-/** Waits for the end of a POSIX process group. Only a parent is told of an exit, so the other members are polled. */
+/** Waits for the end of a POSIX process group. Only a parent is notified when a process exits, so the group is polled. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
@@ -8,11 +8,12 @@ const POLL_MS = 25
 export async function untilGroupEnds(groupId: number, onWait: (waitedMs: number) => void): Promise<void> {
   let memberId: string | null = null
   for (let waitedMs = 0; exists(groupId); waitedMs += POLL_MS) {
-    // A zombie stays in its group until it is reaped, which never happens in a container without an init process.
+    // On Linux, ignore zombies. A zombie stays in its group until it is reaped, which never happens in a container without an
+    // init process.
     if (process.platform === 'linux' && (memberId === null || stateOf(memberId, groupId) !== 'running')) {
       const members = listMembers(groupId)
       memberId = members.find(({ state }) => state === 'running')?.id ?? null
-      // Twice: a member may have started another and exited during the first pass.
+      // List the members a second time, because one may have started a child and exited during the first listing.
       if (
         memberId === null &&
         members.length > 0 &&
@@ -29,7 +30,7 @@ function exists(groupId: number): boolean {
   try {
     return process.kill(-groupId, 0)
   } catch (error) {
-    // EPERM: its members belong to another user, as after sudo.
+    // EPERM means that the group exists but belongs to another user, as after sudo.
     return (error as NodeJS.ErrnoException).code !== 'ESRCH'
   }
 }
@@ -39,7 +40,7 @@ function listMembers(groupId: number): { readonly id: string; readonly state: 'r
   try {
     ids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   } catch {
-    return [] // Without /proc, the group's existence decides.
+    return [] // Without /proc, the caller relies on whether the group exists.
   }
   return ids.flatMap((id) => {
     const state = stateOf(id, groupId)

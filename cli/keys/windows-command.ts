@@ -18,10 +18,13 @@ export interface Invocation {
   readonly windowsVerbatimArguments?: boolean
 }
 
-/** In the order in which cmd.exe tries them. */
+/** The executable extensions, in the order in which cmd.exe tries them. */
 const EXTENSIONS = ['.com', '.exe', '.bat', '.cmd']
 const BATCH_FILE = /\.(bat|cmd)$/i
-/** cmd.exe does not expand the `%` in a variable's value, and has no way to escape one on its command line. */
+/**
+ * The command line is passed in this environment variable. cmd.exe cannot escape `%` on its command line, but does not expand `%`
+ * in a variable's value.
+ */
 const LINE_VARIABLE = 'MILLRACE_LOCK_COMMAND'
 const PLAIN_ARGUMENT = /^[\w#$*+\-./:?@\\]+$/
 /** The limit of cmd.exe. */
@@ -67,14 +70,17 @@ function candidatesFor(program: string, env: Environment): string[] {
   const path = (variable(env, 'PATH') ?? '').replaceAll('"', '').split(';')
   const current = variable(env, 'NoDefaultCurrentDirectoryInExePath') === undefined ? ['.'] : []
   const directories = /[\\/:]/.test(program) ? ['.'] : [...current, ...path.filter((one) => one !== '')]
-  // npm puts a script for sh, without an extension, beside each batch file.
+  // Never try the name without an extension, because npm puts an extensionless sh script beside each batch file.
   const extensions = EXTENSIONS.includes(win32.extname(program).toLowerCase()) ? [''] : EXTENSIONS
   return directories.flatMap((directory) =>
     extensions.map((extension) => win32.resolve(directory, program + extension)),
   )
 }
 
-/** A quote is doubled, because cmd.exe would take `\"` for the end of the argument. Backslashes before a quote are doubled for the program. */
+/**
+ * Quotes an argument. Quotes are doubled, because cmd.exe would treat `\"` as the end of the argument. Backslashes before a quote are
+ * doubled for the program's own parser.
+ */
 function quote(argument: string): string {
   if (PLAIN_ARGUMENT.test(argument)) return argument
   return `"${argument.replace(/(\\*)("|$)/g, '$1$1$2$2')}"`
@@ -84,7 +90,7 @@ function systemProgram(name: string, env: Environment): string {
   return win32.join(variable(env, 'SystemRoot') ?? 'C:\\Windows', 'System32', name)
 }
 
-/** Names of variables ignore case on Windows, but not in a copy of `process.env`. */
+/** Looks up a variable without regard to case, as Windows does. A copy of `process.env` is case-sensitive. */
 function variable(env: Environment, name: string): string | undefined {
   return Object.entries(env).find(([key]) => key.toLowerCase() === name.toLowerCase())?.[1]
 }

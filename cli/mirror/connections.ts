@@ -11,7 +11,7 @@ import { reportFailure } from './report.ts'
 import { readSource } from './source-connection.ts'
 import type { Connection, SourceFlags } from './source-connection.ts'
 
-/** A site in another region may take this long to accept a connection. */
+/** The minimum connection timeout, which allows for a cluster in another region. */
 const CONNECT_MS_MIN = 5000
 
 export interface MirrorFlags extends OutputOptions, SourceFlags {
@@ -70,7 +70,7 @@ export async function withTarget<T>(
 ): Promise<T> {
   return withSide(context, flags, await resolveConnection(context, flags, true), (target) =>
     interruptible(context, (signal) =>
-      // This fails first, with the remedy, if the target is no Millrace cluster at level 4.
+      // List the links first: if the target is not a Millrace cluster at feature level 4, this fails with a helpful error.
       target
         .listLinks(signal)
         .then(() => work({ mirror, target, signal }))

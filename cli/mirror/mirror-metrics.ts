@@ -15,7 +15,7 @@ export async function serveMetrics(
 ): Promise<StatusServer> {
   const pages = new Map<string, () => Page>([
     ['/metrics', () => [200, familiesOf(getStatus(), Date.now()).map(renderFamily).join('')]],
-    // Independent of both clusters: a restart would not bring either back.
+    // Liveness does not depend on either cluster, because restarting the mirror would not fix an outage.
     ['/healthz', () => [200, 'ok\n']],
   ])
   try {

@@ -1,4 +1,4 @@
-/** `millrace mirror return` and `resync`: set a tail aside, truncate it, and follow the source. */
+/** `millrace mirror return` and `resync`: save the records that diverge from the source (the "tail"), truncate them, and resume mirroring. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { RejoinOptions, RejoinReport, Tail } from '../../src/mirror/rejoin.ts'
@@ -104,7 +104,7 @@ async function optionsOf(
   flags: RejoinFlags,
 ): Promise<RejoinOptions & { readonly filter: ReturnType<typeof filterOf> }> {
   const { dryRun: isDryRun = false, yes = false } = flags
-  // Before anything is fenced.
+  // Fail now if confirmation is impossible, before any topic is fenced.
   if (!isDryRun && !yes && !canAsk(context)) await askToContinue(context, 'truncate', '')
   return {
     filter: filterOf(flags),

@@ -17,7 +17,7 @@ import type { StateFlags } from './state-flags.ts'
 import { findRotated, readSource } from './source-connection.ts'
 import type { Sides } from '../../src/mirror/side.ts'
 
-/** The findings after which the source's credentials are read again. */
+/** The codes of findings that make the mirror reread the source's credentials. */
 const LOGIN_CODES = ['source-denied', 'source-failed', 'source-unreachable']
 
 interface RunFlags extends MirrorFlags, StateFlags {
@@ -76,7 +76,8 @@ async function run(context: Context, name: string, flags: RunFlags): Promise<voi
         rotation.abort()
         await context.err.note('The source’s credentials have changed; connecting again')
       }
-      // An outage of the source is outlasted, but it never stops being the target.
+      // Fail at startup if the source is the target itself, which is permanent. Other mirror errors, such as an outage of the
+      // source, are retried.
       await survey(sides).catch((error: unknown) => {
         if (!(error instanceof MirrorError) || error.findings[0]?.code === 'loop') throw error
       })

@@ -1,4 +1,4 @@
-/** `millrace mirror switch` and `failover`: open mirrored topics for writes, with their source and without it. */
+/** `millrace mirror switch` and `failover`: open mirrored topics for writes. `switch` needs the source, and `failover` works without it. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { FailoverReport } from '../../src/mirror/fail-over.ts'
@@ -156,7 +156,7 @@ export function failoverCommand(context: Context): Command {
           fields: { isOpen: !isDryRun, sourceSeenMs },
           columns: FAILOVER_COLUMNS,
           partitions,
-          // The failover has succeeded nevertheless.
+          // Downgrade the findings to notes, because the failover has succeeded despite them.
           findings: report.findings.map((each) => ({ ...each, severity: 'note' })),
           summary:
             partitions.length === 0 ? ['The topics are open already'] : [describeLoss(report), outcome],
@@ -194,7 +194,7 @@ function countTopics(partitions: readonly { readonly topic: string }[]): string 
   return counted(new Set(partitions.map(({ topic }) => topic)).size, 'topic')
 }
 
-/** @throws {CommandError} Unless a person agrees. */
+/** Prompts for confirmation. @throws {CommandError} Unless the user confirms. */
 export async function askToContinue(
   context: Context,
   action: string,

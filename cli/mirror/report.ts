@@ -12,7 +12,7 @@ import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import type { Terminal } from '../terminal/terminal.ts'
 
-/** Of each code. JSON has all. */
+/** The maximum number of findings printed for each code. The JSON output has all of them. */
 const FINDINGS_SHOWN_MAX = 20
 
 const EXIT_CODES: Readonly<Record<string, ExitCode>> = {
@@ -33,7 +33,7 @@ export interface Report<Row> {
   readonly columns: readonly Column<Row>[]
   readonly partitions: readonly Row[]
   readonly findings: readonly MirrorFinding[]
-  /** For a person. */
+  /** Human-readable summary lines. */
   readonly summary: readonly string[]
 }
 

@@ -14,7 +14,7 @@ export interface SourceFlags {
   readonly connectTimeout?: number
 }
 
-/** The shared code names the options that apply to the target. */
+/** Replacements that turn the shared error messages, which name the target's options, into messages about the source's options. */
 const WORDING = [
   ['the connection settings', 'the source’s connection settings'],
   [
@@ -63,24 +63,24 @@ export async function readSource(
   })
 }
 
-/** @returns The source's settings if its files have other credentials or certificates by now, else null. */
+/** Rereads the source's credentials and certificates. @returns The new connection settings if they have changed, otherwise null. */
 export async function findRotated(
   context: Context,
   flags: SourceFlags,
   current: Connection,
 ): Promise<Connection | null> {
   try {
-    // A pipe can be read only once.
+    // Do not reread the config if it is a pipe, which can be read only once.
     if (flags.sourceCommandConfig !== undefined && !(await stat(flags.sourceCommandConfig)).isFile())
       return null
     const { sasl, tls } = await readSource(context, flags, false)
-    // A file that is half written must not turn off TLS or the login.
+    // Ignore a change that turns TLS or SASL on or off, because the file may be half written.
     if (Boolean(tls) !== Boolean(current.tls) || Boolean(sasl) !== Boolean(current.sasl)) return null
     return JSON.stringify([sasl, tls]) === JSON.stringify([current.sasl, current.tls])
       ? null
       : { ...current, sasl, tls }
   } catch {
-    // The mirror keeps reporting why the current settings fail, and looks again.
+    // Keep the current settings. The mirror continues to report their failure, and rereads the files later.
     return null
   }
 }

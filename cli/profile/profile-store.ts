@@ -146,7 +146,7 @@ function profilesPath({ environment }: Context): string | null {
 
 /** @returns Null for invalid JSON. The parser's message is dropped because it quotes the file. */
 async function readDocument(path: string): Promise<unknown> {
-  // Also covers a service account that has no access to the directory that HOME names.
+  // Treat an inaccessible file as missing too, for example if a service account cannot access the directory in HOME.
   if (!existsSync(path)) return {}
   const text = new TextDecoder().decode(await readFile(path))
   try {

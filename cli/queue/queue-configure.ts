@@ -99,7 +99,10 @@ export function configureCommand(context: Context): Command {
   })
 }
 
-/** Describing a queue needs more rights than changing it, so that is done only for the message about a missing one. */
+/**
+ * Awaits a change, and explains a missing queue. The queue is described only after that failure, because describing needs more
+ * permissions than changing.
+ */
 async function withQueue(client: Client, groupId: string, change: Promise<void>): Promise<void> {
   try {
     await change

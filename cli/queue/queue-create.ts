@@ -50,7 +50,7 @@ export function createCommand(context: Context): Command {
   )
 }
 
-/** An existing dead-letter topic keeps its configs. */
+/** Warns if the dead-letter topic has limited retention, which happens if it existed before and kept its own configs. */
 async function warnOfRetention({ err }: Context, client: Client, topic: string): Promise<void> {
   const [described] = await client
     .admin()
@@ -58,7 +58,7 @@ async function warnOfRetention({ err }: Context, client: Client, topic: string):
       keys: ['retention.ms', 'retention.bytes'],
       signal: AbortSignal.timeout(TELL_TIMEOUT_MS),
     })
-    .catch(() => []) // Creating a queue does not need the right to read them.
+    .catch(() => []) // Skip the warning if the user may not read the configs.
   const limits = described?.configs.filter(({ value }) => Number(value ?? -1) >= 0) ?? []
   if (limits.length === 0) return
   const flags = limits.map(({ name }) => `--config ${name}=-1`).join(' ')

@@ -40,7 +40,7 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   { name: 'id', title: 'ID', value: letterId },
 ]
 
-/** Characters of an error in a table. */
+/** The maximum length of an error in a table, in characters. */
 const ERROR_WIDTH = 60
 
 /** A terminal truncates only the last column, so a table ends with the value and shortens the error. */
@@ -195,7 +195,7 @@ export function discardCommand(context: Context): Command {
   )
 }
 
-/** @returns Options that cover what the prompt counted, and no dead letter that has arrived since. */
+/** Prompts for confirmation if needed. @returns Options that select exactly the counted dead letters, and none that arrived later. */
 async function confirmSelection(
   context: Context,
   client: Client,

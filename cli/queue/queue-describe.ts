@@ -27,7 +27,7 @@ const PARTITION_COLUMNS: readonly Column<QueuePartition>[] = [
   { name: 'deadLettered', title: 'DEAD-LETTERED', value: ({ deadLettered }) => deadLettered },
 ]
 
-/** The columns of plain output are fixed, so only the table has these. */
+/** The table has extra columns. Plain output omits them, because its columns must stay the same for scripts. */
 const TABLE_COLUMNS: readonly Column<QueuePartition>[] = [
   ...PARTITION_COLUMNS,
   { name: 'dropped', title: 'DROPPED', value: ({ dropped }) => dropped ?? null },

@@ -118,7 +118,7 @@ function jsonOf(value: unknown): string | null {
 
 async function textOf(client: Client, bytes: Uint8Array | null): Promise<string | null> {
   if (bytes?.[0] !== 0) return bytes && payloadText(bytes)
-  // What cannot be decoded is shown as it is.
+  // If the bytes cannot be decoded with a schema, show them undecoded.
   const decoded = await client
     .schemas()
     .toJson(bytes)

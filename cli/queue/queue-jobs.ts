@@ -48,7 +48,7 @@ const COLUMNS: readonly Column<Job>[] = [
   { name: 'value', title: 'VALUE', value: ({ value }) => payloadText(value) },
 ]
 
-/** The columns of plain output are fixed, so only the table has these. */
+/** The table has extra columns. Plain output omits them, because its columns must stay the same for scripts. */
 const TABLE_COLUMNS: readonly Column<Job>[] = [
   ...COLUMNS,
   { name: 'id', title: 'ID', value: ({ id }) => id ?? null },
@@ -203,7 +203,10 @@ export function rescheduleCommand(context: Context): Command {
   )
 }
 
-/** A named job that was not cancelled is a failure. A selected one has merely started meanwhile. */
+/**
+ * Cancels jobs. Failing to cancel an explicitly named job is an error. For a selection it is not, because the job may simply have
+ * started meanwhile.
+ */
 async function cancelMany(
   { out, err }: Context,
   client: Client,
@@ -229,7 +232,7 @@ function notFound(verb: string, job: QueueOffset): CommandError {
   )
 }
 
-/** `parseTime` would read a duration as a time in the past. */
+/** Parses an absolute time. Durations are rejected, because `parseTime` would read them as a time in the past. */
 function parseDate(text: string): number {
   if (!/^\d{4}-|^\d+$/.test(text))
     throw new InvalidArgumentError('Expected a time such as 2030-01-31T12:00. For a duration, use --in.')
@@ -244,7 +247,7 @@ export function parseJob(text: string): QueueOffset {
 
 function toJson(job: Job): object {
   const { topic, partition, state, deliveryCount, dueMs, memberId, valueBytes, id = null, error = null } = job
-  // A listing has no headers.
+  // Omit `headers`, which a job listing does not include.
   const record = { ...toRecordObject({ ...job, headers: [] }), headers: undefined }
   return {
     job: placeText(job),

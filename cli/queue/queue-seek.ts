@@ -89,7 +89,8 @@ async function plan(
   const partitions = (await admin.describeTopics(names)).flatMap(({ name, partitions: all }) =>
     all.map(({ partition }) => ({ topic: name, partition })),
   )
-  // The ends first: they stand in for a time after the last record, and must not skip a record that arrives in between.
+  // Read the end offsets first. They are the fallback for a time after the last record, and must not skip a record that arrives
+  // between the two requests.
   const ends = await admin.listOffsets(partitions.map((one) => ({ ...one, at: 'latest' })))
   const found = await admin.listOffsets(partitions.map((one) => ({ ...one, at })))
   return partitions.map(({ topic, partition }, index) => ({

@@ -34,7 +34,7 @@ export const QUEUE_COLUMNS: readonly Column<QueueDescription>[] = [
   },
 ]
 
-/** @throws {CommandError} If there is no such queue, with the nearest name or the type that the group has. */
+/** @throws {CommandError} If there is no such queue. The error suggests the closest name, or names the type of the group with this ID. */
 export async function getQueue(client: Client, groupId: string): Promise<QueueDescription> {
   try {
     return (await client.admin().describeQueues([groupId]))[0]!
@@ -94,7 +94,7 @@ export async function finishSearch<Step extends { readonly searchedCount: number
   return last!
 }
 
-/** An empty variable in a script must not select everything. */
+/** Rejects an empty search text, so that an unset variable in a script does not select everything. */
 export function parseSearch(text: string): string {
   if (text === '') throw new InvalidArgumentError('Expected a text that is not empty.')
   return text

@@ -1,7 +1,7 @@
 /**
- * The last records of a topic: the newest ones over all partitions, in the order of their times.
+ * Keeps the newest records of a topic across all partitions, ordered by timestamp.
  *
- * Invariants: at most `2 × count` records are held; records of one partition keep their order, whatever their times say.
+ * Invariants: at most `2 × count` records are held; records of one partition keep their order, regardless of their timestamps.
  */
 import type { ShownRecord } from './record-format.ts'
 
@@ -26,7 +26,7 @@ export class Backlog {
   }
 
   #newest(): ShownRecord[] {
-    // Later offsets of a partition count as newer even if their times say otherwise, as `mergeByTime` orders them.
+    // Within a partition, a later offset counts as newer even if its timestamp is older (see `mergeByTime`).
     const ordered = mergeByTime(this.#records)
     return ordered.slice(Math.max(0, ordered.length - this.#count))
   }
@@ -46,6 +46,6 @@ export function mergeByTime(records: readonly ShownRecord[]): ShownRecord[] {
       latest.set(record.partition, time)
       return { record, time }
     })
-  keyed.sort((a, b) => a.time - b.time) // stable: partition and offset decide among equals
+  keyed.sort((a, b) => a.time - b.time) // The sort is stable, so ties stay ordered by partition and offset.
   return keyed.map(({ record }) => record)
 }

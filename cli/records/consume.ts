@@ -91,7 +91,7 @@ async function consume(reading: Reading, topics: readonly string[], options: Con
       : client.consumer({ group, isolation, topics, from: toClientPosition(from), commit: 'manual' })
   await withConsumer(context, consumer, async () => {
     await consumer.ready({ signal })
-    // Store where a new group starts. Otherwise each run with `--from latest` would skip to a new end.
+    // Commit the start position of a new group. Otherwise each run with `--from latest` would skip to the current end.
     if ('group' in consumer) await consumer.commit()
     if (stops === null) await print(reading, consumer, count, null)
     else await stops.watch(consumer, (stop) => print({ ...reading, signal: stop }, consumer, count, stops))

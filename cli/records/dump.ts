@@ -14,10 +14,10 @@ import { printable } from '../terminal/terminal.ts'
 import { payloadText, toRecordObject } from './record-format.ts'
 import type { ShownRecord } from './record-format.ts'
 
-/** Batches per table: columns are aligned within, and a long file is never held in memory. */
+/** The number of batches printed per table. Columns are aligned within each table, so a long file is never held in memory. */
 const TABLE_ROWS = 100
 
-/** A segment file does not name its topic; only its directory's name does. */
+/** A record without its topic and partition, which a segment file does not contain. */
 type RecordOfBatch = Omit<ShownRecord, 'topic' | 'partition'>
 
 interface DumpOptions {
@@ -35,13 +35,13 @@ interface BatchRow {
   readonly sizeBytes: number
   readonly codec: string
   readonly kind: string
-  /** From when on compaction forgets the batch's tombstones; -1: it has kept none. */
+  /** The time from which compaction may remove the batch's tombstones, or -1 if it is not set. */
   readonly deleteHorizonMs: number
   readonly maxTimestampMs: number
   readonly producerId: number
   readonly producerEpoch: number
   readonly baseSequence: number
-  /** CRC-32C as eight hex digits; every batch that is shown has the right one. */
+  /** The CRC-32C as eight hex digits. Only batches with a valid checksum are shown. */
   readonly crc: string
 }
 
@@ -197,7 +197,7 @@ function kindOf(recordCount: number, isControl: boolean, isTransactional: boolea
 /** A journal file in a partition's directory or in the data directory above it. */
 async function findJournal(logDirectory: string): Promise<string | null> {
   for (const directory of [logDirectory, dirname(logDirectory)]) {
-    // The notice is optional, and a copied segment may lie below a directory that cannot be listed.
+    // Ignore errors: the result is only used for a notice, and the directory above a copied segment may not be readable.
     const names = await readdir(directory).catch(() => [])
     const name = names.find((each) => /^\d{20}\.journal$/.test(each))
     if (name !== undefined) return join(directory, name)

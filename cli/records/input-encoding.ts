@@ -8,7 +8,7 @@ export type Encoding = (typeof ENCODINGS)[number]
 const HEAD_BYTES = 6
 const KEEP_BYTES = 'use --input raw to keep the bytes'
 
-/** @param acceptsBinary - Whether input that only resembles UTF-16 is kept, with a note, or is an error. */
+/** @param acceptsBinary - If true, input that only resembles UTF-16 is kept unchanged with a note. If false, it is an error. */
 export async function* toUtf8(
   chunks: AsyncIterable<Buffer>,
   given: Encoding | undefined,
@@ -27,7 +27,7 @@ export async function* toUtf8(
   if (convert) yield convert()
 }
 
-/** Extends the first chunk to `HEAD_BYTES`, but never holds back a complete line: it may have been typed. */
+/** Merges leading chunks until the first has `HEAD_BYTES`. A complete line is never delayed, because a user may be typing. */
 async function* withWholeHead(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let head: Buffer | null = Buffer.alloc(0)
   for await (const chunk of chunks) {
@@ -57,7 +57,7 @@ function detect(chunk: Buffer, note: ((text: string) => void) | null): Encoding 
   return undefined
 }
 
-/** Call it without a chunk at the end of the input. */
+/** Converts a chunk to UTF-8. Call it without a chunk at the end of the input. */
 type Converter = (chunk?: Buffer) => Buffer
 
 function converter(encoding: Encoding): Converter {

@@ -48,7 +48,7 @@ export function parseJsonRecord(line: Uint8Array): InputRecord | null {
   return {
     key: readPayload(record, 'key'),
     value: readPayload(record, 'value'),
-    // A line with an offset is the copy of a stored record.
+    // Drop offset-condition headers from a line with an `offset`, because that line is a copy of an already stored record.
     headers: headers.map(readHeader).filter(([name]) => !('offset' in record && isOffsetCondition(name))),
     timestamp: readInteger(record, 'timestampMs', -1),
     partition: readInteger(record, 'partition', 0),
@@ -82,7 +82,7 @@ function readPayload(object: JsonObject, field: string): Buffer | null {
   if (encoding !== 'utf8' && encoding !== 'base64')
     throw inputError(`"${field}Encoding" must be "utf8" or "base64"`)
   const bytes = Buffer.from(text, encoding)
-  // Buffer.from skips invalid base64 characters and replaces unpaired surrogates.
+  // Validate by a round trip, because `Buffer.from` skips invalid base64 characters and replaces unpaired surrogates.
   const padded = encoding === 'base64' ? text.padEnd(Math.ceil(text.length / 4) * 4, '=') : text
   if (bytes.toString(encoding) !== padded) throw inputError(`"${field}" is not valid ${encoding}`)
   return bytes

@@ -46,7 +46,7 @@ export async function* readLines(
   }
 }
 
-/** @param note - Given for text, which is checked for a missing line structure. */
+/** @param note - If given, the input is treated as text, and this function receives a warning about lines that end in a bare CR. */
 async function* split(
   chunks: AsyncIterable<Buffer>,
   note?: (text: string) => void,

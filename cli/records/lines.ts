@@ -1,8 +1,7 @@
 /**
- * Splits a stream of bytes into lines. Bytes are never decoded, so a line may hold anything but a line feed:
- * what goes in comes out, carriage returns included. An empty line is a line; what follows the last line feed
- * is one too, unless nothing does. Data plane: a line is a view of the chunk it came in, copied only when it
- * spans chunks.
+ * Splits a stream of bytes into lines. Bytes are never decoded, so a line may contain any byte except a line feed, including
+ * carriage returns. Empty lines count as lines, and so do any bytes after the last line feed. Data plane: a line is a view of the
+ * chunk it came in, copied only when it spans chunks.
  */
 
 const LINE_FEED = 10
@@ -14,13 +13,13 @@ const LINE_FEED = 10
 export const LINE_BYTES_MAX = 100 * 1024 * 1024
 
 export class LineSplitter {
-  /** Chunks of a line whose end has not come. */
+  /** The chunks of the current, incomplete line. */
   #pending: Uint8Array[] = []
   #pendingBytes = 0
 
   /**
-   * @param chunk - Handed over: the lines are views of it.
-   * @returns The lines that ended in it, or `too-long` when one passes `LINE_BYTES_MAX`.
+   * @param chunk - Must not be modified afterwards, because the lines are views of it.
+   * @returns The lines that end in this chunk, or `too-long` if a line exceeds `LINE_BYTES_MAX`.
    */
   push(chunk: Uint8Array): Uint8Array[] | 'too-long' {
     const lines: Uint8Array[] = []
@@ -56,7 +55,7 @@ export class LineSplitter {
   }
 }
 
-/** Where `separator` first stands in `line`, or -1. */
+/** The index of the first `separator` in `line`, or -1. */
 export function findBytes(line: Uint8Array, separator: Uint8Array): number {
   const first = separator[0]!
   for (let at = line.indexOf(first); at >= 0; at = line.indexOf(first, at + 1)) {

@@ -1,9 +1,9 @@
 /**
  * One run of `millrace produce`: reads the inputs, sends their records and reports the outcome.
  *
- * Invariants: lines enter the topic's partitions in the order they were read; what was read and has no outcome stays
- * within `OUTSTANDING_BYTES_MAX` and `OUTSTANDING_LINES_MAX`, whatever the sizes of the input and of its lines; after the
- * first failure nothing more is read. Data plane, one promise per line: that is what it takes to name the line that failed.
+ * Invariants: lines enter the topic's partitions in the order they were read; lines that were sent but are not yet acknowledged
+ * or failed stay within `OUTSTANDING_BYTES_MAX` and `OUTSTANDING_LINES_MAX`, whatever the sizes of the input and of its lines; after the
+ * first failure nothing more is read. Data plane: it uses one promise per line, which is needed to report which line failed.
  */
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
@@ -20,11 +20,14 @@ import type { InputOptions } from './input-lines.ts'
 /** The file name that stands for standard input. */
 export const STDIN = '-'
 
-/** Bytes of lines without an outcome: what the producer buffers by default, so that it always has enough to send. */
+/** The limit on bytes of unacknowledged lines. It equals the producer's default buffer size, so the producer always has enough to send. */
 const OUTSTANDING_BYTES_MAX = 32 * 1024 * 1024
-/** Each line costs some promises, also an empty one; at a millisecond per acknowledgement this is 20 million a second. */
+/**
+ * The limit on unacknowledged lines, since even an empty line costs a few promises. At 1 ms per acknowledgement, it allows 20
+ * million lines per second.
+ */
 const OUTSTANDING_LINES_MAX = 20_000
-/** How often the progress line changes, in ms: smooth for the eye, nothing for the processor. */
+/** The interval between updates of the progress line, in ms. */
 const PROGRESS_MS = 100
 
 export interface ProductionOptions extends InputOptions {
@@ -50,7 +53,7 @@ export class Production {
   #failedRecords = 0
   #outstandingLines = 0
   #outstandingBytes = 0
-  /** The failure of the lowest line so far. */
+  /** The failure with the lowest line number so far. */
   #failure: { readonly line: number; readonly error: unknown } | null = null
   #isInterrupted = false
   /** Wakes `#settled`. */
@@ -150,7 +153,7 @@ export class Production {
     this.#wake?.()
   }
 
-  /** Resolves once no more than this is outstanding. */
+  /** Resolves once at most `lines` lines and `bytes` bytes are outstanding. */
   #settled(lines: number, bytes: number): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = () => {
@@ -167,7 +170,7 @@ export class Production {
     this.#stream?.destroy()
   }
 
-  /** A line that shows how far it is, on a terminal. @returns What takes it away. */
+  /** Shows a progress line on a terminal. @returns A function that removes the line, or null if none is shown. */
   #showProgress(startMs: number): (() => void) | null {
     const { err } = this.#context
     if (!err.isTty || this.#options.quiet === true) return null

@@ -97,7 +97,7 @@ export async function withReading(
     interruption.abort()
     if (context.err.isTty) void context.err.line() // The terminal has echoed ^C on the current line.
   })
-  // A group member replaces the handler, so look it up on each call.
+  // Look up `onBrokenPipe` on each call, because `withConsumer` replaces it.
   const unwatch = context.out.onReaderGone(() => context.onBrokenPipe())
   try {
     await withClient(context, options, (client, notices) => {
@@ -108,7 +108,8 @@ export async function withReading(
         recordDecoder(context, openRegistry(context, client, options.registry), { isRequested, signal }, verb)
       const { filter } = options
       const [decode, refuse] = [filter && decoder('filtering'), refusingDecoder(context)]
-      // A whole key or value is compared as it is printed. A field exists only in the decoded form.
+      // A filter on a whole key or value compares the form that is printed. A filter on a field needs the value decoded, even if
+      // it is printed raw.
       const needsValue = options.decode !== false && filter?.hasField === true
       const forFilter: Decode = (record, part) =>
         (decodes || (needsValue && part === 'value') ? decode! : refuse)(record, part)

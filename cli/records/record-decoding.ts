@@ -9,18 +9,21 @@ import type { RecordPrinter } from './record-printer.ts'
 /** Null for bytes without a schema, and for those that cannot be decoded. */
 export type Decode = (record: ShownRecord, part: 'key' | 'value') => Promise<DecodedJson | null>
 
-/** Without `--decode`, the registry must not hold up records that could be shown as they are. */
+/** The registry timeout without `--decode`. It is short, so that a slow registry does not delay records that can be shown undecoded. */
 const UNASKED_TIMEOUT_MS = 2000
 /** The magic byte and the schema ID. */
 const SCHEMA_PREFIX_BYTES = 5
-/** Binary data that begins with a zero can look like a new schema ID in each record, and each ID costs a request. */
+/**
+ * The limit on lookups of unknown schema IDs. Binary data that starts with a zero byte can look like a new ID in every record,
+ * and each ID costs a request.
+ */
 const UNKNOWN_IDS_MAX = 100
 
 /**
- * A payload that does not match its schema stays as it is, with a note.
+ * Creates the decoder. A payload that does not match its schema is left undecoded, with a note.
  *
- * @param isRequested - If false, an unavailable registry only ends the decoding.
- * @param verb - What the note says is done with such a payload.
+ * @param isRequested - Whether the user asked for decoding. If false, an unavailable registry turns decoding off instead of failing.
+ * @param verb - The action that the note names for an undecoded payload.
  */
 export function recordDecoder(
   { err }: Context,
@@ -48,7 +51,7 @@ export function recordDecoder(
             `${UNKNOWN_IDS_MAX} schema IDs are unknown, so --filter looks up no more for ${part}s; --decode looks up all`,
           )
       }
-      // Only for values, because an integer key often looks like a schema ID.
+      // Warn about an unknown schema ID only for values, because an integer key often looks like a schema ID.
       const isMissed = decoded === null && part === 'value' && bytes.length >= SCHEMA_PREFIX_BYTES
       if (isMissed && verb === 'filtering' && !hasNoted) {
         hasNoted = true
@@ -61,7 +64,8 @@ export function recordDecoder(
       const isBadPayload = codeOf(error) === 'CLIENT_BAD_FORMAT'
       if (signal.aborted || (isRequested && !isBadPayload)) throw error
       isOff = !isBadPayload && codeOf(error) !== 'TOPIC_AUTHORIZATION_FAILED'
-      // Bytes that are printed speak for themselves, but a filter that misses them is silent.
+      // Always warn when filtering, because a filter would miss undecoded records silently. When printing, the user can see the
+      // raw bytes.
       if (!hasNoted && (verb === 'filtering' || codeOf(error) !== 'CLIENT_UNSUPPORTED_BY_BROKER'))
         await err.note(
           `${verb} offset ${offset} of ${topic}-${partition} and others like it undecoded. ${(error as Error).message}`,
@@ -72,7 +76,7 @@ export function recordDecoder(
   }
 }
 
-/** Says once that the filter cannot see into a payload that seems to have a schema. */
+/** A decoder that never decodes. It warns once that the filter compares raw bytes for a payload that seems to have a schema. */
 export function refusingDecoder({ err }: Context): Decode {
   let hasNoted = false
   return async ({ topic, partition, offset, ...record }, part) => {
@@ -103,7 +107,7 @@ export function decodingPrinter(decode: Decode, printer: RecordPrinter): RecordP
   }
 }
 
-/** The records that pass the filter, unchanged: what is decoded for a filter need not be printed that way. */
+/** Returns the records that pass the filter, in their original form. Payloads decoded for the filter may still be printed raw. */
 export async function selectRecords(
   records: readonly ShownRecord[],
   { parts, matches }: RecordFilter,

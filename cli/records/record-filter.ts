@@ -12,7 +12,7 @@ export interface RecordFilter {
 
 const CONDITION = /^(key|value|header\.[^=~]+?|value\.[^=~]+?)(=|!=|~)(.*)$/s
 
-/** A repeated flag requires all of its conditions. */
+/** Parses one `--filter`. If the flag is repeated, a record must match all conditions. */
 export function parseFilter(text: string, previous?: RecordFilter): RecordFilter {
   const [, field, operator, operand] = CONDITION.exec(text) ?? []
   if (field === undefined)
@@ -34,7 +34,7 @@ export function parseFilter(text: string, previous?: RecordFilter): RecordFilter
   }
 }
 
-/** A key or value that has a schema counts both as its bytes and as its JSON. */
+/** Returns a function that extracts a field's candidate values. A key or value with a schema can match as its bytes or as its JSON. */
 function reader(field: string): (record: ShownRecord) => (Uint8Array | null)[] {
   if (field === 'key' || field === 'value')
     return (record) => {
@@ -52,7 +52,10 @@ function reader(field: string): (record: ShownRecord) => (Uint8Array | null)[] {
   ]
 }
 
-/** A string as its characters, anything else as JSON. Null if the value is not JSON or lacks the field. */
+/**
+ * Extracts a field from a JSON value: a string without quotes, and any other type as JSON. Null if the value is not JSON or lacks
+ * the field.
+ */
 function findJsonField(bytes: Uint8Array, path: readonly string[]): Uint8Array | null {
   let found: unknown
   try {

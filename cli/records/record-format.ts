@@ -4,9 +4,8 @@
  *   %t topic   %p partition   %o offset   %T time (ISO 8601, UTC)   %k key   %v value   %h headers   %% a percent sign
  *   \n \t \r \0 \\ as in C
  *
- * In a pipe keys and values are written byte for byte, so that what was produced comes out again. On a terminal they are
- * text with everything escaped that could act on it. In JSON they are text when they are UTF-8, else base64, and
- * `keyEncoding` and `valueEncoding` say which.
+ * In a pipe keys and values are written byte for byte, exactly as they were produced. On a terminal they are shown as text, with
+ * control characters escaped. In JSON they are text when they are UTF-8, else base64, and `keyEncoding` and `valueEncoding` say which.
  */
 import type { DecodedJson } from '../../src/index.ts'
 import { isoTime } from '../terminal/format.ts'
@@ -47,7 +46,7 @@ type Piece = Uint8Array | ((record: ShownRecord) => Uint8Array)
 /**
  * Compiles a format.
  *
- * @param format - A preset's name or a format; without a line end of its own, one is added.
+ * @param format - A preset's name or a format; a newline is added if it does not end with one.
  * @param isForTerminal - Escape keys, values and headers instead of writing their bytes.
  * @throws {InvalidArgumentError} For a placeholder that does not exist.
  */
@@ -90,7 +89,7 @@ function parseFormat(format: string, isForTerminal: boolean): readonly Piece[] {
   return endsLine || format.endsWith('\\0') ? pieces : [...pieces, utf8.encode('\n')]
 }
 
-/** A key or value for people: `null` for none, escapes for what is no text. */
+/** Formats a key or value for display: `null` if it is absent, and escapes for bytes that are not printable text. */
 export function payloadText(bytes: Uint8Array | null): string {
   if (bytes === null) return 'null'
   const decoded = decodeText(bytes)
@@ -120,7 +119,7 @@ export interface RecordObject {
 
 export type PayloadEncoding = 'utf8' | 'base64'
 
-/** A record as `-o json` and `-o ndjson` show it, without the place that `tail` puts before it. */
+/** Converts a record to the object that `-o json` and `-o ndjson` print, without the topic and partition, which `tail` adds. */
 export function toRecordObject(record: Omit<ShownRecord, 'topic' | 'partition'>): RecordObject {
   const key = encodePayload(record.key)
   const value = encodePayload(record.value)
@@ -151,7 +150,7 @@ function encodePayload(bytes: Uint8Array | null): {
   }
 }
 
-/** The text, or null when the bytes are not UTF-8 and would not come back from it. */
+/** Decodes UTF-8, or returns null if the bytes are not valid UTF-8. */
 function decodeText(bytes: Uint8Array): string | null {
   try {
     return strictUtf8.decode(bytes)

@@ -1,6 +1,6 @@
 /**
- * Writes records to stdout as they come, in the form that was asked for: a format of placeholders, JSON as one array that
- * grows, or a JSON object a line. One write per batch; the next batch waits while the reader is slow.
+ * Writes records to stdout as they arrive: in a placeholder format, as one JSON array, or as one JSON object per line.
+ * Each batch is one write, and the next batch waits if the reader is slow.
  */
 import type { Context } from '../context.ts'
 import { isoTime } from '../terminal/format.ts'
@@ -12,7 +12,7 @@ import type { Terminal } from '../terminal/terminal.ts'
 
 export interface RecordPrinter {
   print(records: readonly ShownRecord[]): Promise<void>
-  /** Writes what closes the output. */
+  /** Finishes the output, for example with the JSON array's closing bracket. */
   end(): Promise<void>
 }
 
@@ -38,7 +38,7 @@ export function recordPrinter({ out }: Context, { format, output }: PrinterOptio
   }
 }
 
-/** One document, also when it is cut short by Ctrl-C. */
+/** Prints one JSON array, which stays valid even if Ctrl-C interrupts the command. */
 function arrayPrinter(out: Terminal): RecordPrinter {
   let count = 0
   return {
@@ -75,7 +75,7 @@ function join(records: readonly ShownRecord[], write: RecordWriter): Uint8Array 
   )
 }
 
-/** What a person sees: the record itself stands out from where it is. */
+/** Formats a record for a terminal, with colours that set its key and value apart from its time and offset. */
 function colouredLine(
   out: Terminal,
   { timestamp, partition, offset, key, value, headers }: ShownRecord,

@@ -19,7 +19,7 @@ const POLL_MS = 100
 
 export class StopOffsets {
   readonly #reading: Reading
-  /** By `placeOf`. Omits partitions that have nothing before their stop. */
+  /** The stop offsets, keyed by `placeOf`. Partitions with no records before their stop are omitted. */
   readonly #offsets: ReadonlyMap<string, number>
 
   private constructor(reading: Reading, offsets: ReadonlyMap<string, number>) {
@@ -50,7 +50,7 @@ export class StopOffsets {
     const signal = AbortSignal.any([this.#reading.signal, done.signal])
     const poll = async (): Promise<void> => {
       while (!signal.aborted && !(await this.#isReached(consumer, signal)))
-        await delay(POLL_MS, null, { signal }).catch(() => undefined) // The loop checks the signal.
+        await delay(POLL_MS, null, { signal }).catch(() => undefined) // Ignore the abort: the loop condition checks the signal.
     }
     const results = await Promise.allSettled(
       [read(signal), poll()].map((task) => task.finally(() => done.abort())),
@@ -60,14 +60,15 @@ export class StopOffsets {
   }
 
   async #isReached(consumer: AnyConsumer, signal: AbortSignal): Promise<boolean> {
-    if (consumer.isClosed) return false // The read loop reports why.
+    if (consumer.isClosed) return false // The read loop reports why the consumer closed.
     const unassigned = new Map(this.#offsets)
     for (const partition of consumer.assignment) {
       if ((consumer.position(partition) ?? 0) < this.of(partition)) return false
       unassigned.delete(placeOf(partition))
     }
     if (unassigned.size === 0 || !('group' in consumer)) return true
-    // Wait for the other members: their partitions may yet move here, for example from a member that was killed.
+    // Wait until the other members have committed past their stops. Their partitions may still be reassigned to this member, for
+    // example if one is killed.
     const [listed] = await this.#reading.client.admin().listGroupOffsets([consumer.group], { signal })
     for (const committed of listed!.offsets)
       if ((committed.offset ?? 0) >= this.of(committed)) unassigned.delete(placeOf(committed))

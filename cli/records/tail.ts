@@ -27,7 +27,7 @@ import type { PrinterOptions } from './record-printer.ts'
 import { listRanges } from '../../src/transfer/partition-ranges.ts'
 
 const LAST_COUNT = 10
-/** The records of `--last` are sorted in memory. `--from` has no limit. */
+/** The limit for `--last`, whose records are sorted in memory. `--from` has no limit. */
 const LAST_COUNT_MAX = 10_000
 const WINDOW_GROWTH = 8
 
@@ -112,7 +112,8 @@ async function printLast(
     ranges.map((range) => [range.partition, { ...range, from: range.endOffset, found: 0 }]),
   )
   let backlog = new Backlog(count)
-  // Markers, aborted records and compaction leave offsets without a record, so a window may have to grow.
+  // Widen the offset window until it holds enough records. Transaction markers, aborted records and compaction leave offsets
+  // without a record.
   for (let span = count; ; span *= WINDOW_GROWTH) {
     const short = [...windows.values()].filter(
       ({ found, from, startOffset }) => found < count && from > startOffset,

@@ -1,4 +1,4 @@
-/** Copies salvaged batches to a new topic with one partition, by the request that `restore --keep-offsets` uses. */
+/** Copies salvaged batches to a new topic with one partition, with the request that `restore --keep-offsets` uses. */
 import { BackupClient, salvageBatches } from '../../src/index.ts'
 import type { Client } from '../../src/index.ts'
 import { TransferProgress } from '../backup/transfer.ts'
@@ -14,9 +14,9 @@ interface CopyOptions {
 }
 
 const FEATURE_LEVEL = 3
-/** Longer than a broker restart usually takes. */
+/** The request timeout, which is longer than a broker restart usually takes. */
 const TIMEOUT_MS = 120_000
-/** A request ends with the batch that takes it past this size, which also keeps it below the broker's limit of batches. */
+/** The target size of a request, which the last batch may exceed. It also keeps a request below the broker's limit on batches. */
 const REQUEST_BYTES = 2 ** 19
 const MESSAGE_BYTES_MIN = 2 ** 20
 
@@ -39,7 +39,7 @@ export async function copyToTopic(
   const level = features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
   if (level < FEATURE_LEVEL)
     throw failure(`that needs feature level ${FEATURE_LEVEL}, and the cluster is at level ${level}`)
-  // Whatever the cluster's defaults are, the topic neither rejects nor deletes a record.
+  // Override the cluster's defaults, so that the topic neither rejects nor deletes a record.
   const configs = {
     'cleanup.policy': 'delete',
     'retention.ms': '-1',

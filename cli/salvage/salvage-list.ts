@@ -37,7 +37,7 @@ const COLUMNS: readonly Column<KeptRow>[] = [
   { name: 'path', title: 'PATH', value: ({ path }) => path },
 ]
 
-/** Fails after the list if a broker is missing from it. */
+/** Prints the list. If a broker cannot be queried, it still prints the others' data, but sets a failure exit code. */
 export async function listKeptData(context: Context, client: Client, options: OutputOptions): Promise<void> {
   const admin = client.admin()
   const { brokers } = await admin.describeCluster()

@@ -12,7 +12,7 @@ export interface SalvageSource extends SalvageRange {
   readonly paths: readonly string[]
 }
 
-/** Offsets and times are null without records. */
+/** A summary of the salvaged records. Offsets and times are null if there are no records. */
 export interface SalvageSummary {
   recordCount: number
   firstOffset: number | null
@@ -25,12 +25,12 @@ export interface SalvageSummary {
   batchBytesMax: number
 }
 
-/** Further faults are only counted. */
+/** The maximum number of faults that are printed. Further faults are only counted. */
 const FAULTS_SHOWN_MAX = 20
 const JOURNAL_PART = /^0{20}-0{20}\.-1\.\d+\.\w+\.set-aside$|\.journal$/
 const SET_ASIDE_OFFSETS = /^(\d{20})-(\d{20})\./
 
-/** The segments of a directory, or the files themselves, in the order of their offsets. @throws {CommandError} */
+/** Resolves the given files and directories to files in offset order. A directory stands for its segments. @throws {CommandError} */
 export async function findFiles(given: readonly string[]): Promise<string[]> {
   const found = new Set<string>()
   for (const path of given.map((each) => resolve(each))) {

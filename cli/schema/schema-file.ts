@@ -14,7 +14,7 @@ export interface SchemaFileFlags {
   readonly normalize?: boolean
 }
 
-/** The largest schema in UTF-16, with a byte order mark and CRLF. */
+/** The file size limit, which allows for the largest schema in UTF-16 with a byte order mark and CRLF. */
 const FILE_BYTES_MAX = 4 * 1024 * 1024 + 2
 
 export function addSchemaFile(command: Command): Command {

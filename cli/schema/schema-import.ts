@@ -16,7 +16,7 @@ interface ImportOptions extends OutputOptions {
   readonly skipConflicts?: boolean
 }
 
-/** Short, so that a wrong address is reported soon. */
+/** The timeout for the source registry. It is short, so that a wrong address is reported quickly. */
 const SOURCE_TIMEOUT_MS = 10_000
 
 export function importCommand(context: Context): Command {
@@ -67,7 +67,7 @@ async function report(
       formatJson(reports.map((one) => ({ ...one, errors: one.errors.map(({ message }) => message) }))),
     )
   else {
-    // On standard error, so that scripts read only the summary.
+    // Print the details to stderr, so that stdout has only the summary.
     for (const { subject, imported, errors, notes } of reports) {
       const done = imported.length === 0 ? [] : [`${verb} ${counted(imported.length, 'version')}`]
       for (const line of [...done, ...notes, ...errors.map(({ message }) => message)])

@@ -119,14 +119,14 @@ function resourcesOf(flags: AclFlags): Resource[] {
   ]
 }
 
-/** ACLs name a key as a topic with a prefix that no real topic has. */
+/** Converts a key-store key to its ACL resource: a topic name with the prefix `@keys/`, which no real topic can have. */
 function keyResource(resource: Resource): Resource {
   return resource.resourceName === '*'
     ? { ...resource, resourceName: '@keys/', patternType: 'PREFIXED' }
     : { ...resource, resourceName: `@keys/${resource.resourceName}` }
 }
 
-/** The broker would accept `orders*`, and the ACL would match nothing. */
+/** Detects a name such as `orders*`. The broker would accept it as a literal name, and the ACL would match nothing. */
 function isMistakenGlob({ resourceName, patternType }: Resource): boolean {
   return resourceName.endsWith('*') && (resourceName !== '*' || patternType === 'PREFIXED')
 }

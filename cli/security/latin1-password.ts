@@ -1,6 +1,6 @@
 /**
- * A password file in ISO 8859-1 can stand for two passwords. Release 0.1.0 read it as UTF-8, so a password that was set from it
- * then has U+FFFD for each character beyond ASCII.
+ * Compatibility for password files in ISO 8859-1. Release 0.1.0 read such a file as UTF-8, so a password that it set from the file
+ * has U+FFFD in place of each non-ASCII character.
  */
 import { isUtf8 } from 'node:buffer'
 import { readFile, stat } from 'node:fs/promises'
@@ -10,7 +10,7 @@ import { codeOf } from '../errors.ts'
 
 type Connection = ClientOptions & { readonly connectTimeoutMs: number }
 
-/** Returns the connection with the earlier reading of the file, if the brokers accept only that. */
+/** Returns the connection with the password decoded as release 0.1.0 did, if the brokers accept only that version. */
 export async function withAcceptedPassword<T extends Connection>(
   { err }: Context,
   connection: T,
@@ -18,7 +18,7 @@ export async function withAcceptedPassword<T extends Connection>(
 ): Promise<T> {
   const { sasl } = connection
   if (sasl === undefined || !('password' in sasl) || !/[\x80-\xff]/.test(sasl.password)) return connection
-  // A pipe cannot be read again, so it may have been either.
+  // A pipe cannot be read again to check its encoding, so assume that it may have been ISO 8859-1.
   const bytes = (await stat(passwordFile)).isFile() ? await readFile(passwordFile) : null
   if (bytes !== null && (isUtf8(bytes) || bytes.includes(0))) return connection
   if (!(await isRejected(connection))) return connection

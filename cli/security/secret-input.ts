@@ -8,7 +8,7 @@ import { EXIT } from '../exit-codes.ts'
 import { readAtMost } from '../read-at-most.ts'
 import { printable } from '../terminal/terminal.ts'
 
-/** Far above any password, token or key. */
+/** The size limit of a secret file, far above any real password, token or key. */
 const SECRET_BYTES_MAX = 16 * 1_048_576
 
 /** Returns the file's text without a byte order mark or final newline. */

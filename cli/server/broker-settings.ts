@@ -1,6 +1,6 @@
 /**
- * A broker's settings from the command line, for `start` and `config explain`: both read the same sources in the same
- * way, so that what is explained is what would run.
+ * Reads a broker's settings for `start` and `config explain`. Both share this code, so `config explain` shows exactly what
+ * `start` would use.
  */
 import { existsSync } from 'node:fs'
 import { createReadStream } from 'node:fs'
@@ -28,7 +28,7 @@ export interface BrokerOptions {
 
 type Flags = Map<string, { readonly value: string; readonly flag: string }>
 
-/** Largest settings file in bytes: a thousand times any real one. */
+/** The size limit of a settings file in bytes, about a thousand times the size of a real one. */
 const CONFIG_FILE_BYTES_MAX = 1_048_576
 
 /** Adds the options of `BrokerOptions`. */
@@ -58,7 +58,7 @@ export function addBrokerOptions(command: Command): Command {
 }
 
 /**
- * Reads the sources.
+ * Collects the config sources: flags, the environment and the settings file.
  *
  * @throws {CommandError} For a settings file that cannot be read. @throws {ConfigError} From the settings themselves.
  */
@@ -114,7 +114,7 @@ function setListeners(flags: Flags, options: BrokerOptions, config: BrokerConfig
   if (options.host === undefined)
     for (const [key, value] of Object.entries(loopbackSettings(config))) flags.set(key, { value, flag })
   if (listener.isKafkaStyle !== true) return
-  // A server.properties repeats the bound address in advertised.listeners, which has to follow the flags.
+  // Update `advertised.listeners` too, because a Kafka server.properties repeats the bound address there.
   const advertised = advertisedListeners.map((each) => ({
     ...each,
     host:

@@ -9,7 +9,10 @@ export interface Inherited {
   readonly variables: Readonly<Record<string, string>>
 }
 
-/** Those of `defaults` that the user has not set. As flags, the others would override the file and the environment. */
+/**
+ * Returns the entries of `defaults` that the user has not set. They are passed as flags, which would otherwise override the
+ * user's file and environment.
+ */
 export function defaultsOf({ given }: BrokerConfig, defaults: Settings): Settings {
   return Object.fromEntries(Object.entries(defaults).filter(([key]) => !given.has(key)))
 }

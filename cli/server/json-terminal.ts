@@ -22,7 +22,7 @@ export class JsonTerminal extends Terminal {
   }
 
   override overwrite(): void {
-    // A log has no line to replace.
+    // Do nothing, because a line in a JSON log cannot be overwritten.
   }
 
   /** Prints a line that a broker of a local cluster wrote, or a message about that broker. */

@@ -39,7 +39,10 @@ export function listenerSettings({ listeners, advertisedListeners }: ListenerSet
   }
 }
 
-/** For a command that writes `listeners` itself: that alone would turn off the default of serving `::1`. */
+/**
+ * The setting that keeps a broker listening on `::1`. A command that sets `listeners` itself needs it, because that turns the
+ * default off.
+ */
 export function loopbackSettings({ addsIpv6Loopback }: BrokerConfig): Settings {
   return addsIpv6Loopback ? { 'listeners.ipv6.loopback.enable': 'true' } : {}
 }
@@ -57,8 +60,8 @@ export function peerAddressOf({ listeners }: ListenerSettings): string {
 }
 
 /**
- * The listeners of each broker on one machine. The first has the configured ports. For each further broker, a listener's bound
- * and advertised ports move up together to the next that no listener has, so a broker's ports do not depend on `count`.
+ * Plans the listeners of each broker on one machine. The first broker has the configured ports. For each further broker, a
+ * listener's bound and advertised ports both increase to the next unused ones, so a broker's ports do not depend on `count`.
  * Port 0 becomes a free port, which the broker keeps when it restarts.
  *
  * @throws {CommandError} If a port would be above 65535.

@@ -3,7 +3,7 @@ import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node
 import { isFileManagerFile } from '../../src/base/file-manager-files.ts'
 import type { ConfigSources } from '../../src/index.ts'
 
-/** Far above any keystore or JAAS file. */
+/** The file size limit, far above any real keystore or JAAS file. */
 const FILE_BYTES_MAX = 16 * 1_048_576
 
 export const localFiles: NonNullable<ConfigSources['localFiles']> = {

@@ -1,6 +1,7 @@
 /**
- * `millrace start --probe-port`: the health routes of all brokers of this command, on one port with plain HTTP. A kubelet asks one
- * port and has no client certificate. The responses hold only a status, because the reasons name topics.
+ * `millrace start --probe-port`: the health routes of all brokers of this command, on one port with plain HTTP. A kubelet probes
+ * a single port and has no client certificate. Responses contain only a status, because the detailed reasons would reveal topic
+ * names.
  */
 import type { ProbeStatus } from '../../src/env/node/launch/parent-channel.ts'
 import type { Broker } from '../../src/index.ts'
@@ -11,14 +12,14 @@ import { EXIT } from '../exit-codes.ts'
 import { serveStatus } from '../status-server.ts'
 import type { Page, StatusServer } from '../status-server.ts'
 
-/** Longer than any sensible timeout of a probe, so that the prober decides when a broker hangs. */
+/** The idle timeout of a probe connection. It exceeds any sensible probe timeout, so that the prober decides when a broker counts as hung. */
 const IDLE_MS = 120_000
 
 export function parseProbePort(text: string): number {
   return parseWhole(text, 1, 65_535)
 }
 
-/** Kubernetes sets the variable to a URL if there is a Service named `millrace-probe`. */
+/** Reads MILLRACE_PROBE_PORT. A `tcp://` value is ignored, because Kubernetes sets one if there is a Service named `millrace-probe`. */
 export function probePortOf({ MILLRACE_PROBE_PORT: text = '' }: Context['environment']): number | undefined {
   if (text === '' || text.startsWith('tcp://')) return undefined
   try {
@@ -31,7 +32,7 @@ export function probePortOf({ MILLRACE_PROBE_PORT: text = '' }: Context['environ
 }
 
 export class Probes {
-  /** The status of each broker; null for one whose process is down. It stays pending while a process hangs. */
+  /** Returns the status of each broker, or null for a broker whose process is down. The promise stays pending while a process hangs. */
   ask: () => Promise<readonly (ProbeStatus | null)[]> = () => Promise.resolve([statusOf(null)])
 
   /** @throws {CommandError} If the address cannot be bound. */
@@ -41,7 +42,7 @@ export class Probes {
         holds(await this.ask()) ? [200, `${state}\n`] : [503, `not ${state}\n`]
     }
     const pages = new Map([
-      // The supervisor restarts a process that has crashed, so the others need no restart.
+      // Liveness needs only one running process. The supervisor restarts a crashed process itself, so the others need no restart.
       ['/healthz', page('ok', (all) => all.some((status) => status !== null))],
       ['/readyz', page('ready', (all) => all.every((status) => status?.isReady === true))],
       ['/syncz', page('in sync', (all) => all.every((status) => status?.isInSync === true))],

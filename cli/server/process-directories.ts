@@ -1,5 +1,5 @@
 /**
- * The node IDs and data directories of `start --processes`. The first process keeps the configured ones, so a single broker
+ * The node IDs and data directories of `start --processes`. The first process keeps the configured ID and directory, so a single broker
  * becomes the first of several without a migration.
  *
  *   process 1: node.id            log.dir
@@ -13,14 +13,14 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 
-/** Machines have node IDs below this, so the IDs of their processes never collide. */
+/** The distance between the node IDs of one machine's processes. Configured IDs must be below it, so IDs never collide across machines. */
 export const NODE_ID_STRIDE = 10_000
 
-/** The name has no dash, so the first process does not take it for a partition. */
+/** Matches a process's directory. Its name has no dash, so the first process does not mistake it for a partition directory. */
 const PROCESS_DIRECTORY = /^process([1-9]\d*)$/
 const PARTITION_DIRECTORY = /^(?!__cluster_metadata-).+-\d+$/
 
-/** @param number - From 1. */
+/** @param number - The process's number, starting at 1. */
 export function processNodeId({ nodeId }: BrokerConfig, number: number): number {
   return nodeId + (number - 1) * NODE_ID_STRIDE
 }
@@ -31,7 +31,7 @@ export function processDirectory(dataDirectory: string, number: number): string 
 
 /** The numbers of the processes after the first that have a directory, in descending order. */
 export async function listProcesses(dataDirectory: string): Promise<number[]> {
-  // The broker reports a directory that it cannot read.
+  // Ignore an unreadable directory here. The broker reports it when it starts.
   const names = await readdir(dataDirectory).catch(() => [])
   const numbers = names.map((name) => Number(PROCESS_DIRECTORY.exec(name)?.[1]))
   return numbers.filter((number) => number > 1).sort((a, b) => b - a)

@@ -25,12 +25,15 @@ export function describeNodeProcess(): NodeProcess {
   }
 }
 
-/** A heap limit that the user has set applies to each process. */
+/**
+ * Returns the Node flags for each broker process, with a heap limit that divides the machine's share. A limit that the user has
+ * set is kept for each process.
+ */
 export function nodeFlagsOf(
   count: number,
   { execArgv, nodeOptions, memoryBytes, heapLimitBytes }: NodeProcess,
 ): string[] {
-  const flags = execArgv.filter((flag) => !flag.startsWith('--inspect')) // The debugger's port is taken.
+  const flags = execArgv.filter((flag) => !flag.startsWith('--inspect')) // This process already uses the debugger's port.
   const shareMiB = Math.max(HEAP_MIB_MIN, Math.floor((memoryBytes * HEAP_SHARE) / count / MIB))
   const isLimited = [...execArgv, nodeOptions].some((text) => HEAP_FLAG.test(text))
   return isLimited || shareMiB * MIB >= heapLimitBytes

@@ -1,9 +1,9 @@
 /**
  * Derives the brokers of `start --processes N` from the configuration of one machine. Only the first can be a voter.
  *
- * With `controller.quorum.voters`, the others join that cluster as the first does. Without it, the machine is the whole cluster:
- * the first process is its only voter, and the processes talk over a loopback listener that accepts no clients. That listener
- * makes them independent of the advertised addresses and certificates of the others.
+ * With `controller.quorum.voters`, every process joins that cluster. Without the setting, the machine is the whole cluster:
+ * the first process is its only voter, and the processes talk over a loopback listener that accepts no clients. Their
+ * communication therefore does not depend on the advertised addresses and certificates of the client listeners.
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,7 +26,10 @@ export const PROCESS_LISTENER: Listener = {
   isKafkaStyle: true,
 }
 
-/** A second copy on the same disk would cost a write and protect nothing. */
+/**
+ * A standalone machine keeps one replica of the internal topics. A second replica on the same disk would cost a write and protect
+ * nothing.
+ */
 const STANDALONE_DEFAULTS: Settings = {
   'offsets.topic.replication.factor': '1',
   'transaction.state.log.replication.factor': '1',
@@ -62,7 +65,8 @@ export async function planProcesses(
         ...loopbackSettings(config),
         'node.id': String(nodeId),
       },
-      // A new directory is bound to a cluster ID only once the cluster has accepted the first process.
+      // A process with a new directory waits for the first process, so that the directory gets a cluster ID only after the
+      // cluster has accepted this machine.
       followsFirst: index > 0 && !existsSync(join(directory, 'meta.properties')),
     }
   })
@@ -71,7 +75,8 @@ export async function planProcesses(
 function standaloneSettings(config: BrokerConfig, first: ListenerSettings): Settings {
   const { name, host, port } = first.listeners.at(-1)!
   const protocols = config.listeners.map((each) => `${each.name}:${each.securityProtocol ?? 'PLAINTEXT'}`)
-  // Nodes authenticate with the cluster secret. SASL keeps other local users away from the metrics on that port.
+  // If any listener is secured, this one uses SASL, so that other local users cannot read the metrics on its port. Nodes
+  // authenticate with the cluster secret.
   const isSecured = config.listeners.some(({ securityProtocol }) => securityProtocol !== undefined)
   return {
     ...defaultsOf(config, STANDALONE_DEFAULTS),
@@ -84,12 +89,18 @@ function standaloneSettings(config: BrokerConfig, first: ListenerSettings): Sett
   }
 }
 
-/** The controller tells machines apart by advertised host, which a proxy can make the same for all. A rack does not depend on it. */
+/**
+ * Gives all processes of this machine one rack, unless a rack is set. Otherwise the controller identifies machines by advertised host,
+ * which a proxy can make identical for all machines.
+ */
 function memberDefaults({ rack, nodeId }: BrokerConfig): Settings {
   return rack === null ? { 'broker.rack': `machine-${nodeId}` } : {}
 }
 
-/** A voter finds the listener for other nodes by its own port in the voter list, which the other processes cannot do. */
+/**
+ * The settings of the non-voting processes. They need the inter-broker listener named explicitly, whereas a voter finds it by its
+ * own port in the voter list.
+ */
 function nonVoterSettings({ listeners, peerListener }: BrokerConfig): Settings {
   const peer = listeners.find(
     ({ name, isController }) => name === peerListener?.name && isController !== true,
@@ -118,7 +129,10 @@ function checkNodeIds({ nodeId, quorumVoters, isDedicatedController }: BrokerCon
   )
 }
 
-/** With a rack that several machines may share, only the host of the first listener identifies this one. */
+/**
+ * Checks that the controller can identify this machine. A configured rack may span several machines, so the first listener's host
+ * must not be loopback.
+ */
 function checkMachineIsKnown({ rack, quorumVoters, listeners, advertisedListeners }: BrokerConfig): void {
   if (rack === null || quorumVoters.every(({ host }) => LOOPBACK_HOST.test(host))) return
   const first = listeners[0]!

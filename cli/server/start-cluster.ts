@@ -28,7 +28,7 @@ import {
 import { StartupError, supervise } from './supervisor.ts'
 import type { BrokerPlan, Supervision } from './supervisor.ts'
 
-/** Every broker is a voter, and a quorum has at most this many. */
+/** The maximum for `--brokers`. Every broker is a voter, and a quorum has at most this many voters. */
 export const BROKERS_MAX = 15
 
 /**
@@ -82,12 +82,12 @@ async function planCluster(count: number, config: BrokerConfig, inherited: Inher
   }))
 }
 
-/** The name has no dash, so a single broker on the same data directory does not take it for a partition. */
+/** A broker's directory. Its name has no dash, so a single broker started on the same data directory does not mistake it for a partition. */
 function directoryOf({ dataDirectory }: BrokerConfig, nodeId: number): string {
   return join(resolve(dataDirectory), `broker${nodeId}`)
 }
 
-/** The configured ID, that of an earlier run, or a new one. */
+/** Returns the configured cluster ID, else the ID of an earlier run, else a new ID. */
 async function clusterIdOf(count: number, config: BrokerConfig): Promise<string> {
   if (config.clusterId !== '') return config.clusterId
   for (let nodeId = 1; nodeId <= count; nodeId++) {

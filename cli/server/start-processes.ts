@@ -13,7 +13,7 @@ import { planProcesses, PROCESS_LISTENER } from './process-plan.ts'
 import { StartupError, supervise } from './supervisor.ts'
 import type { Supervision } from './supervisor.ts'
 
-/** Every process connects to every other in the cluster, so more would cost more than they serve. */
+/** The maximum for `--processes`. Every process connects to every other in the cluster, so more would add more overhead than capacity. */
 export const PROCESSES_MAX = 64
 
 /**
@@ -61,7 +61,7 @@ export async function runProcesses(
   } catch (error) {
     if (!(error instanceof StartupError)) throw error
     if (!error.wasInterrupted) {
-      // A service manager does not restart after an invalid setting.
+      // Keep the usage exit code, so that a service manager does not restart the command after an invalid setting.
       const exitCode = error.launch.exit.code === EXIT.usage ? EXIT.usage : EXIT.failed
       throw new CommandError(exitCode, `Cannot start ${count} processes: ${error.message}`)
     }

@@ -16,14 +16,14 @@ import { PEER_LISTENER } from './listener-flags.ts'
 const DIRECTORY = 'security'
 const PROFILE = 'local-secure'
 const MECHANISM = 'SCRAM-SHA-256'
-/** The client files would not work with other values of these settings. */
+/** The settings that `--secure` sets itself. The generated client files would not work with other values. */
 const RESERVED_KEY = /^(ssl\.(key|trust)store\..*|sasl\.bootstrap\.users|authorizer\.class\.name)$/
 
 export interface SecureStart {
   readonly security: LocalSecurity
-  /** To add to `--set`. */
+  /** The settings to add to `--set`. */
   readonly set: ReadonlyMap<string, string>
-  /** To add to the environment. */
+  /** The variables to add to the environment. */
   readonly variables: Readonly<Record<string, string>>
 }
 
@@ -141,7 +141,7 @@ async function saveProfile(
   return PROFILE
 }
 
-/** Java reads properties files as ISO 8859-1. */
+/** Escapes backslashes and non-ASCII characters, because Java reads properties files as ISO 8859-1. */
 function escapeProperty(text: string): string {
   return text.replace(
     /\\|[^ -~]/g,

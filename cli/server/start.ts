@@ -1,6 +1,6 @@
 /**
- * `millrace start`: a broker in this process, until Ctrl-C. What it prints on stdout is what one needs next: where it
- * listens, where its data is, what an acknowledgement means. The log goes to stderr.
+ * `millrace start`: runs a broker in this process until Ctrl-C. It prints to stdout where the broker listens, where its data is, and
+ * what an acknowledgement guarantees. The log goes to stderr.
  */
 import { Command, Option } from 'commander'
 import type { Broker, BrokerConfig, StartBrokerOptions } from '../../src/index.ts'
@@ -119,7 +119,7 @@ async function start(context: Context, options: StartOptions): Promise<void> {
       : undefined
   const effective = { ...options, set: new Map([...(options.set ?? []), ...(secure?.set ?? [])]) }
   const probes = new Probes()
-  // A supervised broker inherits the variable, and its supervisor has the port.
+  // A supervised broker inherits MILLRACE_PROBE_PORT but must not use it, because its supervisor serves that port.
   const probePort =
     context.environment[PARENT_VARIABLE] === undefined
       ? (options.probePort ?? probePortOf(context.environment))
@@ -146,7 +146,7 @@ async function firstHostOf(options: StartOptions, environment: Context['environm
   return loadBrokerConfig(await brokerSources(options, environment)).listeners[0]?.host ?? '127.0.0.1'
 }
 
-/** For a start that writes to the data directory before a broker has checked it. */
+/** Loads the config for a start that writes to the data directory before a broker has checked it. A Kafka data directory is rejected. */
 async function loadForWriting(
   options: StartOptions,
   environment: Context['environment'],
@@ -178,7 +178,7 @@ async function startSingle(
   const starting = new AbortController()
   const stop = (handsOver: boolean): void => {
     asked.toStop = true
-    if (err.isTty) void err.line() // The terminal shows ^C on the line that the cursor is on.
+    if (err.isTty) void err.line() // Start a new line, because the terminal has echoed ^C on the current one.
     starting.abort()
     broker?.close({ handsOver }).catch(() => undefined) // The error is reported below, where the close is awaited too.
   }
@@ -247,7 +247,7 @@ async function startSeveral(
     ...(options.config === undefined ? [] : ['--config', options.config]),
     ...(options.httpGateway === true ? ['--http-gateway'] : []),
     ...(options.kafkaEnv === true ? ['--kafka-env'] : []),
-    // Each broker gets its own node.id, which its alias must not contradict.
+    // Drop `broker.id`, which is an alias of `node.id` and would conflict with the ID that each broker gets.
     ...[...(options.set ?? [])]
       .filter(([key]) => key !== 'broker.id')
       .flatMap(([key, value]) => ['--set', `${key}=${value}`]),

@@ -69,7 +69,7 @@ function findConsoleUrl({ listeners }: Broker, config: BrokerConfig): string | n
   return `${scheme}://${reachable(listener)}:${listener.port}/`
 }
 
-/** An address of this machine that leads to the listener. */
+/** Returns a host name by which clients on this machine can reach the listener. */
 function reachable({ host, isIpv6LoopbackTaken }: Broker['listeners'][number]): string {
   if (isIpv6LoopbackTaken === true) return host
   if (host === '0.0.0.0' || host === '::' || host === '127.0.0.1') return 'localhost'
@@ -78,7 +78,7 @@ function reachable({ host, isIpv6LoopbackTaken }: Broker['listeners'][number]): 
 
 const KAFKA_PORT = 9092
 
-/** Whether a command finds the listener without `-b`. The address is 127.0.0.1 only where `localhost` may lead elsewhere. */
+/** Whether commands reach the listener without `-b`. The bootstrap address is 127.0.0.1 only if `localhost` may resolve to another server. */
 function isDefaultAddress(listener: Place['listeners'][number] | undefined): boolean {
   return listener?.port === KAFKA_PORT && listener.bootstrap?.startsWith('127.0.0.1:') !== true
 }
@@ -107,7 +107,10 @@ function profileFlag(access: ClientAccess | undefined): string | null {
   return typeof access?.profile === 'string' ? ` --profile ${shellWord(access.profile)}` : null
 }
 
-/** Prints the processes of one machine. Clients find the others through the first. */
+/**
+ * Prints the banner for the processes of one machine. Only the first process's addresses are shown, because clients discover the
+ * others through it.
+ */
 export async function printPlace(
   { out }: Context,
   places: readonly Place[],
@@ -151,7 +154,7 @@ export async function printPlace(
   await out.line()
 }
 
-/** Prints a cluster of one machine: the addresses that lead to any of its brokers. */
+/** Prints the banner for `--brokers`, with a bootstrap list of all its brokers. */
 export async function printClusterPlace(
   { out }: Context,
   brokers: readonly Place[],

@@ -12,9 +12,9 @@ import { JsonTerminal } from './json-terminal.ts'
 /** The delay before a restart doubles between these bounds. */
 const RESTART_MIN_MS = 1000
 const RESTART_MAX_MS = 30_000
-/** A run of this length resets the delay. */
+/** A process that has run for this long resets the restart delay. */
 const STABLE_MS = 60_000
-/** A stop that takes longer is reported. It is not cut short, because syncing many logs can take minutes. */
+/** A stop that takes longer than this is reported, but not aborted, because syncing many logs can take minutes. */
 const SLOW_STOP_MS = 10_000
 
 export class SupervisedBroker {
@@ -61,7 +61,7 @@ export class SupervisedBroker {
     void this.#child.stop(handsOver).then(() => clearTimeout(timer))
   }
 
-  /** For a supervisor that is exiting. */
+  /** Kills the process at once. The supervisor calls this when it exits. */
   kill(): void {
     void this.#child.kill('SIGKILL')
   }

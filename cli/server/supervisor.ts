@@ -12,19 +12,19 @@ import { SupervisedBroker } from './supervised-broker.ts'
 export interface BrokerPlan extends Pick<LaunchOptions, 'directory' | 'flags' | 'settings' | 'variables'> {
   readonly nodeId: number
   readonly nodeFlags?: readonly string[]
-  /** It starts once the first broker serves, with that broker's cluster ID. */
+  /** If true, the broker starts only after the first broker is ready, and gets that broker's cluster ID. */
   readonly followsFirst?: boolean
 }
 
 export interface Supervision {
-  /** Called again if another process takes a port and `hasFreePorts` is set. */
+  /** Plans the brokers. It is called again if `hasFreePorts` is set and another process takes one of the chosen ports. */
   readonly plan: () => Promise<readonly BrokerPlan[]>
   /** Whether `plan` chooses free ports. */
   readonly hasFreePorts: boolean
-  /** Whether brokers on other machines can take over leadership at a stop. */
+  /** Whether brokers on other machines can take over leadership when these brokers stop. */
   readonly handsOver: boolean
   /**
-   * Whether the next start may leave out the broker of this directory. It then tells the controller that it stops. Otherwise a
+   * Whether the next start may leave out the broker of this directory. Such a broker notifies the controller when it stops. Otherwise a
    * restarted controller would count it as live for one session, and give it partitions that never get a leader.
    */
   readonly mayBeOmitted?: (directory: string) => Promise<boolean>
@@ -33,7 +33,7 @@ export interface Supervision {
   readonly onReady: (places: readonly Place[]) => Promise<void>
 }
 
-/** A broker exited before all of them served. The others have stopped. */
+/** Thrown if a broker exits before all brokers are ready. The other brokers have been stopped. */
 export class StartupError extends Error {
   override readonly name = 'StartupError'
   readonly code = 'BROKER_STARTUP_FAILED'
@@ -48,9 +48,9 @@ export class StartupError extends Error {
 }
 
 const PORT_TRIES_MAX = 5
-/** The first broker stops after the others, but does not wait longer for one that hangs. */
+/** How long the first broker waits for the others to transfer leadership and stop, before it stops too. */
 const HANDOVER_MS_MAX = 30_000
-/** The same, if the others have no leadership to transfer. */
+/** The shorter wait that applies if the other brokers have no leadership to transfer. */
 const EMPTY_HANDOVER_MS_MAX = 5000
 
 /** @returns The last exit of each broker, by node ID. @throws {StartupError} */
@@ -76,7 +76,7 @@ async function run(
   let wasInterrupted = false
   const stop = (): Promise<void> => (stopping ??= stopAll(brokers, supervision))
   const interrupt = (): void => {
-    if (context.err.isTty) void context.err.line() // The terminal shows ^C on the line that the cursor is on.
+    if (context.err.isTty) void context.err.line() // Start a new line, because the terminal has echoed ^C on the current one.
     wasInterrupted = true
     void stop()
   }
@@ -91,7 +91,7 @@ async function run(
       throw error instanceof LaunchError ? new StartupError(plan.nodeId, error, wasInterrupted) : error
     }
   }
-  // A second signal exits this process at once.
+  // Kill the brokers when this process exits, which a second signal causes at once.
   const killAll = (): void => brokers.forEach((broker) => broker.kill())
   process.once('exit', killAll)
   const release = onInterrupt(interrupt)
@@ -124,8 +124,8 @@ async function run(
 }
 
 /**
- * The first broker may be the only voter. It stops after those that need the controller for a handover, and before the rest, whose
- * exit it would report as a failure.
+ * Stops the brokers in order. The first broker may be the only voter, so it stops after the brokers that need the controller for a
+ * handover. It stops before the remaining brokers, because it would report their exit as a failure.
  */
 export async function stopAll(
   brokers: readonly SupervisedBroker[],

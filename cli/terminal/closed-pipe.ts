@@ -14,15 +14,15 @@ interface SocketHandle {
   open(fd: number): number
 }
 
-/** What `process.binding('tcp_wrap')` has. */
+/** The parts of `process.binding('tcp_wrap')` that are used here. */
 interface SocketHandles {
   readonly TCP: new (type: number) => SocketHandle
   readonly constants: { readonly SOCKET: number }
 }
 
 /**
- * @param fd - Of the stream that is written to; anything but a pipe has no reader that could go.
- * @returns Ends the watch, which does not keep the process alive.
+ * @param fd - The descriptor of the output stream. Only a pipe is watched.
+ * @returns A function that ends the watch. The watch does not keep the process alive.
  */
 export function onReaderGone(fd: number | undefined, tell: () => void): () => void {
   const socket = fd === undefined ? null : openAsSocket(fd)

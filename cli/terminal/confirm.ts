@@ -1,4 +1,4 @@
-/** Asks a person before something that cannot be undone. */
+/** Prompts the user for confirmation before an irreversible action. */
 import { createInterface } from 'node:readline/promises'
 import type { Context } from '../context.ts'
 

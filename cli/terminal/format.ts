@@ -1,6 +1,6 @@
 /**
- * Numbers, times and sizes for people. Machines get exact numbers (output.ts decides who is who). Locale data is not
- * used: the same number looks the same on every system.
+ * Formats numbers, times and sizes for people. Machine-readable output has exact numbers (see output.ts). No locale data is used,
+ * so the output is the same on every system.
  */
 import { humanCount } from '../../src/base/human-count.ts'
 
@@ -9,7 +9,7 @@ const MINUTE_MS = 60 * SECOND_MS
 const HOUR_MS = 60 * MINUTE_MS
 const DAY_MS = 24 * HOUR_MS
 
-/** The last moment that `Date` knows, in ms. */
+/** The largest timestamp that `Date` supports, in ms. */
 const DATE_MS_MAX = 8.64e15
 
 /** `1 record`, `2 records`: a count with its noun. */
@@ -17,7 +17,7 @@ export function counted(count: number, noun: string, plural = `${noun}s`): strin
   return `${humanCount(count)} ${count === 1 ? noun : plural}`
 }
 
-/** `1536` as `1.5 KiB`; three digits are enough to compare by eye. */
+/** Formats a size with few digits, such as `1.5 KiB` for 1536. */
 export function humanBytes(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
   let value = bytes
@@ -47,7 +47,10 @@ export function humanDuration(ms: number): string {
     .join(' ')
 }
 
-/** ISO 8601 in UTC with ms; `-` for a record without a timestamp; the number itself when no calendar reaches it. */
+/**
+ * Formats a timestamp as ISO 8601 in UTC with milliseconds. A missing timestamp is `-`, and one beyond the range of `Date` is the
+ * plain number.
+ */
 export function isoTime(timestampMs: number): string {
   if (timestampMs < 0) return '-'
   return timestampMs <= DATE_MS_MAX ? new Date(timestampMs).toISOString() : String(timestampMs)

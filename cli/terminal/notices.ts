@@ -6,9 +6,9 @@ import type { LogFields, Logger } from '../../src/index.ts'
 import { codeOf } from '../errors.ts'
 import type { Terminal } from './terminal.ts'
 
-/** After this time in ms the same thing is news again. */
+/** The time in ms after which the same problem is printed again. */
 const REPEAT_MS = 30_000
-/** Things remembered; past it they are news again, which bounds the memory. */
+/** The maximum number of remembered problems. At this limit all are forgotten, which bounds the memory. */
 const REMEMBERED_MAX = 100
 
 /** The event codes of a broken connection. They all count as one problem. */
@@ -34,7 +34,7 @@ export class Notices implements Logger {
   }
 
   info(): void {
-    // Likewise.
+    // Info messages are not shown either.
   }
 
   warn(message: string, fields: LogFields = {}): void {

@@ -1,12 +1,12 @@
 /**
  * How results are shown: a table for a person, tab-separated lines for a pipe, JSON for a program.
  *
- *   table    titles, aligned columns, grouped numbers; cut to the screen     the default on a terminal
+ *   table    titles, aligned columns, grouped numbers; fits the screen     the default on a terminal
  *   plain    no titles, tabs between cells, exact numbers                    the default in a pipe
  *   json     one array of objects (one object where the command shows one thing)
  *   ndjson   one object per line
  *
- * Names in JSON are stable. JSON escapes control characters by itself; the two text forms do it here.
+ * Names in JSON are stable. JSON escapes control characters by itself; for the two text forms, this module escapes them.
  */
 import { Option } from 'commander'
 import type { Command } from 'commander'
@@ -27,14 +27,14 @@ export interface Column<Row> {
   /** Title in a table. */
   readonly title: string
   readonly value: (row: Row) => Cell
-  /** How a number reads to a person. Default: grouped digits. */
+  /** How a table formats a number in this column. Default: grouped digits. */
   readonly unit?: 'bytes' | 'ms' | 'time' | 'id'
   readonly style?: (row: Row) => Style | null
-  /** Shown in tables only if asked for; always in the other forms. */
+  /** A detail column is omitted from tables, and included in all other formats. */
   readonly isDetail?: true
 }
 
-/** Adds `-o`, with the default that fits what stdout is. */
+/** Adds `-o`. Its default depends on whether stdout is a terminal. */
 export function addOutputOption(command: Command): Command {
   return command.addOption(
     new Option(
@@ -48,7 +48,7 @@ export function outputFormat(given: OutputFormat | undefined, out: Terminal): Ou
   return given ?? (out.isTty ? 'table' : 'plain')
 }
 
-/** Shows rows; `whenEmpty` tells a person why there is nothing to see. */
+/** Prints rows in the given format. `whenEmpty` is the message that replaces an empty table. */
 export async function printRows<Row>(
   out: Terminal,
   format: OutputFormat,
@@ -72,7 +72,7 @@ export async function printRows<Row>(
   }
 }
 
-/** Shows one thing as a list of names and values. */
+/** Prints a single object as a list of names and values. */
 export async function printFields<Row>(
   out: Terminal,
   format: OutputFormat,
@@ -91,16 +91,16 @@ export async function printFields<Row>(
   }
 }
 
-/** How things are shown that each have rows of their own. */
+/** How to print objects that each have their own rows, such as topics with their partitions. */
 export interface Description<Thing, Row> {
   readonly toJson: (thing: Thing) => object
   readonly columns: readonly Column<Row>[]
   readonly rows: (thing: Thing) => readonly Row[]
-  /** One of them, for a person. */
+  /** Prints one object in the table format. */
   readonly showTable: (thing: Thing) => Promise<void>
 }
 
-/** Shows things that each have rows of their own: for a pipe the rows alone, of all of them. */
+/** Prints objects that each have their own rows. The plain format prints only the rows, for all objects together. */
 export async function printDescriptions<Thing, Row>(
   out: Terminal,
   format: OutputFormat,
@@ -129,17 +129,17 @@ export function toObject<Row>(columns: readonly Column<Row>[], row: Row): Record
   return Object.fromEntries(columns.map((column) => [column.name, column.value(row)]))
 }
 
-/** A document of several lines. */
+/** Formats a value as indented JSON that is safe for a terminal. */
 export function formatJson(value: unknown): string {
   return printableJson(JSON.stringify(value, null, 2))
 }
 
-/** One line. */
+/** Formats a value as JSON on a single line that is safe for a terminal. */
 export function jsonLine(value: unknown): string {
   return printableJson(JSON.stringify(value))
 }
 
-/** Titles and rows of a table, the last column cut at the edge of the screen. */
+/** Formats a table's title line and rows. The last column is truncated at the edge of the screen. */
 export function tableLines<Row>(
   out: Terminal,
   columns: readonly Column<Row>[],
@@ -198,7 +198,7 @@ function tableCell<Row>(column: Column<Row>, value: Cell): string {
   }
 }
 
-/** Exact, on one line, and never with a tab of its own. */
+/** Formats a cell for plain output: the exact value, with tabs and newlines escaped. */
 function plainCell(value: Cell): string {
   if (value === null) return '-'
   if (typeof value === 'object') return printable(value.join(','))

@@ -1,24 +1,21 @@
-/**
- * Commands that wait for something in the cluster: a line of progress, looks at intervals, and an end by Ctrl-C that leaves
- * the cluster to itself.
- */
+/** Waits for a condition in the cluster by polling, and shows a progress line. Ctrl-C ends the wait, but not the operation in the cluster. */
 import { pause } from '../context.ts'
 import type { Context } from '../context.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
 
-/** Time between two looks, in ms: soon enough for a person, seldom enough for a controller. */
+/** The poll interval in ms, which is responsive for the user without loading the controller. */
 const LOOK_EVERY_MS = 500
 
 export interface Progress {
-  /** Replaces the line on a terminal; elsewhere prints it if it is another than before. */
+  /** Shows progress. On a terminal it replaces the current line; otherwise it prints the text if it has changed. */
   show(text: string): Promise<void>
 }
 
 /**
  * Calls `look` at intervals until it returns true.
  *
- * @returns Whether it did; false after Ctrl-C, with the exit code set.
+ * @returns True on success. False after Ctrl-C, in which case the exit code is set.
  */
 export async function waitFor(
   context: Context,

@@ -1,9 +1,9 @@
 /**
- * One output stream as the commands see it: is there a person, how wide is the screen, may there be colour, and writes
- * that wait while the reader is slow.
+ * Wraps an output stream for the commands. It knows whether the stream is a terminal, its width and whether colour is allowed, and
+ * its writes wait for a slow reader.
  *
- * What topics, brokers and files contain is written by others. Shown raw on a terminal it could move the cursor, change
- * the title or forge output, so everything that is not ours goes through `printable` first.
+ * The contents of topics, brokers and files are untrusted. Printed raw on a terminal, they could move the cursor, change the title or
+ * forge output, so all such text goes through `printable` first.
  */
 import { createRequire } from 'node:module'
 import type { Writable } from 'node:stream'
@@ -31,7 +31,7 @@ export interface TerminalStream extends Writable {
 }
 
 export class Terminal {
-  /** Whether a person looks at it. */
+  /** Whether the stream is a terminal. */
   readonly isTty: boolean
   readonly stream: TerminalStream
   readonly #hasColour: boolean
@@ -67,7 +67,7 @@ export class Terminal {
     return `\u001b[${on}m${text}\u001b[${off}m`
   }
 
-  /** @returns Once the stream takes more: callers that write much wait for it. */
+  /** @returns A promise that resolves when the stream can accept more. Callers that write a lot should await it. */
   async write(content: string | Uint8Array): Promise<void> {
     if (this.stream.write(content, this.#onWritten) || this.stream.destroyed) return
     await new Promise<void>((resolve) => {
@@ -114,7 +114,7 @@ const SHORT_ESCAPES: ReadonlyMap<string, string> = new Map([
   ['\t', '\\t'],
 ])
 
-/** Text that can do nothing to a terminal: control characters and marks that reorder text become escapes. */
+/** Makes text safe for a terminal by escaping control characters and marks that reorder text. */
 export function printable(text: string): string {
   return text.replace(UNPRINTABLE, (character) => {
     const short = SHORT_ESCAPES.get(character)
@@ -122,14 +122,14 @@ export function printable(text: string): string {
   })
 }
 
-/** JSON that can do nothing to a terminal either: it is the same JSON, with more of its characters as escapes. */
+/** Makes JSON safe for a terminal by escaping more of its characters. The JSON's value is unchanged. */
 export function printableJson(json: string): string {
   return json.replace(UNPRINTABLE, (character) =>
     character === '\n' ? character : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 }
 
-/** Loaded on first use: it takes about 10 MB, which a broker and a command that prints only ASCII never need. */
+/** The `string-width` library, loaded on first use. It takes about 10 MB, and brokers and commands that print only ASCII never need it. */
 let measure: typeof stringWidth | undefined
 
 /** The number of terminal columns that a text occupies. */

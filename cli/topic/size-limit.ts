@@ -1,4 +1,4 @@
-/** Warns of a `retention.bytes` that the topic's segments are too large for, when either is set. */
+/** Warns if `segment.bytes` is too large for `retention.bytes` to take effect. The check runs when either config is set. */
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import { adviseSegment, SEGMENT_BYTES_MIN } from '../../src/base/segment-advice.ts'
 import type { Admin } from '../../src/index.ts'

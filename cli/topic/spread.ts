@@ -4,7 +4,7 @@ import { planReplicas } from '../../src/placement/plan-replicas.ts'
 
 /**
  * @param current - Broker ids by partition, the preferred leader first.
- * @param brokers - Those that may hold replicas; at least `replicationFactor`.
+ * @param brokers - The brokers that may hold replicas. There must be at least `replicationFactor` of them.
  * @returns Broker ids by partition, in the same order.
  */
 export function spread(

@@ -22,7 +22,7 @@ interface PartitionRow {
   readonly isr: readonly number[]
   readonly eligibleLeaderReplicas: readonly number[]
   readonly offlineReplicas: readonly number[]
-  /** By replica. */
+  /** The lag of each replica. */
   readonly replicaLags: readonly Pick<ReplicaDescription, 'brokerId' | 'lag'>[]
   readonly startOffset: number | null
   readonly endOffset: number | null
@@ -85,7 +85,7 @@ function lagOf(lags: PartitionRow['replicaLags']): number | null {
   )
 }
 
-/** With the topic, where the rows of several stand together. */
+/** The partition columns plus the topic's name, for output that combines several topics. */
 const COLUMNS: readonly Column<PartitionRow>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
   ...PARTITION_COLUMNS,

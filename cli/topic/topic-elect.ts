@@ -89,7 +89,7 @@ async function elect(
     )
   }
   const isUnclean = options.unclean === true
-  // Across all topics, one partition without a live replica must not fail the others.
+  // With `--all-topics`, skip partitions without a live replica, so that they do not fail the other elections.
   const isPossible = ({ replicas, offlineReplicas }: Target): boolean =>
     names.length > 0 || replicas.some((id) => !offlineReplicas.includes(id))
   const leaderless = chosen.filter(({ leader }) => leader === null)

@@ -1,6 +1,6 @@
 /**
  * `millrace topic reassign`: moves the replicas of a topic to other brokers, by name or spread evenly. The old replicas stay
- * until the new ones are in sync, so an acknowledgement never means less meanwhile.
+ * until the new ones are in sync, so durability is never reduced during the move.
  */
 import { Command, Option } from 'commander'
 import { maxOf } from '../../src/base/arrays.ts'
@@ -120,7 +120,7 @@ function chosen({ name, partitions }: TopicDescription, options: ReassignOptions
   return partitions.filter(({ partition }) => options.partitions?.includes(partition) ?? true)
 }
 
-/** What has to move: partitions that are there already are left out. */
+/** Computes the moves. Partitions that already have their target replicas are omitted. */
 async function plan(
   client: Client,
   topic: string,

@@ -67,7 +67,7 @@ async function trim(context: Context, client: Client, topic: string, options: Tr
   const size = `${counted(count, 'offset')} from ${counted(changes.length, 'partition')} of ${topic}`
   const admin = client.admin()
   const deletions = changes.map(({ partition, offset }) => ({ topic, partition, before: offset }))
-  // Also the partitions that lose no record: they are the ones in which a further trim would free space.
+  // Measure all selected partitions, including those that lose no record, because a larger trim could free space in them.
   const trims = plan.map(({ partition, offset }) => ({ topic, partition, before: offset }))
   const measure = () => measureTrim(admin, topic, trims)
   const refusal = await findPolicyRefusal(admin, topic)
@@ -87,7 +87,10 @@ async function trim(context: Context, client: Client, topic: string, options: Tr
   for (const line of describeTrimSpace(topic, space, dryRun ? null : await measure())) await err.line(line)
 }
 
-/** The broker decides. This only explains its refusal, and keeps a dry run from promising space. */
+/**
+ * Explains why the cleanup policy forbids a trim, or returns null. The broker enforces the rule; this check only improves the message,
+ * and keeps a dry run from reporting freed space.
+ */
 async function findPolicyRefusal(admin: Admin, topic: string): Promise<string | null> {
   const [described] = await admin
     .describeConfigs([{ type: 'topic', name: topic }], { keys: ['cleanup.policy'] })
@@ -98,7 +101,7 @@ async function findPolicyRefusal(admin: Admin, topic: string): Promise<string | 
   return `Cannot trim ${topic}: its cleanup.policy lacks delete${policy.includes('compact') ? compact : ''}`
 }
 
-/** A mistyped offset must not empty a partition. */
+/** Rejects an offset beyond a partition's end, so that a typo does not empty the partition. */
 function checkOffset(ranges: readonly PartitionRange[], offset: number): void {
   const short = ranges.find(({ endOffset }) => endOffset < offset)
   if (short === undefined) return

@@ -1,4 +1,4 @@
-/** `millrace topic …`: the command tree of the family, and creation, listing, alteration and deletion. */
+/** The `millrace topic` command with its subcommands. `create`, `list`, `alter` and `delete` are implemented here. */
 import { Command, Option } from 'commander'
 import type { Client, CreatedTopic, TopicListing } from '../../src/index.ts'
 import { parsePartitionCount, parseReplicationFactor, parseSetting } from '../arguments.ts'

@@ -1,4 +1,4 @@
-/** How much disk space `millrace topic trim` frees, by the word of each replica, and what would free more. */
+/** Reports how much disk space `millrace topic trim` frees according to each replica, and which further trims would free more. */
 import { maxOf } from '../../src/base/arrays.ts'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import { groupBy } from '../../src/base/group-by.ts'
@@ -6,9 +6,9 @@ import type { Admin, LogDirDescription, RecordDeletion } from '../../src/index.t
 import { codeOf } from '../errors.ts'
 import { counted, humanBytes } from '../terminal/format.ts'
 
-/** A broker waits up to 2 s for a deletion in progress. */
+/** The request timeout, which allows for the up to 2 s that a broker waits for a deletion in progress. */
 const READ = { timeoutMs: 5000 }
-/** Partitions for which a command is printed. */
+/** The maximum number of partitions for which a further trim command is suggested. */
 const NAMED_MAX = 4
 
 type Effect = NonNullable<LogDirDescription['partitions'][number]['trim']>
@@ -20,7 +20,10 @@ export interface ReplicaSpace {
   readonly effect: Effect | null
 }
 
-/** It never fails the trim: a user may delete a topic's records without being allowed to describe the cluster. */
+/**
+ * Asks each replica how much space the trim frees. Failures are ignored, because a user may be allowed to delete records but not
+ * to describe the cluster.
+ */
 export async function measureTrim(
   admin: Admin,
   topic: string,
@@ -56,7 +59,7 @@ export function describeTrimSpace(
     const last = after === null ? effect : (effectsAfter.get(keyOf(replica)) ?? null)
     if (effect === null || last === null) return []
     const pendingBytes = after === null ? 0 : last.freedBytes
-    // A record that arrived between the measurement and the trim keeps the last segment.
+    // Subtract the last segment if it was kept after all, because a record arrived between the measurement and the trim.
     const lateBytes =
       effect.keptBytes === 0 && last.keptStartOffset < effect.keptStartOffset ? last.keptBytes : 0
     const freedBytes = Math.max(0, effect.freedBytes - pendingBytes - lateBytes)
@@ -84,7 +87,7 @@ export function describeTrimSpace(
   if (kept.length === 0) return lines
   const trims = trimsToFree(kept)
   const named = trims.slice(0, NAMED_MAX)
-  // The sizes are not comments after the commands, because an interactive zsh would pass those as arguments.
+  // List the sizes here, not as `#` comments after the commands, because an interactive zsh would pass such comments as arguments.
   const sizes = named.map(({ bytes }) => humanBytes(bytes)).join(', ')
   lines.push(
     `${humanBytes(sum('keptBytes'))} stay in the oldest remaining segments. A segment is freed only when all its records are deleted. To free ${sizes}:`,
@@ -98,7 +101,10 @@ export function describeTrimSpace(
   return lines
 }
 
-/** The partitions with the most space first. Replicas roll at different offsets, so the highest one counts. */
+/**
+ * Suggests trims that would free the kept segments, largest first. Replicas roll segments at different offsets, so the highest
+ * end offset is used.
+ */
 function trimsToFree(
   kept: readonly (ReplicaSpace & Effect)[],
 ): { partition: number; offset: number; bytes: number }[] {
@@ -121,7 +127,7 @@ function brokersOf(replicas: readonly ReplicaSpace[]): string {
   return `${ids.length === 1 ? 'broker' : 'brokers'} ${ids.join(', ')}`
 }
 
-/** For a request that only adds to the report, whose failure must not prevent the trim. */
+/** Turns a failed request into an empty result. Use it for requests that only add to the report, and must not prevent the trim. */
 export function noneIfFailed(error: unknown): never[] {
   if (codeOf(error) !== '') return []
   throw error

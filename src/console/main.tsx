@@ -17,7 +17,7 @@ const root = document.getElementById('console')!
 const settings = readSettings(root)
 const saved = settings.mechanisms.length === 0 ? null : await loadSignIn()
 
-// The page's policy forbids the style elements that Mantine would generate; theme.css has the variables.
+// Turn off Mantine's generated style elements, which the page's Content Security Policy forbids. theme.css defines the variables instead.
 createRoot(root).render(
   <MantineProvider theme={theme} defaultColorScheme="auto" withCssVariables={false} withGlobalClasses={false}>
     <App settings={settings} saved={saved} />

@@ -26,7 +26,7 @@ export function useRoute(): Route {
   return useMemo(() => parseRoute(hash), [hash])
 }
 
-/** State that belongs in a deep link. */
+/** Like `useState`, but stores the value as a query parameter of the page's address, so that it is part of deep links. */
 export function useParameter(name: string): [string, (value: string) => void] {
   return [useRoute().query.get(name) ?? '', (value) => setParameters({ [name]: value })]
 }

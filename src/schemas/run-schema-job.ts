@@ -41,9 +41,10 @@ function attempt<Result>(run: () => Result): JobOutcome<Result> {
     return { result: run() }
   } catch (error) {
     if (error instanceof SchemaFault) return { fault: error.message }
-    // Types can form a chain of any length without being nested in the text.
+    // A `RangeError` is a stack overflow. Types can refer to each other in a chain of any length without being nested in the text.
     if (error instanceof RangeError) return { fault: 'its types are nested too deeply' }
-    // A descriptor may lack any field, and the libraries throw what they like at unusual input.
+    // Treat any other error as invalid input. A descriptor may lack any field, and the libraries throw arbitrary errors for
+    // unusual input.
     return { fault: `it is malformed (${shorten((error as Error).message)})` }
   }
 }
@@ -59,7 +60,7 @@ function parse(rules: FormatRules<unknown>, job: ParseJob): JobResults['parse'] 
     return { hash: normalizes ? normalHash : hashOf(job, identify(false)), normalHash }
   }
   const current = hashes((isNormal) => rules.identify(schema, isNormal))
-  // A schema that the former rules refuse was never stored under them.
+  // If the former rules reject the schema, use the current hashes, because it was never stored under the former rules.
   const former = attempt(() => {
     const identify = rules.identifyFormerly(schema, source)
     return identify === null ? current : hashes(identify)
@@ -73,7 +74,7 @@ function parse(rules: FormatRules<unknown>, job: ParseJob): JobResults['parse'] 
   }
 }
 
-/** The layout of JSON does not count, since clients send their own. */
+/** Hashes a schema that cannot be parsed. The formatting of JSON is ignored, because each client formats it differently. */
 function digest(job: DigestJob): ParsedSchema {
   const { text } = job.source
   const json = attempt(() => parseJson(text, VALUE_DEPTH_MAX, { numbers: 'exact', allowsComments: true }))

@@ -5,7 +5,7 @@ import type { CompatibilityPolicy, SchemaSource } from './core/schema-types.ts'
 export interface ParseJob {
   readonly kind: 'parse'
   readonly source: SchemaSource
-  /** Part of the schema's identity. */
+  /** The schema's references as text, which is hashed as part of its identity. */
   readonly references: string
   readonly normalizes: boolean
   /** See `FormatRules.check`. */
@@ -47,7 +47,7 @@ export interface ParsedSchema extends SchemaHashes {
 }
 
 export interface JobResults {
-  /** `objection` is why `FormatRules.check` refuses the schema. */
+  /** `objection` is the reason why `FormatRules.check` rejects the schema, or null. */
   readonly parse: ParsedSchema &
     SchemaTraits & {
       readonly objection: string | null

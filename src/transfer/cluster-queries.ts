@@ -1,4 +1,4 @@
-/** What a copy needs to know about a cluster beyond its public API. */
+/** Queries about a cluster that backups and mirrors need and that the public client API does not offer. */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { AdminRequests } from '../client/admin/admin-requests.ts'
 import type { AdminOptions } from '../client/admin/admin-types.ts'
@@ -22,14 +22,18 @@ export async function readFeatureLevel(client: Client, options: AdminOptions): P
   return features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
 }
 
-/** Reading the store would create its topic. As with any topic, a user who may not describe it does not save it. */
+/**
+ * Whether the key store's topic exists. Check this first, because reading the store would create the topic. False if the user
+ * may not describe the topic.
+ */
 export async function hasKeyStore(client: Client, options: AdminOptions): Promise<boolean> {
   const topics = await client.admin().listTopics({ ...options, includeInternal: true })
   return topics.some(({ name, isInternal }) => name === KEYS_TOPIC && isInternal)
 }
 
 /**
- * The random identity of the cluster's first start. A cluster that restarts empty keeps a configured cluster ID, but not this.
+ * Reads the random ID that the cluster generated at its first start. Unlike a configured cluster ID, it changes if the cluster
+ * restarts empty.
  *
  * @returns Null for another product, a broker before 0.4.0, or a cluster below feature level 4.
  */
@@ -71,7 +75,7 @@ export async function readAuthorizer(client: Client, options: AdminOptions): Pro
   }
 }
 
-/** Assumes the worst if the user may not read the settings. */
+/** If the user may not read the settings, assumes the least secure ones: access is open without ACLs. */
 export function openIfDenied(error: unknown): AuthorizerSettings {
   if (codeOf(error) === 'CLUSTER_AUTHORIZATION_FAILED') return { superUsers: [], isOpenWithoutAcls: true }
   throw error

@@ -1,4 +1,4 @@
-/** Reads configs as a copy needs them. */
+/** Extracts the configs that backups and mirrors copy from DescribeConfigs results. */
 import type {
   AdminOptions,
   ConfigDescription,

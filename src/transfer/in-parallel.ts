@@ -1,10 +1,13 @@
 /** Copies a few partitions or groups at a time. */
 import { mapConcurrently } from '../base/map-concurrently.ts'
 
-/** Each partition holds a few MiB. */
+/** The concurrency limit. Each partition being copied takes a few MiB of memory. */
 const PARALLEL_MAX = 4
 
-/** Results in the order of `items`. The first failure aborts the other tasks, and is thrown when all have ended. */
+/**
+ * Runs `task` for each item, and returns the results in the order of `items`. The first failure aborts the other tasks, and is
+ * thrown when all have ended.
+ */
 export function inParallel<Item, Result>(
   items: readonly Item[],
   signal: AbortSignal,

@@ -1,11 +1,14 @@
-/** Lets consumers that have read a topic continue on its restored copy (docs/development/faults.md MR9). Control plane. */
+/**
+ * Carries a topic's leader epochs over to its restored copy, so that consumers of the original can continue on the copy
+ * (docs/development/faults.md MR9). Control plane.
+ */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import { Admin } from '../client/admin/admin.ts'
 import { brokerError } from '../client/client-error.ts'
 import { MILLRACE_VERSION, VersionLevel } from '../metadata/features.ts'
 import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 
-/** For a backup without leader epochs: above those of a cluster that was recovered nine times. */
+/** The epoch to assume if the backup has no leader epochs. It exceeds the epochs of a cluster that has been recovered nine times. */
 const ASSUMED_EPOCH = 10_000_000
 const RESTORED = {
   state: MirrorState.NONE,
@@ -23,11 +26,15 @@ const RESTORED = {
 interface RestoredTopic {
   readonly name: string
   readonly sourceTopicId: string | undefined
-  /** The source's, by partition. */
+  /** The source's leader epochs, by partition. */
   readonly leaderEpochs: readonly (number | undefined)[]
 }
 
-/** Call when all records have their original offsets. @returns Notes for the operator. @throws {ClientError} */
+/**
+ * Makes the restored topics continue after the source's leader epochs. Call it once all records are restored at their original offsets.
+ *
+ * @returns Notes for the operator. @throws {ClientError}
+ */
 export async function takeOverEpochs(
   client: { admin(): Admin },
   topics: readonly RestoredTopic[],

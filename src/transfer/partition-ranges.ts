@@ -1,4 +1,4 @@
-/** Looks up the offsets that partitions hold. */
+/** Looks up the start and end offsets of partitions. */
 import type { ListOffsetsOptions } from '../client/admin/admin-types.ts'
 import type { Client } from '../client/client.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'

@@ -1,4 +1,4 @@
-/** Positions of queues in a copy: what they become when the copied log is shorter, or has other offsets. */
+/** Translates the positions of groups and queues to a copied log that is shorter than the original or has different offsets. */
 import { groupBy } from '../base/group-by.ts'
 import { decodeHandled, progressOf, redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
 import type { Position } from '../client/backup/read-group-positions.ts'
@@ -11,15 +11,16 @@ import {
 } from '../protocol/messages/queue-delivery.ts'
 import type { QueueDelivery } from '../protocol/messages/queue-delivery.ts'
 
-/** The position, of any type of group, in a log that ends at `endOffset`. */
+/** Limits a consumer group's or queue's position to a log that ends at `endOffset`. */
 export function clampPosition<P extends Position>(position: P, endOffset: number): P {
   const moved = move(position, (offset) => Math.min(offset, endOffset))
-  // Metadata describes its own offset: some clients list there the records after it that they have handled.
+  // Drop the metadata if the offset changed. It is relative to the offset: some clients use it to list later records that they
+  // have handled.
   return position.offset <= endOffset ? moved : { ...moved, metadata: '' }
 }
 
 /**
- * The position, of any type of group, in a log whose records have new offsets.
+ * Translates a consumer group's or queue's position to a log whose records have new offsets.
  *
  * @param newOffsetOf - The new offset of the first record at or after an offset.
  */
@@ -37,7 +38,7 @@ export function renumberPosition<P extends Position>(
   return { ...moved, ...progressOf(moved, moved.offset, new Set(kept.map(newOffsetOf))) }
 }
 
-/** The offsets that `renumberPosition` asks for. */
+/** The offsets that `renumberPosition` passes to `newOffsetOf` for this position. */
 export function offsetsIn(groupId: string, position: Position): number[] {
   const offsets = new Set<number>()
   renumberPosition(groupId, position, (offset) => {
@@ -65,8 +66,8 @@ export function countRepeats({ offset, delivery, depth = 0 }: Position, endOffse
 }
 
 /**
- * A queue starts at offset 0 in a partition that was added after it subscribed. A broker that reports no delivery state leaves such
- * a partition out until a worker has joined.
+ * Adds a position at offset 0 for each partition that was added after the queue subscribed. A broker that reports no delivery state
+ * omits such partitions until a worker has joined.
  */
 export function withAddedPartitions(
   positions: readonly Position[],
@@ -107,7 +108,7 @@ function move<P extends Position>(position: P, newOffsetOf: (offset: number) => 
   }
 }
 
-/** Neighbouring ranges in one state count as one, because a broker merges them. */
+/** Serializes a delivery state for comparison. Adjacent ranges with the same state are merged, as a broker does. */
 function textOf(delivery: QueueDelivery): string {
   const { nextOffset, deadLetteredCount, ranges, spans } = unpackMarks(delivery)
   const runs: [state: string, startOffset: number, endOffset: number][] = []

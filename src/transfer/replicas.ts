@@ -4,10 +4,11 @@ import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 
 /**
- * The target's default, unless that is a single replica, as it is in a cluster with default settings.
+ * Uses the target's default replication factor, unless that is 1 (as with default settings). Then it uses the source's, up to the
+ * number of brokers.
  *
  * @param name - A topic that is about to be created.
- * @returns For the source's number, the one to request; undefined for the default.
+ * @returns A function from the source's replica count to the count to request. Undefined means the default.
  */
 export async function chooseReplicas(
   admin: Admin,
@@ -17,7 +18,7 @@ export async function chooseReplicas(
   const [trial] = await admin
     .createTopics([{ name, partitions: 1 }], { validateOnly: true, signal })
     .catch((error: unknown) => {
-      // The creation itself reports a refusal.
+      // Ignore a rejected trial. The real creation will report the error.
       if (error instanceof ClientError && !error.retriable) return []
       throw error
     })

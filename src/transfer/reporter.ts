@@ -1,11 +1,11 @@
-/** How a backup or a restore reports while it runs. */
+/** The interface through which a running backup or restore reports notes and progress. */
 import { humanCount } from '../base/human-count.ts'
 
 const NAMES_SHOWN = 5
 
 export interface Reporter {
   note(text: string): Promise<void>
-  /** @param total - In the unit of the steps. */
+  /** @param total - The total work, in the same unit as the `steps` of `advance`. */
   progress(label: string, total: number): Progress
 }
 
@@ -17,7 +17,7 @@ export function counted(count: number, noun: string): string {
   return `${humanCount(count)} ${noun}${count === 1 ? '' : 's'}`
 }
 
-/** The first few, quoted. */
+/** Quotes the first few names, and counts the remaining ones. */
 export function someNames(names: readonly string[]): string {
   const shown = names.slice(0, NAMES_SHOWN).map((name) => JSON.stringify(name))
   return shown.join(', ') + (names.length > shown.length ? ` and ${names.length - shown.length} more` : '')

@@ -1,11 +1,11 @@
-/** What a backup or a restore fails with on its own account. */
+/** The error for failures that a backup or restore detects itself. */
 
 export class TransferError extends Error {
   override readonly name = 'TransferError'
   readonly code = 'TRANSFER_FAILED'
-  /** `usage`: the same call can never work. */
+  /** The category of the failure. `usage` means that the same call can never succeed. */
   readonly kind: 'failed' | 'usage' | 'notFound' | 'notAuthorised' | 'interrupted' | 'as its cause'
-  /** A sentence without a full stop. */
+  /** What the operator can do, as a sentence without a final period. */
   readonly advice: string | null
 
   constructor(

@@ -58,7 +58,7 @@ export interface AclFilter extends Partial<Omit<AclBinding, 'patternType'>> {
   readonly patternType?: 'LITERAL' | 'PREFIXED' | 'MATCH'
 }
 
-/** A misspelled field would widen a filter or turn a denial into a grant, so unknown fields are rejected. */
+/** The allowed fields. Unknown fields are rejected, because a misspelled one would widen a filter or turn a denial into a grant. */
 const FIELDS = {
   principal: true,
   operation: true,
@@ -140,7 +140,10 @@ function throwItemFailures(
   )
 }
 
-/** `undefined` is rejected too: `{ principal: unsetVariable }` must not match every ACL. */
+/**
+ * Checks that every field is known and is a string. `undefined` is rejected, so that `{ principal: unsetVariable }` does not
+ * match every ACL.
+ */
 function checkFields(what: string, fields: AclFilter): void {
   checkOptions(what, fields, FIELDS)
   for (const [name, value] of Object.entries(fields)) {
@@ -173,7 +176,7 @@ function codeOf<Name extends string>(
   return name === undefined ? ANY : table[oneOf(field, name, Object.keys(table) as Name[])]
 }
 
-/** Sorted, and without duplicates. */
+/** Converts ACLs from the wire to bindings, sorted and without duplicates. */
 function bindingsOf(acls: readonly Acl[]): Required<AclBinding>[] {
   const bindings = acls.map((acl) => ({
     principal: acl.principal,

@@ -9,10 +9,10 @@ import { brokerError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { EARLIEST, LATEST, MAX_TIMESTAMP } from '../offset-lookup.ts'
 
-/** Kinds of resources that have a configuration, on the wire. */
+/** The wire codes of the resource types that have a configuration. */
 export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
 
-/** Where a value comes from, by its number on the wire. */
+/** The sources of a config value, indexed by their wire code. */
 const SOURCES: readonly ConfigSource[] = [
   'other',
   'topic',
@@ -42,7 +42,7 @@ export function failuresOf<T extends ItemAnswer>(
     })
 }
 
-/** Nothing was done, because the broker is not the controller: with that error for the whole, or for every item. */
+/** Whether the broker did nothing because it is not the controller: NOT_CONTROLLER is the top-level error, or the error of every item. */
 export function wasSentToWrongBroker(answer: object): boolean {
   if ('errorCode' in answer) return isNotController(Number(answer.errorCode))
   const items = Object.values(answer).find((value): value is ItemAnswer[] => Array.isArray(value)) ?? []
@@ -106,7 +106,11 @@ export function resourceTypeOf(wireType: number): keyof typeof RESOURCE_TYPES {
 
 const ENDS = { earliest: EARLIEST, latest: LATEST, 'max-timestamp': MAX_TIMESTAMP } as const
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for a time below 0, too, which would be one of those. */
+/**
+ * Converts an offset spec to a ListOffsets timestamp.
+ *
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, also for a negative time, which the broker would read as a special value such as `LATEST`.
+ */
 export function timestampFor(at: OffsetSpec): number {
   if (typeof at === 'object') return wholeNumber('timestamp', millisecondsOf(at), 0, INT64_MAX)
   return ENDS[oneOf('at', at, ['earliest', 'latest', 'max-timestamp'])]

@@ -5,19 +5,19 @@ import type { AdminOptions } from './admin-types.ts'
 export interface BalanceOptions extends AdminOptions {
   /** Brokers to empty. They stay excluded (`balancer.exclude`) unless the run is cancelled or fails. */
   readonly exclude?: readonly number[] | undefined
-  /** Partitions with fewer replicas get this many. */
+  /** Raises partitions with fewer replicas to this number. */
   readonly minReplicationFactor?: number | undefined
   /** Accepts a plan in which a partition loses a rack, or gains a replica in a rack that has one. Default false. */
   readonly allowSharedRacks?: boolean | undefined
-  /** For each receiving broker. Default: `balancer.throttle.bytes.per.second`. */
+  /** The replication rate limit for each receiving broker. Default: `balancer.throttle.bytes.per.second`. */
   readonly throttleBytesPerSecond?: number | undefined
 }
 
 export interface BalanceMove extends TopicPartition {
-  /** Broker IDs, the preferred leader first. If both have the same brokers, only the leader changes. */
+  /** Broker IDs, the preferred leader first. If `from` and `to` have the same brokers, only the leader changes. */
   readonly from: readonly number[]
   readonly to: readonly number[]
-  /** What each new replica copies. */
+  /** The bytes that each new replica has to copy. */
   readonly sizeBytes: number
 }
 
@@ -28,13 +28,13 @@ export interface BrokerLoad {
 }
 
 export interface BalancePlan {
-  /** Partitions that change; 0 if the cluster is balanced. */
+  /** The number of partitions that change; 0 if the cluster is balanced. */
   readonly totalCount: number
-  /** Replicas to copy, and their bytes. */
+  /** The number of replicas to copy. `totalBytes` is their size. */
   readonly replicaMoveCount: number
   readonly totalBytes: number
   readonly throttleBytesPerSecond: number
-  /** The first 10,000. */
+  /** The planned moves, up to the first 10,000. */
   readonly moves: readonly BalanceMove[]
   readonly brokers: readonly {
     readonly brokerId: number
@@ -53,11 +53,11 @@ export interface BalanceStatus {
   /** Why the balancer waits or has failed. */
   readonly reason: string | null
   readonly throttleBytesPerSecond: number
-  /** Partitions, and the bytes that they copy. The totals can change during a run. */
+  /** The number of partitions in the run. `totalBytes` is the data that they copy. Both totals can change during a run. */
   readonly totalCount: number
   readonly totalBytes: number
   readonly doneCount: number
   readonly doneBytes: number
-  /** Those in progress. */
+  /** The moves in progress. */
   readonly moves: readonly BalanceMove[]
 }

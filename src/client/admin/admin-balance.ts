@@ -70,7 +70,7 @@ async function call(
   for (const id of exclude) check('a broker ID', id, 0, 2 ** 31 - 1)
   check('minReplicationFactor', minReplicationFactor, 1, 2 ** 15 - 1)
   check('the throttle', throttleBytesPerSecond, 1024, Number.MAX_SAFE_INTEGER)
-  // Every action can be repeated.
+  // Use `ask`, which retries after a lost connection. That is safe, because every action is idempotent.
   const response = await requests.ask('BalanceCluster', attempted, options, () => ({
     action: BalanceAction[action],
     excludedBrokers: exclude,

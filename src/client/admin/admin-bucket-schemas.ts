@@ -1,4 +1,7 @@
-/** Single topics from the bucket get their schemas first, so that an interrupted restore can be repeated. */
+/**
+ * Restores single topics from the bucket together with their schemas. The schemas are imported first, so that an interrupted
+ * restore can be repeated.
+ */
 import { describeNeeded, missingVersions } from '../schemas/missing-versions.ts'
 import { SchemaRegistry } from '../schemas/schema-registry.ts'
 import type { SchemaExport } from '../schemas/schema-types.ts'
@@ -18,7 +21,7 @@ export async function restoreWithSchemas(
   return { ...result, notes: [...result.notes, ...notes] }
 }
 
-/** @returns Notes. */
+/** Imports the schemas that the topics need. @returns Notes for the result. */
 async function addSchemas(
   requests: AdminRequests,
   options: BucketRestoreOptions,
@@ -28,13 +31,14 @@ async function addSchemas(
   const trial = { ...options, validateOnly: true }
   let saved: SchemaExport['versions'] = []
   await restoreFromBucket(requests, trial, (json) => {
-    // Brokers before 0.4.0 send none. The import validates them.
+    // Brokers before 0.4.0 send no schemas. The JSON is not validated here, because the import validates it.
     if (json.length > 0) saved = JSON.parse(new TextDecoder().decode(json)) as typeof saved
   })
   if (saved.length === 0) return []
   const registry = new SchemaRegistry(requests.cluster, undefined)
   const existing = await registry.export({ signal })
-  // The last step of a restore in steps brings the whole registry, and would find its topic taken.
+  // Do not create the registry if this may be an early step of a stepwise restore. The last step restores the whole registry, and would
+  // fail if its topic already existed.
   if (options.groups === false && existing.highestId === 0)
     return [
       'The records need schemas, which come with the restore of the whole cluster. Register none until then',
@@ -46,7 +50,7 @@ async function addSchemas(
     throw explain(error)
   })
   if (options.validateOnly !== true) {
-    // Unlike the first trial, this one fails if the bucket's owner is running.
+    // Run a second dry run before importing. Unlike the first, it fails if the cluster that owns the bucket is still running.
     await restoreFromBucket(requests, trial)
     await registry.import(contents, { signal })
   }

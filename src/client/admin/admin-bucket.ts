@@ -11,19 +11,22 @@ import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 
 const POLL_MS = 100
-/** A restore may first watch the previous owner's heartbeat, and then creates every log. */
+/**
+ * The default timeout. It is long, because a restore may first wait on the heartbeat of the bucket's previous owner, and then
+ * creates every log.
+ */
 const RESTORE_TIMEOUT_MS = 120_000
-/** The longest that it watches. */
+/** The longest time that a restore watches the previous owner's heartbeat before it takes over the bucket. */
 const TAKEOVER_MS = 15_000
 
 export interface BucketRestoreOptions extends AdminOptions {
   /** Default: the whole cluster, with its configs, users, ACLs, quotas and internal topics. */
   readonly topics?: readonly string[] | undefined
-  /** Put before the name of each of `topics`. */
+  /** A prefix for the restored name of each of `topics`. */
   readonly prefix?: string | undefined
   /** Fails unless the brokers use this bucket. */
   readonly url?: string | undefined
-  /** Default: as saved. */
+  /** Default: the replication factor that was saved. */
   readonly replicationFactor?: number | undefined
   /** Whether group positions are restored. Default true. */
   readonly groups?: boolean | undefined
@@ -37,7 +40,10 @@ export interface BucketRestoreOptions extends AdminOptions {
   readonly atMs?: number | undefined
   /** Reads a pinned point of another cluster, which keeps the bucket. This cluster then never writes to it. */
   readonly rehearse?: boolean | undefined
-  /** Takes the newest records of every partition, even if transactions are then partial or positions ahead of their output. */
+  /**
+   * Takes the newest records of every partition, even if that splits transactions, or leaves group positions ahead of the output
+   * that their consumers produced.
+   */
   readonly allowPartial?: boolean | undefined
   /** Also restores the passwords of this cluster's super users and bootstrap users. */
   readonly copySuperUsers?: boolean | undefined
@@ -53,7 +59,7 @@ export interface BucketRestoreResult {
   readonly topics: readonly {
     readonly name: string
     readonly isInternal: boolean
-    /** False if the bucket has none of its records. Its partitions then continue empty. */
+    /** False if the bucket has none of the topic's records. Its partitions are then restored empty. */
     readonly isCopied: boolean
     readonly partitions: readonly {
       readonly startOffset: number
@@ -61,7 +67,7 @@ export interface BucketRestoreResult {
       readonly sizeBytes: number
       /** The largest record timestamp, or null. */
       readonly newestTimestampMs: number | null
-      /** All records that were committed before this time are restored. Null: some are missing, of any age. */
+      /** All records that were committed before this time are restored. Null if records of any age may be missing. */
       readonly completeToMs?: number | null
     }[]
   }[]
@@ -82,15 +88,15 @@ export interface BucketRestoreResult {
 export interface RestorePointDescription {
   readonly id: string
   readonly timestampMs: number
-  /** `pin`, `newest`, `retention`, `deleted-topic`, `branch` or `unrestored`; null if it is about to be deleted. */
+  /** Why the point is kept: `pin`, `newest`, `retention`, `deleted-topic`, `branch` or `unrestored`. Null if it is about to be deleted. */
   readonly keptFor: string | null
-  /** Of the topics whose records it holds; null if the point is damaged. */
+  /** The number of topics whose records the point holds; null if the point is damaged. */
   readonly topicCount: number | null
-  /** The partitions whose records are older than the point. */
+  /** The number of partitions whose saved records end before the time of the point. */
   readonly behindCount: number
 }
 
-/** @param pointId - Empty for none, or the newest. */
+/** @param pointId - Empty if the action needs no point, or to select the newest point. */
 export async function manageBucket(
   requests: AdminRequests,
   action: keyof typeof BucketAction,
@@ -160,7 +166,7 @@ export async function restoreFromBucket(
       errorCode('INVALID_REQUEST'),
       'the restore point is empty, or the time is invalid',
     )
-  // An earlier release would ignore these options, and take the bucket over.
+  // Check with a LIST request that the broker supports these options. An earlier release would ignore them and take over the bucket.
   if (point !== undefined || atMs !== undefined || rehearse) await manageBucket(requests, 'LIST', '', call)
   const {
     errorCode: code,

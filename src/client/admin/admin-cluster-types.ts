@@ -7,9 +7,9 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 
 export interface ClusterDescription {
   readonly clusterId: string
-  /** The active controller according to the responding broker; null if there is none. A dedicated one is not in `brokers`. */
+  /** The active controller according to the responding broker; null if there is none. A dedicated controller is not in `brokers`. */
   readonly controllerId: number | null
-  /** By id, fenced ones included. */
+  /** The brokers sorted by ID, including fenced ones. */
   readonly brokers: readonly BrokerDescription[]
 }
 
@@ -42,7 +42,10 @@ export interface LogDirDescription {
     readonly corruptSegments?: number
     /** Present if recovery may have lost synced records of this replica, until it has caught up or the loss is accepted. */
     readonly isIncomplete?: true
-    /** From the leader of a tiered partition: its size in the bucket, and the size and waiting time of what is not there yet. */
+    /**
+     * Reported by the leader of a tiered partition: the partition's size in the bucket, and the size and waiting time of the data
+     * not yet uploaded.
+     */
     readonly remote?: {
       readonly sizeBytes: number
       readonly uploadLagBytes: number
@@ -50,13 +53,13 @@ export interface LogDirDescription {
     }
     /** The effect of the requested trim on this replica's disk. Absent without `trims`, for Kafka, and before Millrace 0.6.0. */
     readonly trim?: {
-      /** The size of the segments that it deletes. */
+      /** The size of the segments that the trim deletes. */
       readonly freedBytes: number
       /** The size of the oldest segment that stays, because it has records at or after the offset; or 0. */
       readonly keptBytes: number
-      /** The base offset of that segment. Without one, both offsets are the log end offset. */
+      /** The base offset of the oldest segment that stays. If none stays, this and `keptEndOffset` are the log end offset. */
       readonly keptStartOffset: number
-      /** The lowest offset at which a trim frees that segment too. */
+      /** The lowest trim offset that would also free the oldest remaining segment. */
       readonly keptEndOffset: number
     }
   })[]
@@ -64,16 +67,19 @@ export interface LogDirDescription {
   readonly unreachableBrokers?: readonly number[]
   /** Clocks and settings that differ between nodes, and retention that waits for a second broker. Absent if there is nothing to note. */
   readonly retentionNotes?: readonly {
-    /** Equal in the notes of several brokers on the same fact. */
+    /** Identifies the issue, so that identical notes from several brokers can be merged. */
     readonly key: string
     readonly message: string
     readonly advice: string
     /** `topic-partition` of each affected partition. */
     readonly partitions: readonly string[]
   }[]
-  /** Topics whose memory for IDs is filling up, or whose keys are in the wrong partitions. Absent if there is nothing to note. */
+  /**
+   * Notes on topics whose memory for deduplication IDs is filling up, or whose keys are in the wrong partitions. Absent if there
+   * is nothing to note.
+   */
   readonly appendNotes?: readonly {
-    /** Equal in the notes of several brokers on the same fact. */
+    /** Identifies the issue, so that identical notes from several brokers can be merged. */
     readonly key: string
     readonly message: string
     readonly advice: string
@@ -87,11 +93,17 @@ export interface LogDirDescription {
     readonly url: string
     /** `remote.log.upload.max.delay.ms`. */
     readonly uploadDelayMs: number
-    /** The time of the newest complete restore point. Only the active controller reports it, or every broker if that is a dedicated one. */
+    /**
+     * The time of the newest complete restore point. Only the active controller reports it, or every broker if the controller is
+     * a dedicated one.
+     */
     readonly restorePointMs: number | null
     /** `remote.log.restore.point.retention.ms`; -1 before Millrace 0.3.0. */
     readonly restorePointRetentionMs?: number
-    /** Whether objects of another history of this cluster are kept until `releaseBucketHistory`. Reported like `restorePointMs`. */
+    /**
+     * Whether the bucket has objects from a diverged history of this cluster, which are kept until `releaseBucketHistory`.
+     * Reported by the same nodes as `restorePointMs`.
+     */
     readonly keepsBranches?: boolean
     /** Lasting failures, with their causes. */
     readonly problems: readonly { readonly kind: string; readonly message: string }[]
@@ -99,7 +111,7 @@ export interface LogDirDescription {
   /** The broker's memory budgets that are at least 80 % full. Absent if there are none. */
   readonly fullBudgets?: readonly {
     readonly budget: string
-    /** The setting that raises it. */
+    /** The setting that raises the budget's limit. */
     readonly setting: string
     /** The user whose share the sizes describe, or null for the whole budget. */
     readonly user: string | null
@@ -108,7 +120,7 @@ export interface LogDirDescription {
   }[]
   /** The broker's release and the commit that it was built from. Absent for Kafka, and before Millrace 0.2.0. */
   readonly build?: { readonly version: string; readonly commit: string }
-  /** `low`: the broker's disk reserve is near. `full`: it is reached, and records are rejected. Absent otherwise. */
+  /** `low`: free space is close to the broker's disk reserve. `full`: the reserve is reached, and records are rejected. Absent otherwise. */
   readonly spaceState?: 'low' | 'full'
   /** Files with bytes that recovery or a truncation removed from a log or the journal, oldest first. Absent if there are none. */
   readonly setAside?: readonly {
@@ -127,7 +139,7 @@ export interface LogDirDescription {
   }[]
   /** Directories of logs that the broker keeps and does not serve, oldest first. Absent if there are none. */
   readonly keptLogs?: readonly (TopicPartition & {
-    /** `stray` (renamed, and no replica any more) or `quarantined` (a replica that cannot be opened). */
+    /** `stray` (renamed, and no longer a replica) or `quarantined` (a replica that cannot be opened). */
     readonly kind: string
     readonly startOffset: number
     /** Exclusive. Invalid bytes at the end may hold later offsets. */

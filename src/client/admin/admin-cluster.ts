@@ -1,4 +1,4 @@
-/** Administration of the cluster's nodes: brokers, their disks, the metadata quorum, and a broker's way out. Control plane. */
+/** Administration of the cluster's nodes: brokers, their disks, the metadata quorum, and the removal of a broker. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { countOrNull, idOrNull } from './admin-answers.ts'

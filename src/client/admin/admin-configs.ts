@@ -1,4 +1,4 @@
-/** Administration of configurations: of topics and groups by any broker, of a broker by itself. Control plane. */
+/** Describes and alters configurations. Any broker handles those of topics and groups, and each broker handles its own. Control plane. */
 import { throwFailures } from '../client-error.ts'
 import { checkList } from '../check-options.ts'
 import { configEntry, describeResource, failuresOf, RESOURCE_TYPES, resourceTypeOf } from './admin-answers.ts'
@@ -99,7 +99,10 @@ export async function alterConfigs(
   }
 }
 
-/** A broker's own configuration goes to that broker, everything else to any: its key is null. */
+/**
+ * Groups resources by the broker that must handle them. A broker's own configuration goes to that broker. All others have the key
+ * null, for any broker.
+ */
 async function byOwner<R extends ConfigResource>(
   requests: AdminRequests,
   resources: readonly R[],

@@ -2,7 +2,7 @@
  * Lists, redrives and discards the dead letters of a queue. Their headers follow KIP-1191. Control plane.
  *
  * Invariants:
- * - Progress passes a dead letter only after all in-sync replicas have acknowledged its copy.
+ * - The stored progress moves past a dead letter only after all in-sync replicas have acknowledged its copy.
  * - A call whose progress cannot be stored fails before it handles a dead letter.
  * - A call stops at the end offsets that it found first, so it ends even if redriven records fail again at once.
  */
@@ -37,17 +37,17 @@ const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true, upTo: true } as con
 
 type Place = Pick<QueueOffset, 'partition' | 'offset'>
 
-/** `checksum` is null if the header is missing. */
+/** A dead letter with the checksum of its original record, or null if that header is missing. */
 type Letter = DeadLetter & { readonly checksum: string | null }
 
 interface Page {
   readonly range: PendingRange
   readonly letters: readonly Letter[]
-  /** The progress after these letters and the records of other queues among them. */
+  /** Returns the progress once these letters are handled. It also covers records of other queues that lie between them. */
   readonly progress: () => Progress
 }
 
-/** What a call covers. */
+/** The dead letters that a call applies to. */
 interface Scope {
   readonly ranges: readonly PendingRange[]
   /** The offsets of `only`, by partition. Null for all. */
@@ -93,7 +93,8 @@ export async function redriveDeadLetters(
   if (topic !== undefined) checkTopics([topic])
   const [described] = await describeConfigs(requests, [{ type: 'group', name: groupId }], options)
   const isCopied = described!.configs.find(({ name }) => name === COPY_CONFIG)?.value !== 'false'
-  // Headers are writable by any producer of the dead-letter topic, and must not direct this principal's writes elsewhere.
+  // Look up the queue's own topics, to check each origin against them. Any producer of the dead-letter topic can write the origin
+  // headers, and must not be able to direct this user's writes elsewhere.
   const own =
     topic === undefined
       ? await describePartitions(requests, new GroupCoordinator(cluster, groupId), options)
@@ -107,7 +108,8 @@ export async function redriveDeadLetters(
         letter,
         `the queue has no offsets in topic '${origin.topic}'; choose a destination topic`,
       )
-    // Without the copy, a dead letter holds only a reference. The config may have changed since it was written.
+    // If record copying was off, the dead letter has no payload and only refers to the original. Decide for each letter, because the
+    // config may have changed since it was written.
     const isReference = letter.key === null && letter.value === null && checksum !== NO_CHECKSUM.copy
     const original = isReference ? await findRecord(requests, origin, options) : letter
     if (isReference && original !== null && checksum !== null && checksum !== checksumOf(original))
@@ -163,7 +165,8 @@ async function consume(
   for await (const { range, letters, progress } of pages(requests, groupId, scope, options)) {
     const next = progress()
     if (letters.length > 0) await handle(letters)
-    // Letters that fill gaps join runs, so the last progress of a partition can be shorter than one before it.
+    // Skip the commit if this intermediate progress is too long to store. Later letters can merge runs of handled offsets, so a
+    // partition's final progress can be shorter.
     if (next.metadata.length <= (lengthsMax.get(next.partition) ?? Infinity))
       await commitProgress(requests, groupId, range, next, options)
     count += letters.length
@@ -261,7 +264,7 @@ function invalidPlace(name: string, value: unknown, container: string): ClientEr
   return new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
-/** By partition. @throws {ClientError} If one lies outside the pending ranges. */
+/** Groups the offsets of `only` by partition. @throws {ClientError} If an offset is not a pending dead letter. */
 function chosenOffsets(only: readonly Place[], ranges: readonly PendingRange[]): Map<number, Set<number>> {
   const chosen = new Map<number, Set<number>>()
   for (const { partition, offset } of only) {
@@ -323,9 +326,9 @@ async function findRecord(
   return null
 }
 
-/** Returns null for a record that is no dead letter of this queue. */
+/** Parses a dead letter. Returns null if the record is not a dead letter of this queue. */
 function deadLetterOf(record: ConsumerRecord, groupId: string): Letter | null {
-  // The last of each: the broker appends its headers to those of the original record.
+  // Use the last header of each name, because the broker appends its headers after those of the original record.
   const text = (name: string): string | null => {
     const value = record.headers.findLast(({ key }) => key === HEADER_PREFIX + name)?.value ?? null
     return value === null ? null : decodeUtf8(value, 0, value.length)

@@ -29,9 +29,9 @@ const COMMIT_BY_NAME_VERSION_MAX = 9
 const FETCH_SEVERAL_SINCE_VERSION = 8
 /** The generation in a commit from a client that is not a group member. */
 const NOBODY = -1
-/** What one request commits, in bytes: well within what the coordinator's log takes in one batch, 1 MiB by default. */
+/** The maximum bytes that one request commits. It is well below the batch limit of the coordinator's log, which is 1 MiB by default. */
 const COMMIT_BYTES_MAX = 262_144
-/** Of a committed offset without its texts, at most. */
+/** An upper bound on the size of one committed offset, excluding its strings. */
 const OFFSET_BYTES = 100
 
 export async function listGroupOffsets(
@@ -138,19 +138,22 @@ export async function alterGroupOffsets(
   throwFailures(attempted, failures)
 }
 
-/** A restore or a mirror can bring more progress of redrives than Kafka or Millrace 0.6.0 accepts by default. */
+/**
+ * Explains an oversized redrive progress. A restore or mirror can copy offset metadata that exceeds the default limit of Kafka or
+ * Millrace 0.6.0.
+ */
 function adviceFor(groupId: string, code: number): string | null {
   return groupId.endsWith(REDRIVE_GROUP_SUFFIX) && errorByCode(code).name === 'OFFSET_METADATA_TOO_LARGE'
     ? 'the progress of its redrives is too large. Set offset.metadata.max.bytes=32767 on the brokers, or upgrade them to Millrace 0.7.0'
     : null
 }
 
-/** Cuts what is to be committed into requests that a coordinator can write at once. */
+/** Splits the offsets into requests that each fit in one write of the coordinator. */
 function* pieces(groupId: string, offsets: readonly OffsetToCommit[]): IterableIterator<OffsetToCommit[]> {
   let piece: OffsetToCommit[] = []
   let bytes = 0
   for (const one of offsets) {
-    // A character takes at most three bytes of UTF-8 for each unit of text.
+    // Each UTF-16 code unit takes at most three bytes of UTF-8.
     const size = OFFSET_BYTES + 3 * (groupId.length + one.topic.length + (one.metadata?.length ?? 0))
     if (piece.length > 0 && bytes + size > COMMIT_BYTES_MAX) {
       yield piece

@@ -35,15 +35,15 @@ import { mapConcurrently } from '../../base/map-concurrently.ts'
  * other requests.
  */
 const GROUPS_AT_ONCE = 32
-/** Members that an error names. */
+/** The maximum number of members that an error message lists. */
 const NAMED_MEMBERS_MAX = 5
 /** Versions of ListGroups with states (KIP-518) and with types (KIP-848). */
 const STATES_SINCE_VERSION = 4
 const TYPES_SINCE_VERSION = 5
-/** Type of groups of consumers. */
+/** The protocol type of consumer groups. */
 const CONSUMER_TYPE = 'consumer'
 
-/** No group of that name has the requested protocol, or the broker does not support it. */
+/** The errors that mean that the group does not use the queried protocol, or that the broker does not support that protocol. */
 const NOT_OF_THIS_PROTOCOL: ReadonlySet<string> = new Set([
   'GROUP_ID_NOT_FOUND',
   'UNSUPPORTED_VERSION',
@@ -61,13 +61,13 @@ export async function listGroups(
   await requests.refresh(options)
   const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
   const { signal } = options
-  // The next attempt reports a failed update.
+  // Ignore a failed metadata update here. The next attempt reports the problem.
   const beforeRetry = (): Promise<void> =>
     abortable(cluster.metadata.update('request failed'), attempted, signal).catch(() => undefined)
   let lastFailures: ItemFailure[] = []
   return retry(cluster, { attempted, signal, beforeRetry, mayRetry: () => false }, async () => {
     const leftMs = Math.max(1, deadlineMs - clock.monotonicMs())
-    // An attempt without time would time out at every broker, and so hide the one that failed.
+    // If no time is left, throw the previous failures. Another attempt would time out at every broker, and hide which broker failed.
     if (lastFailures.length > 0 && leftMs <= 1) throwFailures(attempted, lastFailures)
     const timeoutMs = requests.attemptMs(leftMs)
     const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
@@ -248,7 +248,7 @@ async function describeClassicGroup(
     const answer = await coordinator.request('DescribeGroups', () => ({ groups: [groupId] }), sent)
     const group = only(answer.groups, attempted)
     if (coordinator.handleTransientError(group.errorCode)) return null
-    // Brokers that have no error for it call a group dead that they do not know (before v6).
+    // Before DescribeGroups v6, a broker reports an unknown group as `Dead` instead of returning an error.
     const isMissing = group.errorCode === 0 && group.groupState === 'Dead'
     if (isMissing) throw new ClientError('GROUP_ID_NOT_FOUND', `${attempted}: there is no such group`)
     if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode)
@@ -290,7 +290,7 @@ export async function deleteGroups(
     const code = await repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
       const wasUnsure = isUnsure
       const bodyFor = (): RequestInputOf<'DeleteGroups'> => {
-        isUnsure = true // from now on, it may be sent
+        isUnsure = true // From here on, the request may reach the broker.
         return { groupsNames: [groupId] }
       }
       const answer = await coordinator.request('DeleteGroups', bodyFor, { timeoutMs, signal: options.signal })
@@ -336,7 +336,7 @@ export async function forEachGroup<T>(
   ask: (coordinator: GroupCoordinator) => Promise<T>,
   kind: CoordinatorKind = 'group',
 ): Promise<T[]> {
-  // Of text, each character would be a group.
+  // Reject a plain string, whose characters would each be treated as a group ID.
   checkList(attempted, groupIds, 'billing')
   await requests.cluster.connect(options.signal)
   const results = new Map<string, T>()
@@ -353,7 +353,7 @@ export async function forEachGroup<T>(
       failures.set(groupId, asFailure(groupId, error))
     }
   })
-  // In the order given, not that of the responses: the first one decides the error's code.
+  // Order the failures as the groups were given, not as the responses arrived, because the first failure determines the error's code.
   throwFailures(
     attempted,
     distinct.flatMap((groupId) => failures.get(groupId) ?? []),
@@ -370,7 +370,7 @@ function findStopError(
   return cluster.isClosed ? new ClientError('CLIENT_CLOSED', `${attempted}: the client is closed`) : null
 }
 
-/** Runs `attempt` until it returns something else than null, or the time is over. */
+/** Retries `attempt` until it returns a non-null result or the timeout expires. */
 export function repeated<T>(
   requests: AdminRequests,
   coordinator: GroupCoordinator,
@@ -389,7 +389,7 @@ export function only<T>(answers: readonly T[], attempted: string): T {
   throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: it is missing from the response`)
 }
 
-/** A failure of one of several; what is none of the client's is thrown. */
+/** Wraps a `ClientError` as the failure of one item. Any other error is rethrown. */
 function asFailure(item: string, thrown: unknown): ItemFailure {
   const error = toError(thrown)
   if (!(error instanceof ClientError)) throw error

@@ -81,7 +81,7 @@ export async function listJobs(
   return jobs
 }
 
-/** One response of a partition's leader, with what `Job` lacks. It is for the command and the console. */
+/** Reads one page of jobs from a partition's leader, with the extra field `acquiredMs`. The CLI and the console use it. */
 export async function readJobsFrom(
   requests: AdminRequests,
   groupId: string,
@@ -144,7 +144,7 @@ export async function cancelJobs(
   return tally
 }
 
-/** @param notBefore - Null is now, by the clock of the partition's leader. */
+/** @param notBefore - Null means now, by the clock of the partition's leader. */
 export function moveJob(
   requests: AdminRequests,
   groupId: string,
@@ -169,7 +169,7 @@ export function moveJob(
   })
 }
 
-/** Stops at the end offsets that it finds first, so it ends even while jobs keep arriving. */
+/** Cancels all jobs in the given states. It stops at the end offsets read at the start, so it ends even while jobs keep arriving. */
 async function cancelSelection(call: Call, names: JobSelection['states'], tally: Tally): Promise<void> {
   checkList(call.attempted, names, 'delayed')
   const states = names.reduce(
@@ -203,7 +203,10 @@ async function cancelSelection(call: Call, names: JobSelection['states'], tally:
   }
 }
 
-/** A retry names only the jobs without an outcome, so that those already cancelled are not reported as missing. */
+/**
+ * Cancels jobs in one partition. A retry sends only the jobs without an outcome, so that jobs already cancelled are not reported
+ * as missing.
+ */
 function cancelOffsets(
   { requests, groupId, attempted, options }: Call,
   { topic, partition }: TopicPartition,
@@ -244,7 +247,7 @@ function cancelOffsets(
 
 async function partitionsOf({ requests, attempted, groupId, options }: Call): Promise<QueuePartition[]> {
   const [partitions] = await forEachGroup(requests, attempted, [groupId], options, async (coordinator) => {
-    // Only this call fails for a queue that does not exist.
+    // Describe the group first, because only that request fails if the queue does not exist.
     await describeShareGroup(requests, coordinator, options)
     return describePartitions(requests, coordinator, options)
   })

@@ -5,7 +5,7 @@ import type { QueueSettings, QueueSettingsChange } from '../queue-settings.ts'
 import type { GroupMember } from './admin-group-types.ts'
 import type { AdminOptions } from './admin-types.ts'
 
-/** Counts of records. One is null if the broker cannot report it; Kafka reports only `depth`. */
+/** Counts of records. A count is null if the broker cannot report it; Kafka reports only `depth`. */
 export interface QueueCounts {
   /** Unfinished records: available, in flight, delayed or waiting to be dead-lettered. */
   readonly depth: number | null
@@ -21,9 +21,9 @@ export interface QueueCounts {
 
 /** Counts of jobs that brokers report from Millrace 0.4.0 on. */
 export interface JobCounts {
-  /** Rejected or at the delivery limit so far, while the queue had no dead-letter topic. */
+  /** The jobs dropped so far: rejected or at the delivery limit while the queue had no dead-letter topic. */
   readonly dropped?: number
-  /** Deleted by retention or a trim so far, before they were finished. */
+  /** The unfinished jobs that retention or a trim has deleted so far. */
   readonly expired?: number
   /** Cancelled so far. */
   readonly cancelled?: number
@@ -35,7 +35,10 @@ export interface JobCounts {
 export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
   /** When a job was last dropped or found expired, in ms since the Unix epoch. */
   readonly lastLossMs?: number
-  /** Set while so many jobs wait for their keys that the partition stalls: the first job and the length of the longest line. */
+  /**
+   * Set while so many jobs wait behind others of the same key that the partition stalls. It describes the key with the most waiting
+   * jobs: the offset of its first job, and the number of its jobs.
+   */
   readonly hotKey?: { readonly offset: number; readonly count: number }
   /** Every record before it is finished. Null until the first fetch, or while the partition is unavailable. */
   readonly startOffset: number | null
@@ -53,11 +56,11 @@ export interface QueueDescription extends QueueCounts, JobCounts {
   readonly members: readonly GroupMember[]
   /** Sorted by topic and partition. */
   readonly partitions: readonly QueuePartition[]
-  /** Those that the broker has. Empty without the DescribeConfigs permission on the group. */
+  /** The settings that the broker supports. Empty without the DescribeConfigs permission on the group. */
   readonly settings: Partial<QueueSettings>
   /**
-   * Offsets in the dead-letter topic that were neither redriven nor discarded. If queues share the topic, it includes the dead
-   * letters of the others. Null without a readable dead-letter topic.
+   * The number of offsets in the dead-letter topic that were neither redriven nor discarded. If queues share the topic, it
+   * includes the dead letters of the other queues. Null without a readable dead-letter topic.
    */
   readonly deadLetters: number | null
 }
@@ -70,9 +73,9 @@ export interface QueueDescription extends QueueCounts, JobCounts {
 export interface NewQueue extends QueueSettingsChange {
   /** Default: the queue's name. */
   readonly topic?: string | undefined
-  /** Of a new topic. Default: the cluster's. */
+  /** The number of partitions if the topic is created. Default: the cluster's. */
   readonly partitions?: number | undefined
-  /** Of new topics. Default: the cluster's. */
+  /** The replication factor of the topics that are created. Default: the cluster's. */
   readonly replicationFactor?: number | undefined
   /** How long the topic remembers the `id` of a send, in ms; 0 turns that off. Default 300,000. */
   readonly deduplicationWindowMs?: number | undefined
@@ -107,9 +110,9 @@ export interface Job extends QueueOffset {
   /** The worker of a running job. */
   readonly memberId: string | null
   readonly timestamp: number
-  /** Its first 1,024 bytes. */
+  /** The first 1,024 bytes of the key. */
   readonly key: Uint8Array | null
-  /** Its first 1,024 bytes. */
+  /** The first 1,024 bytes of the value. */
   readonly value: Uint8Array | null
   /** The size of the whole value. */
   readonly valueBytes: number
@@ -127,7 +130,7 @@ export interface JobSelection {
 /** The result of `cancelJobs`. */
 export interface CancelledJobs {
   readonly cancelledCount: number
-  /** Already finished, or not in the queue. After a lost response, that can be the effect of this very call. */
+  /** The jobs that were already finished or are not in the queue. After a lost response, this call itself may have cancelled them. */
   readonly missing: readonly QueueOffset[]
   /** Running, or being dead-lettered, and so not cancelled. */
   readonly started: readonly QueueOffset[]
@@ -157,13 +160,19 @@ export interface DeadLetter extends ConsumerRecord {
 
 /** Options of the calls on dead letters. */
 export interface DeadLetterOptions extends AdminOptions {
-  /** At most this many. */
+  /** The maximum number of dead letters. */
   readonly limit?: number | undefined
-  /** Only these, by their place in the dead-letter topic. Results of `listDeadLetters` can be passed as they are. */
+  /**
+   * Only these dead letters, by their partition and offset in the dead-letter topic. Results of `listDeadLetters` can be passed
+   * unchanged.
+   */
   readonly only?: readonly { readonly partition: number; readonly offset: number }[] | undefined
   /** For `listDeadLetters` only: continues after this dead letter, such as the last one of the previous call. */
   readonly after?: { readonly partition: number; readonly offset: number } | undefined
-  /** Only those up to and including these, and none of other partitions. The last listed ones exclude any that arrive later. */
+  /**
+   * Only dead letters up to and including these offsets, and none of other partitions. Pass the last listed dead letters to exclude any
+   * that arrive later.
+   */
   readonly upTo?: readonly { readonly partition: number; readonly offset: number }[] | undefined
 }
 
@@ -171,6 +180,6 @@ export interface DeadLetterOptions extends AdminOptions {
 export interface RedriveOptions extends DeadLetterOptions {
   /** Sends the records to this topic instead of their original partitions. */
   readonly topic?: string | undefined
-  /** The token of the holder of the destination's `fencing.lock`. It replaces the token of the original. */
+  /** The fencing token of the current holder of the destination topic's `fencing.lock`. It replaces the original record's token. */
   readonly token?: number | undefined
 }

@@ -35,7 +35,10 @@ import { pendingRanges } from './dead-letter-ranges.ts'
 
 type QueuePosition = QueueOffset & { readonly delivery?: QueueDelivery }
 
-/** The coordinator stores a request in one batch. A partition counts as five ranges. */
+/**
+ * The size limit of a request, in offset ranges, because the coordinator stores each request in one batch. Each partition adds
+ * five to the count.
+ */
 const RANGES_PER_REQUEST = 10_000
 const RANGES_PER_PARTITION = 5
 
@@ -187,7 +190,7 @@ export async function configureQueue(
   checkList('Cannot configure a queue', [groupId], 'billing')
   const set = groupConfigsOf(change)
   const { deadLetterTopic } = change
-  // Changing a queue does not need the right to read its settings.
+  // Read the old settings only for a warning, and ignore a failure, because changing a queue does not require permission to read them.
   const before =
     deadLetterTopic === null || deadLetterTopic === ''
       ? await describeSettings(requests, groupId, options).catch(() => null)
@@ -197,7 +200,10 @@ export async function configureQueue(
   if (deadLetterTopic) await warnIfCompacted(requests.cluster, deadLetterTopic)
 }
 
-/** Unlike `configureQueue`, it fails for a queue that does not exist: a misspelt name must not look like a stopped queue. */
+/**
+ * Pauses or resumes a queue. Unlike `configureQueue`, it fails if the queue does not exist, so that a misspelled name does not
+ * seem to succeed.
+ */
 export async function setPaused(
   requests: AdminRequests,
   groupId: string,
@@ -231,7 +237,10 @@ export async function writeQueuePositions<P extends QueuePosition>(
   return partial
 }
 
-/** Marks are sent unpacked, because an earlier release would ignore packed ones. Only one chunk is unpacked at a time. */
+/**
+ * Splits the positions into requests. A queue's marks are sent unpacked, because an earlier release would ignore the packed form.
+ * Only one request is unpacked at a time.
+ */
 function* chunksOf<P extends QueuePosition>(positions: readonly P[]): Iterable<P[]> {
   let chunk: P[] = []
   let leftCount = RANGES_PER_REQUEST

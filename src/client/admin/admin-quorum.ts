@@ -8,12 +8,12 @@ import { pause } from '../backoff.ts'
 
 /** How long a newly elected quorum leader needs to learn of all its followers, in ms. They fetch twice a second. */
 const FOLLOWERS_KNOWN_MS = 3000
-/** Between two looks, in ms. */
+/** The poll interval, in ms. */
 const LOOK_MS = 100
 
 /** Options of `addVoter` and `removeVoter`. */
 export interface VoterOptions extends ValidatingOptions {
-  /** Id of its data directory, 22 characters. Default: the one that the node has now. */
+  /** The ID of the node's data directory, 22 characters long. Default: the node's current directory. */
   readonly directoryId?: string | undefined
 }
 

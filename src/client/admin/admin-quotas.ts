@@ -16,7 +16,7 @@ import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
 import { isRequested } from '../validate-only.ts'
 
-/** A user, a client id, or both. Null stands for the default, which applies to each one that has no quota of its own. */
+/** A user, a client ID, or both. Null means the default quota, which applies to each user or client ID without a quota of its own. */
 export interface QuotaEntity {
   readonly user?: string | null | undefined
   readonly clientId?: string | null | undefined

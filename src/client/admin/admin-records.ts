@@ -1,4 +1,4 @@
-/** Administration of records: which offsets there are, and deletion from the beginning; both by the leaders. Control plane. */
+/** Looks up offsets and deletes the oldest records, at the partitions' leaders. Control plane. */
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import { countOrNull, timestampFor } from './admin-answers.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -22,13 +22,13 @@ import { EARLIEST, LATEST, lookUpOffsets } from '../offset-lookup.ts'
 import type { OffsetAnswer, OffsetQuery } from '../offset-lookup.ts'
 import { hasPartition } from '../cluster/stale-metadata.ts'
 
-/** "The high watermark". */
+/** The DeleteRecords offset that means "up to the high watermark". */
 const UNTIL_END = -1
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkDeletions(deletions: readonly RecordDeletion[]): void {
   checkPartitions('Cannot delete records', deletions)
-  for (const { before } of deletions) if (before !== 'end') wholeNumber('before', before, 0, INT64_MAX) // -1 would delete everything
+  for (const { before } of deletions) if (before !== 'end') wholeNumber('before', before, 0, INT64_MAX) // Negative values are rejected, because -1 would delete all records.
 }
 
 export async function deleteRecords(

@@ -147,7 +147,8 @@ export async function describeReplicas(
           if (!one.isFuture) told.set(`${brokerId} ${one.topic}-${one.partition}`, one)
     }),
   )
-  // The time of a request begins when there is a connection, and a machine without power lets us wait for that.
+  // Enforce the deadline here. A request's timeout starts only once it is connected, and connecting to a powered-off machine can
+  // take long.
   await settledBy(clock, deadlineMs, asked)
   return replicas.map(({ topic, brokerId, partition, leader }) => {
     const found = told.get(`${brokerId} ${topic}-${partition}`)

@@ -22,7 +22,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
  */
 export const ANSWER_GRACE_MS = 5_000
 
-/** Nothing was sent. */
+/** The errors that mean that the request was never sent. */
 const UNSENT: ReadonlySet<string> = new Set(['CLIENT_CANNOT_CONNECT'])
 /** The errors for which no response arrived. A read-only request may then be retried at another broker. */
 const UNANSWERED: ReadonlySet<string> = new Set(['CLIENT_CANNOT_CONNECT', 'CLIENT_DISCONNECTED'])
@@ -34,7 +34,7 @@ export class AdminRequests {
     this.cluster = cluster
   }
 
-  /** Time for a call, in ms. */
+  /** The timeout of a call, in ms. */
   timeoutMs({ timeoutMs }: AdminOptions): number {
     return timeoutMs ?? this.cluster.config.requestTimeoutMs
   }
@@ -44,7 +44,8 @@ export class AdminRequests {
    * succeeds, is rejected or times out.
    *
    * @param bodyFor - Builds the request from the remaining time in ms and the connection.
-   * @param expectedMs - How long the controller may take. A liveness check would wait behind the request, and time out.
+   * @param expectedMs - How long the controller may take. The connection's liveness check allows for this time, because it would
+   * queue behind the request.
    */
   async change<A extends ApiName>(
     api: A,
@@ -83,7 +84,7 @@ export class AdminRequests {
     )
   }
 
-  /** Makes topics known to the cluster, so that their leaders can be found. */
+  /** Loads the metadata of these topics, so that their leaders can be found. */
   async discover(items: readonly TopicPartition[], options: AdminOptions): Promise<void> {
     const deadlineMs = this.cluster.ports.clock.monotonicMs() + this.timeoutMs(options)
     const names = items.map(({ topic }) => topic)
@@ -107,7 +108,7 @@ export class AdminRequests {
   ): Promise<T> {
     let failure: ClientError | null = null
     return this.#repeat(attempted, options, null, async (leftMs) => {
-      // An attempt without time would time out at every broker, and so hide the one that failed.
+      // If no time is left, throw the previous failure. Another attempt would time out at every broker, and hide which broker failed.
       if (failure !== null && leftMs <= 1) throw failure
       try {
         return await read(this.attemptMs(leftMs))

@@ -18,7 +18,7 @@ import type {
 import { ClientError, throwFailures } from '../client-error.ts'
 import { retryThrottled } from './throttled-topics.ts'
 
-/** "The cluster's default" for a number of partitions or replicas. */
+/** The wire value that selects the cluster's default number of partitions or replicas. */
 const UNSET = -1
 
 /** Version of DeleteTopics from which topics are structures rather than a list of names (KIP-516). */
@@ -181,13 +181,14 @@ export async function createPartitions(
     failuresOf(results, ({ name }) => [name, `Cannot add partitions to '${name}'`, { topic: name }]),
   )
   if (options.validateOnly === true) return
-  // This client's producers and consumers use the new partitions at once. The change is made whether or not this lookup succeeds.
+  // Refresh the metadata, so that this client's producers and consumers use the new partitions at once. A failure is ignored, because the
+  // partitions have already been added.
   const inUse = topics.filter(({ name }) => requests.cluster.countPartitions(name) > 0)
   const added = inUse.map(({ name, count }) => ({ topic: name, partition: count - 1 }))
   await requests.discover(added, options).catch(() => undefined)
 }
 
-/** A topic as either of the two requests describes it. */
+/** A topic as DescribeTopicPartitions or Metadata describes it. */
 interface DescribedTopic {
   readonly name: string | null
   readonly errorCode: number
@@ -196,7 +197,10 @@ interface DescribedTopic {
   readonly partitions: readonly PartitionDescription[]
 }
 
-/** By pages, with eligible leader replicas (KIP-966); from a broker that does not know that request, all at once. */
+/**
+ * Describes topics with paged DescribeTopicPartitions requests, which include eligible leader replicas (KIP-966). Falls back to one
+ * Metadata request if the broker lacks that API.
+ */
 async function describedTopics(
   requests: AdminRequests,
   names: readonly string[] | null,

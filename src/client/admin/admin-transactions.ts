@@ -41,7 +41,7 @@ export async function listTransactions(
       return response
     })
     if (failures.length > 0) throw failures[0]!.error
-    // Older brokers behind a shared WebSocket address each list the whole cluster.
+    // Remove duplicates, because older brokers behind a shared WebSocket address each list the whole cluster.
     const found = new Map<string, TransactionListing>()
     for (const { unknownStateFilters, transactionStates } of values) {
       if (unknownStateFilters.length > 0)
@@ -97,7 +97,8 @@ export async function fenceProducers(
     return
   }
   await forEachId(requests, 'fence', ids, options, async (coordinator, attempted, timeoutMs) => {
-    // Kafka must replicate the new epoch within the transaction timeout, which may not exceed its `transaction.max.timeout.ms`.
+    // Use the largest transaction timeout that the broker accepts, halving it after each rejection. Kafka must replicate the new epoch
+    // within that timeout, which may not exceed its `transaction.max.timeout.ms`.
     for (let transactionTimeoutMs = requests.cluster.config.requestTimeoutMs; ; transactionTimeoutMs >>= 1) {
       const body = { transactionalId: coordinator.groupId, transactionTimeoutMs }
       const { errorCode } = await coordinator.request('InitProducerId', () => body, {
@@ -119,7 +120,7 @@ export async function describeProducers(
 ): Promise<ProducerDescription[]> {
   const attempted = 'Cannot describe producers'
   checkPartitions(attempted, partitions)
-  // Concurrently, because a health check names every topic of the cluster.
+  // Look up the topics concurrently, because a health check passes every topic of the cluster.
   const byTopic = groupBy(partitions, ({ topic }) => topic)
   await Promise.all(Array.from(byTopic.values(), (items) => requests.discover(items, options)))
   return requests.withFreshMetadata(attempted, options, async (timeoutMs) => {
@@ -162,7 +163,7 @@ export async function describeProducers(
   })
 }
 
-/** Never retried: a second marker could abort the producer's next transaction. */
+/** Writes an abort marker. The request is never retried, because a second marker could abort the producer's next transaction. */
 export async function abortTransaction(
   requests: AdminRequests,
   producer: ProducerDescription,

@@ -11,12 +11,12 @@ export interface AdminOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** What a listing lacks, because partitions of the topic that stores its items have no leader. */
+/** Describes the part of a listing that is missing because partitions of the coordinators' internal topic have no leader. */
 export interface ListingGap {
   /** `__consumer_offsets` or `__transaction_state`. */
   readonly topic: string
   readonly partitions: readonly number[]
-  /** The same, as a clause for a person. */
+  /** A human-readable description of the gap. */
   readonly message: string
 }
 
@@ -95,7 +95,10 @@ export interface PartitionDescription {
   readonly lastKnownEligibleLeaders: readonly number[]
   /** Replicas whose broker or log is offline. */
   readonly offlineReplicas: readonly number[]
-  /** The only replica has lost its log, so offsets may have been issued twice. An unclean election accepts that. Millrace only. */
+  /**
+   * True if the only replica has lost its log, so offsets may have been issued twice. An unclean election accepts the loss and
+   * clears this. Millrace only.
+   */
   readonly hasUnacceptedLoss?: true
 }
 

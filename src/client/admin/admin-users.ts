@@ -63,7 +63,7 @@ export async function listUsers(requests: AdminRequests, options: AdminOptions):
 export async function setUser(requests: AdminRequests, name: string, options: SetUserOptions): Promise<void> {
   const { ports } = requests.cluster
   checkCredential('the user name', name)
-  // First, because checkOptions would quote a password that was passed in place of the options.
+  // Check the password first, because `checkOptions` would quote a password that was passed in place of the options.
   checkCredential('options.password', (options as SetUserOptions | undefined)?.password)
   checkOptions('the options of setUser', options, { ...USER_OPTIONS, password: true, iterations: true })
   const iterations = wholeNumber(
@@ -72,7 +72,7 @@ export async function setUser(requests: AdminRequests, name: string, options: Se
     ITERATIONS_MIN,
     ITERATIONS_MAX,
   )
-  // A request may name a user only once.
+  // Send one request per mechanism, because a request may name a user only once.
   for (const variant of variantsOf(options)) {
     const salt = formatSalt(Array.from({ length: SALT_LENGTH }, () => ports.random.below(256)))
     const saltedPassword = await cryptographyOf(ports).pbkdf2(
@@ -121,7 +121,7 @@ export async function revokeTokens(
       upsertions: [],
     })
   } catch (error) {
-    // The request names a SCRAM mechanism that only Millrace has.
+    // Explain UNSUPPORTED_SASL_MECHANISM: the request uses a SCRAM mechanism code that only Millrace has.
     if (!(error instanceof ClientError) || error.code !== 'UNSUPPORTED_SASL_MECHANISM') throw error
     const cause =
       'this feature needs Millrace, and the broker is Apache Kafka, another product or an older release'

@@ -143,7 +143,7 @@ export async function alterGroupOffsets(
   try {
     await checkEmpty(requests, attempted, groupId, options)
   } catch (error) {
-    // The real call creates the group.
+    // A missing group is not an error, because the real call creates it.
     if (!(error instanceof ClientError && error.code === 'GROUP_ID_NOT_FOUND')) throw error
   }
 }
@@ -225,7 +225,7 @@ export async function removeVoter(
 
 type PartitionState = TopicPartition & PartitionDescription
 
-/** In the order given. @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION`. */
+/** Describes the partitions in the order given. @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION`. */
 async function describePartitions(
   requests: AdminRequests,
   attempted: string,
@@ -245,7 +245,7 @@ async function allPartitions(requests: AdminRequests, options: AdminOptions): Pr
   return topics.flatMap(({ name, partitions }) => partitions.map((one) => ({ topic: name, ...one })))
 }
 
-/** All brokers, and the partitions with a replica on this one. @throws {ClientError} `BROKER_ID_NOT_REGISTERED`. */
+/** Returns all brokers, and the partitions with a replica on `brokerId`. @throws {ClientError} `BROKER_ID_NOT_REGISTERED`. */
 async function describeBroker(
   requests: AdminRequests,
   attempted: string,

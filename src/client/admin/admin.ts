@@ -1,13 +1,13 @@
 /**
- * Administration: topics, configurations, records, replicas and the cluster itself. Control plane. Each job has a file of its
- * own (admin-topics.ts, admin-configs.ts, admin-records.ts, admin-replicas.ts, admin-cluster.ts, admin-groups.ts …); here is what
- * it promises.
+ * The public `Admin` class, for topics, configurations, records, replicas and the cluster itself. Control plane. This file documents the
+ * guarantees. Each area is implemented in its own file (admin-topics.ts, admin-configs.ts, admin-records.ts, admin-replicas.ts,
+ * admin-cluster.ts, admin-groups.ts …).
  *
- * Methods that take several items do all of them, and throw one `ClientError` when some failed: its `failures` name them,
- * its `code` is that of the first. What has no name there was done.
+ * A method that takes several items attempts all of them, and throws one `ClientError` if some fail. Its `failures` lists the failed
+ * items, and its `code` is that of the first. Items that are not listed succeeded.
  *
- * Requests that change something go to the controller (any broker forwards them) and are tried again while it is sure that
- * nothing was done and a later try may succeed (NOT_CONTROLLER, a broker that cannot be reached).
+ * Requests that change something go to the controller (any broker forwards them). They are retried only while it is certain that
+ * nothing was changed and a later attempt may succeed (NOT_CONTROLLER, or an unreachable broker).
  */
 import type { BalanceOptions, BalancePlan, BalanceStatus } from './admin-balance-types.ts'
 import { checkPermissions } from './admin-permissions.ts'
@@ -96,7 +96,8 @@ import type { OffsetToCommit } from '../cluster/commit-types.ts'
 import type { BucketRestoreOptions, BucketRestoreResult, RestorePointDescription } from './admin-bucket.ts'
 import { loadModule } from '../../base/module-loads.ts'
 
-// Applications rarely use these, so they stay out of what a page or a function loads at its start.
+// These modules are loaded on first use. Applications rarely need them, so they stay out of the startup code of a web page or
+// serverless function.
 const loadValidation = () => loadModule(() => import('./admin-validation.ts'))
 const loadBucket = () => loadModule(() => import('./admin-bucket.ts'))
 const loadBalance = () => loadModule(() => import('./admin-balance.ts'))
@@ -430,7 +431,7 @@ export class Admin {
 
   /**
    * Creates a queue that loses no job: its topic, a dead-letter topic and its settings. It is safe to repeat, also while workers run.
-   * It then applies the given settings, adds what is missing, and changes no job.
+   * A repeated call applies the given settings, adds what is missing, and changes no job.
    *
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `INVALID_CONFIG`, the errors of `createTopics`, and others.
    */
@@ -540,10 +541,10 @@ export class Admin {
   }
 
   /**
-   * Finishes a job that is not running, so that this queue never delivers it. The record stays in its topic.
+   * Cancels a job that is not running, so that this queue never delivers it. The record stays in its topic.
    *
    * @param job - A result of `send` or `listJobs`.
-   * @returns False if the queue has no such unfinished job. After a lost response, that can be the effect of this very call.
+   * @returns False if the queue has no such unfinished job. After a lost response, this call itself may have cancelled the job.
    * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running or has failed, `GROUP_ID_NOT_FOUND` and others.
    */
   async cancelJob(groupId: string, job: QueueOffset, options: AdminOptions = {}): Promise<boolean> {
@@ -556,8 +557,8 @@ export class Admin {
   }
 
   /**
-   * Cancels the given jobs, or all that are in some states when the call reaches them, a thousand in each request. It is not atomic: after
-   * an error, repeat it. Needs feature level 6.
+   * Cancels the given jobs, or all jobs that are in the selected states when the call reaches them. Each request cancels up to a
+   * thousand. The call is not atomic, so repeat it after an error. Needs feature level 6.
    *
    * @throws {ClientError} `GROUP_ID_NOT_FOUND`, `POLICY_VIOLATION` and others.
    */
@@ -665,7 +666,8 @@ export class Admin {
   }
 
   /**
-   * Deletes a user's SCRAM credentials. With the last one, its tokens are revoked. Its ACLs and password sessions remain.
+   * Deletes a user's SCRAM credentials. Deleting the last credential also revokes the user's tokens. The user's ACLs and password
+   * sessions remain.
    *
    * @throws {ClientError} `RESOURCE_NOT_FOUND`.
    */
@@ -704,7 +706,10 @@ export class Admin {
     return (await loadAcls()).deleteAcls(this.#checked('deleteAcls', options, filters), filters, options)
   }
 
-  /** Whether this client's user has each permission. Needs none itself, and audits no denial. Kafka does not support it. */
+  /**
+   * Returns whether this client's user has each permission. The call itself needs no permission, and writes no denial to the audit log.
+   * Kafka does not support it.
+   */
   async checkPermissions(
     queries: readonly PermissionQuery[],
     options: AdminOptions = {},
@@ -796,7 +801,10 @@ export class Admin {
     return (await loadBucket()).createRestorePoint(this.#checked('createRestorePoint', options), options)
   }
 
-  /** The restore points in the brokers' bucket, oldest first. It and the next four need feature level 4. */
+  /**
+   * Lists the restore points in the brokers' bucket, oldest first. This method, `pinRestorePoint`, `unpinRestorePoint`, `claimBucket` and
+   * `releaseBucketHistory` need feature level 4.
+   */
   async listRestorePoints(options: AdminOptions = {}): Promise<RestorePointDescription[]> {
     return (await loadBucket()).manageBucket(this.#checked('listRestorePoints', options), 'LIST', '', options)
   }
@@ -808,7 +816,7 @@ export class Admin {
     )[0]!
   }
 
-  /** @throws {ClientError} `RESOURCE_NOT_FOUND` */
+  /** Removes the pin from a restore point. @throws {ClientError} `RESOURCE_NOT_FOUND` */
   async unpinRestorePoint(id: string, options: AdminOptions = {}): Promise<RestorePointDescription> {
     return (
       await (
@@ -817,12 +825,19 @@ export class Admin {
     )[0]!
   }
 
-  /** Ends a conflict between copies of one cluster in favour of this one. The others never write to the bucket again. */
+  /**
+   * Makes this cluster the bucket's owner, which ends a conflict between copies of one cluster. The other copies never write to
+   * the bucket again.
+   */
   async claimBucket(options: AdminOptions = {}): Promise<void> {
     await (await loadBucket()).manageBucket(this.#checked('claimBucket', options), 'CLAIM', '', options)
   }
 
-  /** Deletes what earlier generations have left in the bucket: other histories, and topics that were not restored. @returns Their points. */
+  /**
+   * Deletes what earlier generations of the cluster have left in the bucket: diverged histories, and topics that were not restored.
+   *
+   * @returns The restore points of those generations.
+   */
   async releaseBucketHistory(options: AdminOptions = {}): Promise<RestorePointDescription[]> {
     return (await loadBucket()).manageBucket(
       this.#checked('releaseBucketHistory', options),
@@ -854,7 +869,7 @@ export class Admin {
   }
 
   /**
-   * What `startBalance` would do. Changes nothing. Kafka does not have the balancer.
+   * Returns the plan that `startBalance` would run. Changes nothing. Kafka does not have the balancer.
    *
    * @throws {ClientError} `BROKER_NOT_AVAILABLE`, `INVALID_REPLICATION_FACTOR` (too few brokers), `INVALID_REPLICA_ASSIGNMENT`
    *   (too few racks), `KAFKA_STORAGE_ERROR` (a full target disk) and others.
@@ -920,7 +935,7 @@ export class Admin {
     return calls.removeVoter(this.#checked('removeVoter', options), nodeId, options)
   }
 
-  /** Every method gets its requests from here, so that none can skip the check of its options. */
+  /** Validates a method's options and returns the request sender. Every method must get the sender here, so none can skip the validation. */
   #checked(method: keyof Admin, options: unknown, items?: unknown): AdminRequests {
     this.#options.check(method, options)
     this.#options.checkItems(method, items)
@@ -931,7 +946,10 @@ export class Admin {
 type QueueCall =
   'describeQueues' | 'configureQueue' | 'setPaused' | 'alterQueueOffsets' | 'deleteQueueOffsets'
 
-/** Loads the calls on queues on first use. It copies their arguments, because the application may change those meanwhile. */
+/**
+ * Calls a queue function, whose module is loaded on first use. The arguments are copied first, because the application may change
+ * them during the load.
+ */
 async function callQueues<Name extends QueueCall>(
   name: Name,
   ...args: Parameters<(typeof QueueCalls)[Name]>

@@ -1,7 +1,9 @@
 /**
- * Sends a listing to every broker, because any of them can be a coordinator. From 0.4.0, each response names the partitions of the
- * coordinators' topic that it covers. That reveals a partition that is moving between two brokers, and shows that a broker that does not
- * respond has nothing to list. Such a broker stays in the metadata for as long as it sends heartbeats. Control plane.
+ * Sends a list request to every broker, because any broker can be a coordinator. Control plane.
+ *
+ * From 0.4.0, each response names the partitions of the coordinators' internal topic that it covers. This reveals a partition that is
+ * moving between two brokers. It can also show that an unresponsive broker has nothing to list, which matters because such a broker
+ * stays in the metadata as long as it sends heartbeats.
  */
 import { errorCode } from '../../protocol/errors.ts'
 import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
@@ -13,7 +15,7 @@ import { hedged } from '../cluster/hedge.ts'
 
 export interface Listings<T> {
   readonly values: T[]
-  /** The items are `broker ID`. */
+  /** The brokers that failed. Each item is named `broker ID`. */
   readonly failures: ItemFailure[]
 }
 
@@ -53,7 +55,10 @@ export async function askCoordinators<T extends ListingCoverage>(
   return { values, failures: [{ item: `broker ${lateId}`, error }] }
 }
 
-/** Whether these brokers have listed every partition, and know no other coordinator. A minority may be cut off, with old metadata. */
+/**
+ * Whether the responses so far are complete: they cover every partition, and name no coordinator that has not responded. At least half of
+ * the brokers must have responded, because a minority may be partitioned off and have stale metadata.
+ */
 function suffice(responses: ReadonlyMap<number, ListingCoverage>, brokerCount: number): boolean {
   const views = [...responses.values()]
   return (
@@ -63,7 +68,10 @@ function suffice(responses: ReadonlyMap<number, ListingCoverage>, brokerCount: n
   )
 }
 
-/** The leader of a partition that no response covers. A partition without a leader cannot be listed, and is not waited for (listing-gap.ts). */
+/**
+ * Returns the leader of a partition that no response covers. Leaderless partitions cannot be listed, and are ignored here (see
+ * listing-gap.ts).
+ */
 function findLateCoordinator(views: readonly ListingCoverage[]): number | undefined {
   if (views.some(({ coordinatorIds }) => coordinatorIds === null)) return undefined
   const listed = new Set(views.flatMap(({ listedPartitions }) => listedPartitions))

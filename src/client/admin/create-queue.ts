@@ -19,7 +19,7 @@ import { createTopics, describeTopics } from './admin-topics.ts'
 import type { AdminOptions, ConfigResource, ValidatingOptions } from './admin-types.ts'
 import { pause } from '../backoff.ts'
 
-/** Nine retries, after 1, 2, 4 ... 256 s, outlast an outage of eight minutes. */
+/** The defaults of a new queue. Nine retries, after 1, 2, 4 ... 256 s, outlast an outage of eight minutes. */
 const DEFAULTS = {
   from: 'beginning',
   isolation: 'read_committed',
@@ -28,7 +28,10 @@ const DEFAULTS = {
   deliveryLimit: 10,
   retryBackoffMs: 1000,
 } as const
-/** The broker would blame a group config for a dead-letter topic that is named after the queue. */
+/**
+ * Valid topic names. They are checked here, because the broker would report an invalid dead-letter topic name as an error in a
+ * group config.
+ */
 const TOPIC_NAME = /^[\w.-]{0,249}$/
 const WINDOW = 'deduplication.window.ms'
 const RETAINING_GROUPS = 'retention.share.groups'
@@ -36,15 +39,15 @@ const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
 /** What `createQueue` sets on a queue's topic. */
 export const QUEUE_TOPIC_CONFIGS: readonly string[] = Object.keys(queueTopicConfigs([]))
 export const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
-/** Short segments let retention delete an outcome soon after its day. */
+/** The configs of the outcome topic. Short segments let retention delete an outcome soon after its one-day retention. */
 const OUTCOME_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': 86_400_000, 'segment.ms': 3_600_000 }
 const TIERED = 'remote.storage.enable'
-/** What a dead-letter topic takes from a tiered topic, so that it is in the bucket too. */
+/** The configs that a dead-letter topic copies from a tiered queue topic, so that it is stored in the bucket too. */
 export const TIERING_CONFIGS: readonly string[] = [TIERED, 'local.retention.ms', 'local.retention.bytes']
 /** The codes of IncrementalAlterConfigs. */
 const RESOURCE_TYPES = { topic: 2, group: 32 } as const
 const OPERATIONS = { set: 0, delete: 1, append: 2, setIfAbsent: 100 } as const
-/** The feature level and the release that a queue needs, without and with the `LEVEL_8_SETTINGS`. */
+/** The feature level and release that a queue needs: `basic` without any of `LEVEL_8_SETTINGS`, and `full` with them. */
 const NEEDED = { basic: [5, '0.4.0'], full: [8, '0.7.0'] } as const
 const LEVEL_8_SETTINGS = ['priorities', 'outcomes', 'retryJitterPercent'] as const
 const UNSUPPORTED: ReadonlySet<string> = new Set([
@@ -53,7 +56,7 @@ const UNSUPPORTED: ReadonlySet<string> = new Set([
   'CLIENT_UNSUPPORTED_BY_BROKER',
 ])
 const NO_OFFSET = -1
-/** A broker can take a moment to learn of a new topic. */
+/** The maximum lookups of a new topic, because a broker can take a moment to learn of it. */
 const LOOKUPS_MAX = 50
 const LOOKUP_PAUSE_MS = 100
 
@@ -75,13 +78,13 @@ interface Call {
   readonly topic: string
 }
 
-/** A call that the cluster has validated. */
+/** A `createQueue` call whose arguments the cluster has validated. */
 interface Prepared {
   readonly call: Call
   readonly isNew: boolean
   readonly deadLetterTopic: string
   readonly givenToTopic: NonNullable<NewQueue['topicConfigs']>
-  /** The group's configs. */
+  /** The group's configs: those already set (`own`), the defaults to add, and those given by the caller. */
   readonly own: Record<string, string | null>
   readonly defaults: Record<string, string | null>
   readonly given: Record<string, string | null>
@@ -144,7 +147,7 @@ async function prepare(
   const call = { requests, options, attempted, groupId, topic }
   for (const [name, count] of Object.entries({ partitions, replicationFactor }))
     if (count !== undefined) wholeNumber(name, count, 1)
-  // Without a stored value, the next call would add its default dead-letter topic.
+  // Store a null dead-letter topic as ''. Without a stored value, the next call would add the default dead-letter topic.
   const given = groupConfigsOf(
     settings.deadLetterTopic === null ? { ...settings, deadLetterTopic: '' } : settings,
   )
@@ -226,7 +229,7 @@ export async function createQueue(
   const hasChanged = await change(call, group, own, defaults, given)
   const { deadLetterTopic: former = '' } = settingsFrom(own)
   if (deadLetterTopic === '' && former !== '') warnOfDropping(requests.cluster, groupId, former)
-  // Another call may have given a setting for which this one had only a default.
+  // Read the configs again, because a concurrent call may have set a value where this call had only a default.
   const final = settingsFrom({ ...defaults, ...(hasChanged ? await ownConfigs(call, group) : own), ...given })
   await onceKnown(call, () => storePositions(call, final.from))
   await startPriorities(call, wanted)
@@ -269,7 +272,7 @@ export async function extendQueue(
     {},
   )
   await startPriorities(call, { priorities })
-  // Last, so that a process that finds the settings also finds the topics.
+  // Store the settings last, so that a process that sees them also finds the topics.
   await change(call, group, own, {}, given)
 }
 
@@ -277,7 +280,7 @@ function priorityTopicsOf(groupId: string, { priorities = [] }: Partial<QueueSet
   return priorities.filter((each) => each !== DEFAULT_PRIORITY).map((each) => priorityTopic(groupId, each))
 }
 
-/** Creates the topics of priorities, like the queue's own topic, and the outcome topic. */
+/** Creates a topic for each priority, configured like the queue's own topic, and the outcome topic. */
 async function createExtraTopics(
   call: Call,
   settings: Partial<QueueSettings>,
@@ -314,13 +317,19 @@ async function createExtraTopics(
   }
 }
 
-/** A priority is read from its beginning, whatever the queue's `from`: jobs may be added before a worker knows of it. */
+/**
+ * Stores start positions for the priority topics. They start at the beginning regardless of the queue's `from`, because jobs may be
+ * added before a worker knows of the priority.
+ */
 async function startPriorities(call: Call, settings: Partial<QueueSettings>): Promise<void> {
   for (const topic of priorityTopicsOf(call.groupId, settings))
     await onceKnown(call, () => storePositions({ ...call, topic }, 'beginning', true))
 }
 
-/** Older brokers and Kafka only report a config or a request that they do not know. This names what they lack. */
+/**
+ * Rewrites the error of an older broker or of Kafka, which reports only an unknown config or request, to name the feature level
+ * or release that is needed.
+ */
 async function explainRefusal(
   { requests, options, attempted }: Call,
   error: unknown,
@@ -359,8 +368,8 @@ async function ownConfigs(
 }
 
 /**
- * Applies the given configs, and the defaults that the resource lacks. The controller decides what it lacks, because another call may
- * have set a config since `own` was read.
+ * Applies the given configs, and the defaults that the resource lacks. The controller decides which defaults are missing, because
+ * another call may have set a config since `own` was read.
  *
  * @returns Whether there was anything to do.
  */
@@ -384,7 +393,7 @@ async function change(
   try {
     await alter(call, resource, operations)
   } catch (error) {
-    // Controllers before 0.5.0 do not know the operation.
+    // Fall back to `set`, because controllers before 0.5.0 do not support `setIfAbsent`.
     if (!hasCode(error, 'INVALID_REQUEST')) throw error
     await alter(call, resource, operationsWith(OPERATIONS.set))
   }
@@ -412,7 +421,10 @@ async function alter(
   )
 }
 
-/** Kafka responds to an operation that it does not know with UNKNOWN_SERVER_ERROR, which would hide the configs that it lacks. */
+/**
+ * Replaces `setIfAbsent` with `set` for Kafka. Kafka rejects an unknown operation with UNKNOWN_SERVER_ERROR, which would hide the real
+ * problem of unknown configs.
+ */
 function forKafka(operation: Operation): Operation {
   const isOwn = operation.configOperation === OPERATIONS.setIfAbsent
   return isOwn ? { ...operation, configOperation: OPERATIONS.set } : operation
@@ -422,13 +434,13 @@ function isMillrace(ready: ReadyLink): boolean {
   return ready.serves('DrainBroker')
 }
 
-/** @returns The topic's own configs. */
+/** Configures the topic for the queue, and adds the queue to its `retention.share.groups`. @returns The topic's own configs. */
 async function adoptTopic(call: Call, given: Configs): Promise<Configs> {
   const { groupId, topic } = call
   const resource = { type: 'topic', name: topic } as const
   const own = await ownConfigs(call, resource)
   await change(call, resource, own, TOPIC_DEFAULTS, given)
-  // The controller appends, so two queues that adopt a topic at once both get into the list.
+  // Use the append operation, so that two queues that are added at the same time both end up in the list.
   if (!(RETAINING_GROUPS in given) && own[RETAINING_GROUPS]?.split(',').includes(groupId) !== true)
     await alter(call, resource, [
       { name: RETAINING_GROUPS, configOperation: OPERATIONS.append, value: groupId },
@@ -445,20 +457,21 @@ function tieringOf(configs: Configs): Record<string, string> {
   )
 }
 
-/** For a queue that was tiered after it was created. */
+/** Enables tiering on an existing dead-letter topic, for a queue whose topic was tiered after the queue was created. */
 async function tierDeadLetters(call: Call, name: string, tiering: Configs): Promise<void> {
   const resource = { type: 'topic', name } as const
   try {
     const own = await ownConfigs(call, resource)
     if (!(TIERED in own)) await change(call, resource, own, tiering, {})
   } catch (error) {
-    // Creating a queue needs no right to change an existing dead-letter topic, whose other configs may also rule tiering out.
+    // Ignore these errors. Creating a queue needs no permission to alter an existing dead-letter topic, and that topic's other
+    // configs may forbid tiering.
     if (!hasCode(error, 'TOPIC_AUTHORIZATION_FAILED') && !hasCode(error, 'INVALID_CONFIG')) throw error
   }
 }
 
 /**
- * Gives each partition without a position one, so that the queue is listed with its depth.
+ * Stores a start position for each partition that has none, so that the queue is listed with its depth.
  *
  * @param asDelivery - Sends whole delivery states, which the coordinator accepts as first positions while workers run.
  */
@@ -486,7 +499,7 @@ async function storePositions(
   )
   const partitions = offsets.map(({ partition, offset }) => ({
     partitionIndex: partition,
-    // A duration counts from the first fetch.
+    // Store no offset for `by_duration`, because the duration is measured from the first fetch.
     startOffset: from.startsWith('by_duration:') ? NO_OFFSET : (offset ?? NO_OFFSET),
     ...(asDelivery && { delivery: { nextOffset: offset ?? 0, deadLetteredCount: 0, ranges: [], spans: [] } }),
   }))
@@ -511,7 +524,7 @@ async function storePositions(
       ),
     )
   } catch (error) {
-    // Its workers store the positions.
+    // A queue with active workers is not an error, because the workers store the positions.
     if (!hasCode(error, 'NON_EMPTY_GROUP')) throw error
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Which part of a dead-letter topic a queue has not handled yet. The progress of redrives is stored as the committed offsets of
+ * Tracks which part of a dead-letter topic a queue has not handled yet. The progress of redrives is stored as the committed offsets of
  * a consumer group, so dead letters are never deleted and several queues can share a topic. Control plane.
  *
- * Dead letters that were handled out of turn are listed in the metadata of that commit, as runs in base 36:
+ * Dead letters that were handled out of order are listed in the metadata of that commit, as runs in base 36:
  *
  *   metadata := "handled:" gap "+" length ( "," gap "+" length )*     gap: from the committed offset, or from the previous run
  */
@@ -31,10 +31,10 @@ const HANDLED_PREFIX = 'handled:'
 const USUAL_LENGTH_MAX = 4096
 /** The longest string that a commit can hold. Brokers after 0.6.0 allow it for the progress of redrives. */
 const METADATA_LENGTH_MAX = 32_767
-/** Offsets that one partition may list. */
+/** The maximum number of handled offsets that one partition's metadata may list. */
 const HANDLED_MAX = 100_000
 
-/** It begins with the queue's ID, so a prefixed ACL on that covers it. */
+/** The ID of the group that stores a queue's redrive progress. It starts with the queue's ID, so a prefixed ACL on the queue covers it. */
 export function redriveGroupOf(groupId: string): string {
   return groupId + REDRIVE_GROUP_SUFFIX
 }
@@ -59,7 +59,7 @@ export async function pendingRanges(
     const offset = progress.get(partition)?.offset ?? 0
     const stored = { offset, metadata: progress.get(partition)?.metadata ?? '' }
     const listed = decodeHandled(offset, stored.metadata)
-    // Progress beyond the end belongs to records that the log has lost; what it holds now may be unhandled.
+    // Ignore progress beyond the end of the log. It refers to records that the log has lost, and the current records may be unhandled.
     const isStale = offset > endOffset || (listed.at(-1) ?? -1) >= endOffset
     const nextOffset = offset > endOffset ? startOffset : Math.max(startOffset, offset)
     const handled = new Set(isStale ? [] : listed.filter((each) => each >= nextOffset))
@@ -70,7 +70,7 @@ export async function pendingRanges(
 }
 
 /**
- * The commit for a partition in which everything below `startOffset`, and `handled`, is done.
+ * Builds the commit for a partition in which all offsets below `startOffset` and all offsets in `handled` are done.
  *
  * @throws {ClientError} `OFFSET_METADATA_TOO_LARGE`.
  */
@@ -86,8 +86,8 @@ export function progressOf(
 }
 
 /**
- * Makes sure that the progress after the chosen offsets can be stored. The broker's limit is not known, so a long one is tried: the
- * present progress is committed again, padded with spaces, which readers ignore.
+ * Checks that the progress after the chosen offsets can be stored. The broker's metadata limit is unknown, so it is tested by
+ * committing the current progress again, padded to the needed length with spaces, which readers ignore.
  *
  * @returns The length of metadata that the broker accepts.
  * @throws {ClientError} `OFFSET_METADATA_TOO_LARGE`.
@@ -113,8 +113,8 @@ export async function reserveProgress(
 }
 
 /**
- * Commits progress together with what other calls have committed since the range was read. A commit has no condition, so one that
- * falls between this read and this write is still overwritten, and its dead letters reappear.
+ * Commits progress, merged with what other calls have committed since the range was read. Commits are unconditional, so a concurrent
+ * commit between this function's read and write is still overwritten, and its dead letters reappear.
  */
 export async function commitProgress(
   requests: AdminRequests,
@@ -134,14 +134,14 @@ export async function commitProgress(
       await alterGroupOffsets(requests, group, [merged], options)
       return
     } catch (error) {
-      // Only this call's own progress is known to fit.
+      // If the merged progress is too large, commit only this call's own progress, which is known to fit.
       if (!(error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE')) throw error
     }
   }
   await alterGroupOffsets(requests, group, [own], options)
 }
 
-/** As `progressOf`, at any length. */
+/** Like `progressOf`, but without the size limits. */
 export function uncheckedProgressOf(
   { topic, partition }: TopicPartition,
   startOffset: number,
@@ -166,7 +166,7 @@ function tooScattered({ topic, partition }: TopicPartition): ClientError {
   return new ClientError('OFFSET_METADATA_TOO_LARGE', message, { topic, partition })
 }
 
-/** Ascending. Metadata that another tool wrote lists nothing. */
+/** Decodes the handled offsets from commit metadata, in ascending order. Metadata that another tool wrote gives an empty list. */
 export function decodeHandled(committedOffset: number, metadata: string): number[] {
   if (!metadata.startsWith(HANDLED_PREFIX)) return []
   const offsets: number[] = []

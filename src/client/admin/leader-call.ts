@@ -1,4 +1,4 @@
-/** Repeats a harmless request at the leader of one partition, through leader changes. */
+/** Sends an idempotent request to one partition's leader, and retries it across leader changes. */
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 import type { ClientError } from '../client-error.ts'

@@ -11,7 +11,7 @@ const CONTENTS = {
   __transaction_state: 'transactional IDs',
 } as const
 const PARTITIONS_NAMED_MAX = 10
-/** The listing is already there, so it waits only briefly for the metadata. */
+/** The timeout for the metadata lookup. It is short, because the listing itself is already complete. */
 const DESCRIBE_TIMEOUT_MS = 5000
 
 /** @param views - The responses to the listing. */
@@ -55,12 +55,12 @@ export function reportListingGap(
     })
 }
 
-/** For a caller that needs the whole list. */
+/** Converts a gap to an error, for callers that need a complete list. */
 export function gapError(attempted: string, { topic, message }: ListingGap): ClientError {
   return new ClientError('COORDINATOR_NOT_AVAILABLE', `${attempted}: ${message}`, { retriable: true, topic })
 }
 
-/** Kafka, and Millrace before 0.4.0, do not report what a listing covers. */
+/** Finds the leaderless partitions from metadata. This is for Kafka and Millrace before 0.4.0, which do not report what a listing covers. */
 async function describeLeaderless(
   requests: AdminRequests,
   topic: string,
@@ -70,7 +70,7 @@ async function describeLeaderless(
     const [described] = await describeTopics(requests, [topic], { signal, timeoutMs: DESCRIBE_TIMEOUT_MS })
     return described!.partitions.filter(({ leader }) => leader === null).map(({ partition }) => partition)
   } catch (error) {
-    // The topic may not exist yet, and a user who may list need not be allowed to describe it.
+    // Assume no gap if the lookup fails. The topic may not exist yet, or the user may not be allowed to describe it.
     if (!(error instanceof ClientError) || signal?.aborted === true) throw error
     return []
   }

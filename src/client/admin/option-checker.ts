@@ -1,17 +1,18 @@
 /**
- * Checks the options of every admin call. A request for a dry run is honoured or rejected. Another unknown option only causes a warning,
- * because released programs may pass some. The warning never has the option's value, which may be a secret.
+ * Checks the options of every admin call. A request for a dry run is either honoured or rejected, never ignored. Any other
+ * unknown option only causes a warning, because existing programs may pass such options. The warning never includes the option's
+ * value, which may be a secret.
  */
 import type { Logger } from '../../env/index.ts'
 import type { Admin } from './admin.ts'
 import { isDryRunName, isRequested, rejectDryRun, rejectDryRunInItem } from '../validate-only.ts'
 
-/** Warnings of one client. It bounds the memory for a program that makes up names. */
+/** The maximum number of warnings per client. It bounds the memory if a program generates option names. */
 const WARNINGS_MAX = 100
 
 export class OptionChecker {
   readonly #logger: Logger
-  /** By method and option. */
+  /** The method and option pairs that have been warned about. */
   readonly #warned = new Set<string>()
 
   constructor(logger: Logger) {
@@ -50,7 +51,7 @@ export class OptionChecker {
 type OptionsOf<Method extends keyof Admin> =
   Required<Parameters<Admin[Method]>> extends [...unknown[], infer Last] ? NonNullable<Last> : never
 
-/** A method's effect, and the names of its options. They are null if the method itself rejects unknown ones. */
+/** A method's effect, and the names of its options. The names are null if the method itself rejects unknown options. */
 type Row<Options> = readonly [
   effect: 'validateOnly' extends keyof Options ? 'validates' : 'reads' | 'changes',
   known: Readonly<Record<keyof Options, true>> | null,
@@ -81,7 +82,7 @@ const RESTORE = {
   copySuperUsers: true,
 } as const
 
-/** A new method or option does not compile without its entry. */
+/** The effect and options of every `Admin` method. The type makes a missing method or option a compile error. */
 const METHODS: { readonly [Method in keyof Admin]: Row<OptionsOf<Method>> } = {
   createTopics: ['validates', null],
   deleteTopics: ['validates', VALIDATING],

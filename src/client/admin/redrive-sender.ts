@@ -1,4 +1,4 @@
-/** Sends redriven records. One that fitted its topic only because it was compressed is compressed again. Control plane. */
+/** Sends redriven records. A record that fitted its topic's size limit only because it was compressed is compressed again. Control plane. */
 import { isValidName } from '../../records/job-names.ts'
 import { isTooLarge } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -8,10 +8,13 @@ import type { NamedWriteOptions } from '../producer/job-options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delivery, ProducerRecord } from '../producer/producer-options.ts'
 
-/** Tried in this order: a consumer does not reveal how a record was compressed. */
+/** The codecs to try, in order, because a consumer does not reveal how a record was compressed. */
 const COMPRESSIONS = ['none', 'gzip', 'zstd', 'lz4', 'snappy'] as const
 
-/** A job keeps its name if the name is free. Otherwise it runs without one, so that it neither replaces a newer job nor is lost. */
+/**
+ * A record to redrive. A job keeps its name if no other job holds that name. Otherwise it is sent without a name, so that it neither
+ * replaces a newer job nor is lost.
+ */
 export type RedrivenRecord = ProducerRecord & { readonly name: Uint8Array | null }
 
 export class RedriveSender {

@@ -1,4 +1,4 @@
-/** Repeats a change for the topics that `controller_mutation_rate` has throttled (KIP-599). Nothing was done to those. */
+/** Retries a change for the topics that `controller_mutation_rate` has throttled (KIP-599). The throttled attempt did not change them. */
 import { backoffMs } from '../../base/backoff.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { pause } from '../backoff.ts'

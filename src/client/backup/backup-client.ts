@@ -39,11 +39,11 @@ export interface StoredCredential {
   readonly serverKey: Uint8Array
 }
 
-/** Continues a log that ends at `startOffset` up to `endOffset`. Offsets without a batch stay empty. */
+/** Batches that extend a log from its current end, `startOffset`, to `endOffset`. Offsets that no batch covers stay empty. */
 export interface RestoredRange extends TopicPartition {
   readonly startOffset: number
   readonly endOffset: number
-  /** The log start offset is raised to it. At most `endOffset`. */
+  /** The log start offset is raised to this value, which is at most `endOffset`. */
   readonly logStartOffset: number
   readonly batches: readonly Uint8Array[]
 }
@@ -60,7 +60,8 @@ export class BackupClient {
   }
 
   /**
-   * Takes a cut in which every transaction is whole and no position is ahead of its output, retrying until the timeout.
+   * Takes a consistent cut: end offsets that split no transaction, and group positions that are not ahead of the output that
+   * their consumers produced. Retries until the timeout.
    *
    * @returns Null if the cluster is below `millrace.version` 3.
    * @throws {ClientError} With the cause of the last attempt.
@@ -73,7 +74,7 @@ export class BackupClient {
   }
 
   /**
-   * Keeps compaction away from the cut for another minute. Call it after reading, too.
+   * Stops compaction from changing the cut's records for another minute. Call it again after reading, to confirm the pins.
    *
    * @returns The pinned ranges that compaction may have changed.
    */
@@ -110,7 +111,7 @@ export class BackupClient {
     return groups
   }
 
-  /** @internal The same, with what is missing instead of a failure. */
+  /** @internal Like `readPositions`, but reports what is missing instead of failing. */
   async readAvailablePositions(
     type: GroupType,
     options: Omit<PositionQuery, 'types'>,
@@ -132,7 +133,7 @@ export class BackupClient {
     }
   }
 
-  /** The groups that have configs, also those that do not exist yet. */
+  /** Lists the groups that have configs, including groups that do not exist yet. */
   async listConfiguredGroups(options: AdminOptions = {}): Promise<string[]> {
     const attempted = 'Cannot list group configs'
     const response = await this.#requests.ask('ListConfigResources', attempted, options, (_, ready) => {
@@ -197,7 +198,7 @@ export class BackupClient {
     credentials: readonly StoredCredential[],
     options: AdminOptions = {},
   ): Promise<void> {
-    // A request may name a user only once.
+    // Send separate requests for each mechanism, because a request may name a user only once.
     for (const { name: mechanism } of SCRAM_VARIANTS) {
       const waiting = credentials
         .filter((credential) => credential.mechanism === mechanism)

@@ -1,6 +1,7 @@
 /**
- * Reads the committed batches of one partition at a cut. Below the stable offset the broker names the aborted transactions;
- * above it, the cut does. Offsets that retention deletes first are counted. Data plane.
+ * Reads the committed batches of one partition at a cut. Below the stable offset, the fetch response lists the aborted
+ * transactions. Above it, the cut lists the transactions to drop. Offsets that retention deletes before they are read are counted
+ * as missed. Data plane.
  */
 import { errorByCode } from '../../protocol/errors.ts'
 import {
@@ -30,12 +31,12 @@ const FETCH_WAIT_MS = 500
 
 /** A part of a partition, in order. */
 export interface BatchChunk {
-  /** As stored, without producer, transaction and leader epoch. Each has a record. */
+  /** The batches as stored, with their producer, transaction and leader epoch fields cleared. Each has at least one record. */
   readonly batches: readonly Uint8Array[]
   readonly recordCount: number
-  /** The offsets that the chunk covers, including gaps. */
+  /** The number of offsets that the chunk covers, including gaps. */
   readonly offsetCount: number
-  /** Those of them that were deleted before they could be read. */
+  /** The number of those offsets that were deleted before they could be read. */
   readonly missedCount: number
 }
 
@@ -73,7 +74,7 @@ export async function* readBatches(
     const isLeftOut = isStable ? abortedBatchTest(fetched) : isDropped
     const limit = isStable ? stableOffset : endOffset
     const isKept = (batch: Uint8Array): boolean => {
-      // Only an unclean election puts a later epoch below the cut.
+      // A later leader epoch below the cut means that an unclean election has truncated the log.
       if (leaderEpochAt(batch, 0) > range.leaderEpoch) throw truncated(baseOffsetAt(batch, 0))
       return !isLeftOut(batch) && !isControl(attributesAt(batch, 0))
     }
@@ -137,7 +138,10 @@ function fetchFrom(
   })
 }
 
-/** Decodes every record, because a batch that cannot be read would make the whole backup unusable. */
+/**
+ * Clears a batch's producer and epoch fields, after decoding every record, because an unreadable batch would make the whole
+ * backup unusable.
+ */
 async function detached(batch: Uint8Array, codecs: CodecSet): Promise<Uint8Array> {
   await loadCodecOf(batch, codecs)
   const cursor = readRecords(batch, codecs, { checksCrc: false })

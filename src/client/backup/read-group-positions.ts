@@ -20,11 +20,11 @@ export type GroupType = 'consumer' | 'share'
 
 export interface Position extends TopicPartition {
   readonly offset: number
-  /** As it is stored. Empty in a share group. */
+  /** The commit metadata as stored. Empty in a share group. */
   readonly metadata: string
-  /** Of a share group, from Millrace 0.4.0 on. `offset` is then its first unfinished offset. */
+  /** A share group's delivery state, from Millrace 0.4.0 on. `offset` is then the first unfinished offset. */
   readonly delivery?: QueueDelivery
-  /** Of a share group without `delivery`: its unfinished records, if the broker counts them. */
+  /** For a share group without `delivery`: the number of unfinished records, if the broker counts them. */
   readonly depth?: number
 }
 
@@ -36,15 +36,15 @@ export interface GroupPositions {
   readonly offsets: readonly Position[]
   /** The partitions of a share group whose state the broker cannot read now. */
   readonly unavailable: readonly TopicPartition[]
-  /** For each of `offsets` in which a share group has cancelled or replaced jobs: how many so far. */
+  /** The number of jobs that a share group has cancelled or replaced so far, for each of `offsets` that has any. */
   readonly cancelledCounts?: ReadonlyMap<Position, number>
 }
 
 export interface PositionReading {
   readonly groups: readonly GroupPositions[]
-  /** The items are `group ID`, or `broker ID` for all groups of a broker. */
+  /** The failures. Each item is named `group ID`, or `broker ID` if all groups of a broker failed. */
   readonly failures: readonly ItemFailure[]
-  /** The groups that could not even be listed. */
+  /** Describes the groups that could not be listed, because their coordinator's partition has no leader. */
   readonly gap: ListingGap | null
 }
 
@@ -56,17 +56,17 @@ export interface PositionQuery extends AdminOptions {
   readonly leaderWaitMs?: number
 }
 
-/** With a hundred partitions each, a response has about 1 MB. */
+/** The number of groups per request. With a hundred partitions per group, a response is about 1 MB. */
 const GROUPS_PER_REQUEST = 500
-/** An attempt after a wait for a leader gets at least this long, or a timeout would hide the cause. */
+/** The minimum time for the attempt after a wait for a leader. With less, a timeout would hide the real cause of a failure. */
 const LAST_ATTEMPT_MS = 5000
 /** The versions of OffsetFetch that take several groups, and name topics. */
 const SEVERAL_SINCE_VERSION = 8
 const BY_NAME_VERSION_MAX = 9
 
 /**
- * Offsets in open transactions are not awaited. After a retriable failure, all brokers are queried again, because
- * groups move.
+ * Reads all group positions, without waiting for offsets in open transactions. After a retriable failure, all brokers are queried
+ * again, because groups move.
  */
 export async function readGroupPositions(
   requests: AdminRequests,
@@ -83,7 +83,7 @@ export async function readGroupPositions(
   let reading: PositionReading | null = null
   return retry(cluster, { attempted, signal, mayRetry: () => false }, async (attempt) => {
     await requests.refresh({ signal, timeoutMs: leftMs() })
-    // An attempt without time would time out at every broker, and so hide the one that failed.
+    // If no time is left, return the previous result. Another attempt would time out at every broker, and hide which broker failed.
     if (reading !== null && leftMs() <= 1) return reading
     const sent = { signal, timeoutMs: requests.attemptMs(leftMs()) }
     const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
@@ -209,7 +209,7 @@ function resultsOf<Answer extends { readonly groupId: string; readonly errorCode
       )
     if (answer.errorCode === 0) return read(answer, listing)
     const failed = failure(listing, answer.errorCode)
-    // It was deleted after the listing.
+    // Skip a group that was deleted after the listing.
     return failed.error.code === 'GROUP_ID_NOT_FOUND' ? [] : failed
   })
 }

@@ -33,14 +33,15 @@ export async function takeBatches(
   const batches: Uint8Array[] = []
   let offset = startOffset
   for (const batch of splitBatches(records)) {
-    // A response omits empty batches.
+    // Advance to the limit if the next batch starts beyond it. The offsets in between have no records, because a response omits
+    // empty batches.
     if (baseOffsetAt(batch, 0) >= limit) offset = limit
     if (offset >= limit) break
     const fault = findBatchFault(batch, 0, batch.length)
     if (fault !== null) throw new RecordError('RECORDS_BATCH_MALFORMED', fault)
     if (isKept(batch) && recordCountAt(batch, 0) > 0) {
       const kept = baseOffsetAt(batch, 0) < offset ? await trimmed(batch, offset, codecs) : batch
-      // An embedded broker lends the bytes of its cache.
+      // Copy the batch, because an embedded broker returns views of its own cache.
       if (kept !== null) batches.push(new Uint8Array(kept))
     }
     offset = Math.min(Math.max(offset, lastOffsetAt(batch, 0) + 1), limit)
@@ -48,7 +49,10 @@ export async function takeBatches(
   return { batches, endOffset: offset }
 }
 
-/** The test must see every batch of the response, in order (KIP-98). */
+/**
+ * Returns a function that tells whether a batch belongs to an aborted transaction (KIP-98). Call it for every batch of the
+ * response, in order.
+ */
 export function abortedBatchTest({ abortedTransactions }: Fetched): (batch: Uint8Array) => boolean {
   const waiting = (abortedTransactions ?? []).toSorted((a, b) => b.firstOffset - a.firstOffset)
   const aborting = new Set<number>()

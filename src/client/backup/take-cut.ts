@@ -1,4 +1,7 @@
-/** The client's side of a consistent cut (src/services/cuts/cuts.ts): it reads group positions while commits are held, and retries. */
+/**
+ * The client's side of a consistent cut (src/services/cuts/cuts.ts): it reads group positions while the brokers hold back
+ * transaction commits (the "hold"), and retries on failure.
+ */
 import { backoffMs } from '../../base/backoff.ts'
 import { within } from '../../base/wait.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
@@ -14,23 +17,23 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 const ATTEMPTED = 'Cannot take a consistent cut'
 const BACKOFF = { initialMs: 100, maxMs: 2000 }
 const STEP_TIMEOUT_MS = 3000
-/** Half of what a hold may last. */
+/** The time limit for reading during a hold: half of the hold's maximum duration. */
 const HELD_READ_MS = 2500
-/** After that many reads that did not fit into a hold, positions are read before it. */
+/** After this many reads that were too slow for a hold, the positions are read before the hold instead. */
 const SLOW_READS_MAX = 3
 
 /** The committed records of one partition at a cut. */
 export interface CutRange extends TopicPartition {
   readonly topicId: string
-  /** No record of the range has a later one. */
+  /** No record in the range has a later leader epoch. */
   readonly leaderEpoch: number
   readonly startOffset: number
-  /** Below it, every transaction has ended. */
+  /** Every transaction below this offset has ended. */
   readonly stableOffset: number
   readonly endOffset: number
   /** The transactions from `stableOffset` on that are not in the cut. */
   readonly dropped: readonly DroppedTransaction[]
-  /** The partition is compacted, and its cleaner waits while the cut is renewed. */
+  /** True if the partition is compacted. Its compaction is paused for as long as the cut is renewed. */
   readonly isPinned: boolean
 }
 
@@ -40,7 +43,7 @@ export interface CutSources<Positions> {
   positions(options: AdminOptions): Promise<Positions>
 }
 
-/** A state of several partitions in which every transaction is whole. */
+/** A consistent snapshot of several partitions, which splits no transaction. */
 export interface Cut<Positions> {
   readonly id: string
   readonly timestampMs: number
@@ -62,7 +65,7 @@ export async function takeCut<Positions>(
   let slowReadCount = 0
   for (let attempt = 1; ; attempt++) {
     const topics = await sources.topics(options)
-    // This read also waits for the coordinators and connects to them, which the one under the hold has no time for.
+    // Read the positions once before the hold. This also finds the coordinators and connects to them, for which the hold leaves no time.
     const early = await sources.positions(options)
     let cutId: string | null = null
     try {
@@ -77,7 +80,7 @@ export async function takeCut<Positions>(
         throw retriable('topics and group positions could not be read in time')
       }
       const [current, positions] = held
-      // A transaction may have written to a new topic as well as to a held one.
+      // Retry if a topic was created meanwhile, because a transaction may have written both to the new topic and to a topic in the cut.
       if (new Set([...topics, ...current]).size > new Set(topics).size)
         throw retriable('a topic was created meanwhile')
       const { timestampMs, partitions } = await step(
@@ -113,7 +116,7 @@ export async function renewCut(
 
 export async function releaseCut(requests: AdminRequests, cutId: string): Promise<void> {
   const { clock } = requests.cluster.ports
-  // Holds and pins expire by themselves.
+  // Ignore a failure, because holds and pins expire by themselves.
   const releasing = step(requests, { step: CutStep.RELEASE, cutId }, undefined).catch(() => undefined)
   await settledBy(clock, clock.monotonicMs() + STEP_TIMEOUT_MS, releasing)
 }

@@ -15,7 +15,7 @@ export class JobError extends Error {
    * - `unknown`: it has ended, and has no outcome. For example, it expired, or its worker writes no outcomes.
    */
   readonly state: 'failed' | 'cancelled' | 'completed' | 'unknown'
-  /** What went wrong, such as the handler's error, without the words that the message adds. */
+  /** The cause alone, such as the handler's error, without the prefix that `message` adds. */
   readonly reason: string
 
   /** @hidden */

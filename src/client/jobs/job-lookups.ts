@@ -18,9 +18,9 @@ export interface Lookup {
 }
 
 export interface FoundOutcome {
-  /** The newest that matches the query. Null if there is none, or its record is malformed. */
+  /** The newest outcome that matches the query. Null if there is none, or its record is malformed. */
   readonly outcome: StoredOutcome | null
-  /** Of that record in the outcome topic; -1 if there is none. */
+  /** The offset of the outcome's record in the outcome topic, or -1 if there is none. */
   readonly outcomeOffset: number
   readonly progress: Extract<StoredOutcome, { state: 'running' }> | null
 }
@@ -41,7 +41,7 @@ export function findJobs(
   })
 }
 
-/** The jobs of one name share a key, so the caller must compare the offset and the timestamp of what is found. */
+/** Looks up the newest outcome for a key. All jobs of one name share a key, so the caller must check the result's offset and timestamp. */
 export function findOutcome(
   { requests, attempted, options }: Lookup,
   groupId: string,

@@ -17,14 +17,14 @@ import { findJobs, findOutcome, isSameJob } from './job-lookups.ts'
 import type { FoundJob, Lookup } from './job-lookups.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
-/** The interval between the questions about one job is this share of the time that it has been awaited, within these bounds in ms. */
+/** The poll interval for a job is `share` times the time that it has been awaited, kept between `minMs` and `maxMs`. */
 const POLL = { share: 0.1, minMs: 5, maxMs: 500 }
 /**
- * How long the outcome of an ended job may be missing, in ms. The leader writes that of a cancelled job afterwards, and a failed job gives
- * up its name first.
+ * How long to wait for the outcome of an ended job, in ms. The leader writes a cancelled job's outcome after the cancellation, and a
+ * failed job releases its name before its outcome is written.
  */
 const OUTCOME_GRACE_MS = 3000
-/** The clocks of two leaders may differ by this much, in ms, and a job still finds the outcome of its replacement. */
+/** The tolerated clock difference between two leaders, in ms, when searching for the outcome of a job's replacement. */
 const CLOCK_SKEW_MS = 5000
 const NO_OUTCOME =
   'it has ended without an outcome. It may have expired or been cancelled, its worker may write no outcomes, or its outcome may be older than the retention of the outcome topic'
@@ -39,7 +39,7 @@ interface Waiter {
   nextPollMs: number
   /** When the job was first found ended or failed. */
   endedAtMs: number
-  /** The jobs of its name from this offset on are no replacements of it. */
+  /** Jobs with the same name from this offset on are unrelated to the awaited job, and do not replace it. */
   unrelatedOffset: number
   readonly resolve: (result: unknown) => void
   readonly reject: (error: Error) => void
@@ -54,7 +54,7 @@ export class JobResults {
   readonly #requests: AdminRequests
   readonly #layout: QueueLayout
   readonly #closed: AbortSignal
-  /** A partition has an entry while its loop runs. */
+  /** The waiters of each partition. A partition has an entry only while its poll loop runs. */
   readonly #partitions = new Map<string, PartitionWaiters>()
 
   constructor(requests: AdminRequests, layout: QueueLayout, closed: AbortSignal) {
@@ -107,7 +107,7 @@ export class JobResults {
     const { clock } = this.#requests.cluster.ports
     while (partition.waiters.size > 0 && !this.#closed.aborted) {
       const nowMs = clock.monotonicMs()
-      // A job that is nearly due shares the request.
+      // Also poll jobs that are nearly due, so that they share the request.
       const due = [...partition.waiters].filter(
         (each) => each.nextPollMs <= nowMs + intervalOf(each, nowMs) / 2,
       )
@@ -123,14 +123,14 @@ export class JobResults {
     this.#partitions.delete(key)
   }
 
-  /** Never rejects. @param waiters - Of one partition. */
+  /** Polls the state of the waiters' jobs. Never rejects. @param waiters - Waiters for a single partition. */
   async #check(waiters: readonly Waiter[]): Promise<void> {
     const { clock } = this.#requests.cluster.ports
     const queries = waiters.map(({ job }) => ({ name: encoder.encode(job.name ?? ''), offset: job.offset }))
     const lookup = this.#lookup(`Cannot get the results of queue '${this.#layout.groupId}'`)
     const found = await findJobs(lookup, this.#layout.groupId, waiters[0]!.job, queries).catch(toError)
     for (const [index, waiter] of waiters.entries()) {
-      // The outcome is read outside the loop, so that an unavailable outcome topic delays no other question.
+      // Do not await the outcome here, so that an unavailable outcome topic does not delay the polls for other jobs.
       waiter.nextPollMs = Infinity
       const checked = found instanceof Error ? Promise.reject(found) : this.#conclude(waiter, found[index]!)
       void checked
@@ -144,7 +144,7 @@ export class JobResults {
     }
   }
 
-  /** Settles the waiter if its job has ended. @param found - The unfinished job of its offset or name. */
+  /** Settles the waiter if its job has ended. @param found - The unfinished job with the same offset or name. */
   async #conclude(waiter: Waiter, found: FoundJob): Promise<void> {
     const { job, attempted } = waiter
     const isRelated = found.offset >= job.offset && found.firstOffset <= job.offset
@@ -156,7 +156,7 @@ export class JobResults {
     waiter.endedAtMs = isUnfinished ? Infinity : Math.min(waiter.endedAtMs, nowMs)
     const isOverdue = nowMs - waiter.endedAtMs >= OUTCOME_GRACE_MS
     if (isRelated && !isUnfinished) {
-      // Normally its dead letter is written in a moment.
+      // The job has failed. Wait for the grace period first, because its dead letter is normally written within moments.
       if (isOverdue)
         waiter.reject(new JobError(attempted, 'failed', found.error || 'it waits to be dead-lettered'))
       return
@@ -168,7 +168,7 @@ export class JobResults {
     else if (isOverdue) waiter.reject(new JobError(attempted, 'unknown', NO_OUTCOME))
   }
 
-  /** The job's own outcome. A job that has none gets the next outcome of its name, if that is a replacement's. */
+  /** Finds the job's own outcome. If it has none, returns the next outcome with the same name, provided that it belongs to a replacement. */
   async #findOutcome(
     { job, attempted, unrelatedOffset }: Waiter,
     unfinishedOffset: number,
@@ -205,7 +205,7 @@ function intervalOf({ startMs }: Waiter, nowMs: number): number {
   return Math.min(POLL.maxMs, Math.max(POLL.minMs, (nowMs - startMs) * POLL.share))
 }
 
-/** A job outlasts an outage, and so does the wait for it. A deleted topic is no outage. */
+/** Whether an error is a temporary outage, during which the wait continues. A deleted topic does not count as one. */
 function isOutage(error: unknown): boolean {
   return error instanceof ClientError && error.retriable && error.code !== 'UNKNOWN_TOPIC_OR_PARTITION'
 }

@@ -32,7 +32,7 @@ export async function runJobs<V, R>(
   handler: JobHandler<V, R>,
   options: JobsRunOptions<V>,
 ): Promise<void> {
-  // Reports a mistake before the queue is created.
+  // Validate the handler and options now, so that a mistake is reported before the queue is created.
   runConfig(handler as never, options as QueueRunOptions)
   const stop = new AbortController()
   const signals = [options.signal, host.stopping]
@@ -46,7 +46,10 @@ export async function runJobs<V, R>(
   }
 }
 
-/** As `Queue.run`, it outlasts an outage once the client has reached a broker. @returns Null if the signal has aborted. */
+/**
+ * Sets up the queue. Like `Queue.run`, it retries during an outage once the client has reached a broker. @returns Null if the
+ * signal has aborted.
+ */
 async function prepareDespiteOutage(
   cluster: Cluster,
   prepare: () => Promise<QueueLayout>,

@@ -16,7 +16,7 @@ export interface JobsSettings<V = unknown> extends NewQueue {
 
 /** Options of `Jobs.add`. */
 export interface AddJobOptions {
-  /** Belongs to the job until the job ends or is cancelled. It is unique within a priority, and has at most 256 bytes. */
+  /** The job's name, which it holds until it ends or is cancelled. A name is unique within a priority, and has at most 256 bytes. */
   readonly name?: string | undefined
   /**
    * What happens if an unfinished job has the name. With `keep` (default), `add` returns that job. With `replace`, the new job takes its
@@ -40,7 +40,7 @@ export interface AddJobOptions {
 export interface AddedJob<R = unknown> extends Delivery {
   readonly name: string | null
   readonly priority: string
-  /** Where a web page follows the job, in a queue with `outcomes`. */
+  /** The event stream through which a web page can follow the job, in a queue with `outcomes`. */
   readonly outcomeStream: OutcomeStream
   /**
    * Waits until the job has ended, and returns what its handler returned. If the job is replaced, it waits for the replacement. The
@@ -54,7 +54,7 @@ export interface AddedJob<R = unknown> extends Delivery {
 
 /** The progress and the outcome of one job, as an event stream of the HTTP gateway. The jobs of one name share a stream. */
 export interface OutcomeStream {
-  /** With `keys`, the scope of a token from `createToken` that allows this stream alone. */
+  /** `topics` and `keys` together are the scope for a `createToken` token that allows only this stream. */
   readonly topics: readonly string[]
   readonly keys: readonly string[]
   /** The path and query at the gateway. The stream begins when the job was added. */

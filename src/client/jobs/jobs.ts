@@ -59,7 +59,7 @@ const NAMED_JOB_OPTIONS = {
 /** What a handle needs from its client. */
 export interface JobsHost {
   readonly cluster: Cluster
-  /** The client drains its workers before it closes anything that their handlers may use. */
+  /** Creates a worker. The client tracks it, and drains it before closing anything that its handler may use. */
   readonly queue: <K, V>(options: QueueOptions<K, V>) => Queue<K, V>
   readonly onClosed: (handle: { close(): Promise<void> }) => void
 }
@@ -80,7 +80,10 @@ export class Jobs<V = unknown, R = unknown> {
   readonly #requests: AdminRequests
   readonly #settings: JobsSettings<V>
   readonly #format: NonNullable<JobsSettings<V>['value']>
-  /** Jobs with and without a name cannot share a batch, so in one producer each change of kind would cost a round trip. */
+  /**
+   * Separate producers for named and unnamed jobs. The two kinds cannot share a batch, so in one producer each switch would cost
+   * a round trip.
+   */
   readonly #producers: Readonly<Record<'named' | 'unnamed', Producer<Payload, V>>>
   /** Aborts the setup and the waits for results. */
   readonly #closed = new AbortController()
@@ -180,7 +183,7 @@ export class Jobs<V = unknown, R = unknown> {
     this.#stopping.abort()
     if (this.#runs.size > 0) await Promise.allSettled(this.#runs)
     this.#acceptsCalls = false
-    // An add reaches the producer when the setup has ended.
+    // Wait for the setup, because pending adds reach the producer only after it ends.
     if (this.#adds.size > 0)
       await this.#host.cluster.closeTimer.waitFor(Promise.allSettled([this.#preparing]))
     await Promise.all(Object.values(this.#producers).map((producer) => producer.close()))
@@ -194,7 +197,7 @@ export class Jobs<V = unknown, R = unknown> {
     const writeOptions = writeOptionsOf(options)
     const producer = this.#producers[name === null ? 'unnamed' : 'named']
     const record = producer.holdBack({ topic: this.name, key, value: value ?? (null as V), headers })!
-    // All adds wait alike, so that they reach the producer in the order of their calls.
+    // Every add awaits the same steps, so that adds reach the producer in the order of their calls.
     const preparing = this.#prepare()
     const { layout, results } = await abortable(preparing, 'Cannot add a job', signal)
     record.topic = topicOfPriority(layout, priority)
@@ -230,7 +233,10 @@ export class Jobs<V = unknown, R = unknown> {
     })
   }
 
-  /** Keeps the handle from the garbage collector while it has a call, so that closing the client waits for the call. */
+  /**
+   * Runs a call, and registers the handle with the client meanwhile. That prevents its garbage collection, and makes closing the
+   * client wait for the call.
+   */
   async #call<T>(work: () => Promise<T>): Promise<T> {
     if (!this.#acceptsCalls)
       throw new ClientError(
@@ -246,7 +252,7 @@ export class Jobs<V = unknown, R = unknown> {
     }
   }
 
-  /** After a failure, the next call tries again. */
+  /** Sets up the queue once. After a failure, the next call tries again. */
   #prepare(): Promise<Prepared> {
     return (this.#preparing ??= loadModule(() =>
       Promise.all([import('./queue-setup.ts'), import('./job-results.ts')]),

@@ -14,7 +14,7 @@ import type { JobStatus } from './jobs-types.ts'
 import { outcomeStreamOf, topicOfPriority } from './queue-layout.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
-/** Each further attempt to cancel needs a replacement between its two requests. */
+/** The maximum attempts to cancel. A retry is needed only if the job is replaced between the lookup and the cancellation. */
 const CANCEL_ATTEMPTS_MAX = 100
 
 export interface NamedCall extends Lookup {
@@ -26,13 +26,14 @@ export interface NamedCall extends Lookup {
 
 export async function getJob<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   const status = await readStatus<R>(call)
-  // A job that was added between the two requests has progress too, and no outcome yet.
+  // Read again if the state is `unknown`. A job that was added between the two requests has progress and no outcome, so it looks
+  // like an ended job.
   return status?.state === 'unknown' ? readStatus(call) : status
 }
 
 async function readStatus<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   const { layout, name, priority } = call
-  // The leader goes first: a job's outcome is written before the job ends, so no job is missed between the two requests.
+  // Query the partition's leader before the outcome topic. A job's outcome is written before the job ends, so this order misses no job.
   const { topic, partition, job } = await findByName(call)
   const key = outcomeKey({ topic, partition, name, offset: NO_JOB, timestamp: 0 })
   const { outcome = null, progress = null } = layout.hasOutcomes
@@ -84,7 +85,7 @@ export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
   )
 }
 
-/** A name is its job's key, and so chooses the partition. */
+/** Finds the unfinished job with a name. The name is the job's record key, so it determines the partition. */
 async function findByName(call: NamedCall): Promise<TopicPartition & { readonly job: FoundJob }> {
   const { requests, options, layout, priority, bytes } = call
   const topic = topicOfPriority(layout, priority)

@@ -19,7 +19,7 @@ import type { QueueLayout } from './queue-layout.ts'
 
 /** A delivery may report progress this many times at once, and then once in each interval. The last value of an interval is sent at its end. */
 const PROGRESS = { burst: 20, intervalMs: 250 }
-/** After these errors the result may be missing, and another attempt of the job can store it. */
+/** The errors after which the result may not have been stored. The job is then retried, so that another attempt can store it. */
 const OUTAGES: ReadonlySet<string> = new Set([
   'CLIENT_TIMED_OUT',
   'CLIENT_DELIVERY_TIMED_OUT',
@@ -55,7 +55,7 @@ export class OutcomeSender {
   open(running: RunningJob, hasLostLock: () => boolean): DeliveryReport {
     if (!this.#layout.hasOutcomes) return this.#withoutOutcomes
     const { clock } = this.#cluster.ports
-    // The handler may change its argument.
+    // Copy the job, because the handler may modify its argument.
     const job = { ...running }
     let allowedFromMs = -Infinity
     let waiting: { progress: unknown; readonly cancel: Cancel } | null = null
@@ -99,7 +99,7 @@ export class OutcomeSender {
     return this.#producer.close()
   }
 
-  /** The job has done its work, so only an outage makes it run again. */
+  /** Stores a job's result. The job's work is done, so only an outage is rethrown to make it run again. Other errors are logged. */
   async #complete(result: unknown, send: (report: JobOutcome) => Promise<void>): Promise<void> {
     const tolerate = (error: unknown): void => {
       if (error instanceof ClientError && OUTAGES.has(error.code)) throw error
@@ -151,7 +151,7 @@ export class OutcomeSender {
   }
 }
 
-/** A copy with the checks of `json()`, which refuses a `Map`, for example. */
+/** Copies a value through the `json()` serializer, which rejects values such as a `Map`. */
 function asJson(value: unknown): unknown {
   if (value === undefined || value === null) return value
   const text = serialize(value) as string | undefined

@@ -1,4 +1,4 @@
-/** Where the jobs of a queue are, and how a name or a priority leads to them. */
+/** Describes a queue's topics, and maps priorities and jobs to their topics and outcome streams. */
 import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../protocol/queue-topics.ts'
 import { outcomeKey } from '../../records/job-outcomes.ts'
 import type { JobIdentity } from '../../records/job-outcomes.ts'

@@ -15,7 +15,10 @@ import { SETTING_NAMES } from '../queue-settings.ts'
 import type { QueueSettings } from '../queue-settings.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
-/** A process that has added priorities reads them again after a pause in this range, in ms, and adds them at most this often. */
+/**
+ * After adding priorities, a process reads them again after a random pause in this range, in ms. It re-adds lost ones at most
+ * `countMax` times.
+ */
 const RECHECK = { pauseMinMs: 500, pauseMaxMs: 1000, countMax: 10 }
 
 /** The queues of each client whose differences have been logged. */
@@ -52,7 +55,7 @@ export async function setUpQueue(
   const hasOutcomes = assumed.hasOutcomes || stored?.outcomes === true
   if (partitions === null || (partitions.length === 0 && stored !== undefined)) {
     await createQueue(requests, groupId, given, options)
-    // Settings outlast a deleted queue.
+    // Keep the stored priorities and outcomes unless others are given, because a queue's settings survive its deletion.
     return keepPriorities(call, {
       ...assumed,
       priorities: given.priorities ?? priorities,
@@ -71,8 +74,8 @@ export async function setUpQueue(
 }
 
 /**
- * The list of priorities is one config, so a process that changes it at the same moment can overwrite this one's. Workers would then miss
- * the jobs of a priority.
+ * Checks that the added priorities are still stored, and adds them again if not. The list is a single config, so a concurrent process can
+ * overwrite it, and workers would then miss the jobs of a priority.
  */
 async function keepPriorities(
   { requests, groupId, options }: Call,
@@ -92,7 +95,10 @@ async function keepPriorities(
   return layout
 }
 
-/** Puts each priority that is not stored before the next given one that is, or last. The stored order stays. */
+/**
+ * Adds the given priorities to the stored list, whose order is kept. Each new priority goes before the next given priority that is
+ * already stored, or else at the end.
+ */
 export function mergePriorities(stored: readonly string[], given: readonly string[]): string[] {
   const merged = [...stored]
   for (const [index, priority] of given.entries()) {
@@ -113,14 +119,15 @@ async function findPartitions({ requests, groupId, options }: Call): Promise<Que
     })
     return partitions!
   } catch (error) {
-    // `createQueue` explains a group of another type, and a broker without share groups.
+    // Treat these errors as a missing queue. `createQueue` then gives a better error for a group of another type or a broker
+    // without share groups.
     const isMissing = ['GROUP_ID_NOT_FOUND', 'UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER']
     if (error instanceof ClientError && isMissing.includes(error.code)) return null
     throw error
   }
 }
 
-/** `createQueue` can give a queue a topic of another name. */
+/** Chooses the queue's main topic, which need not have the queue's name. */
 function chooseTopic({ groupId, given }: Call, partitions: readonly QueuePartition[]): string {
   const all = new Set(partitions.map(({ topic }) => topic))
   const topics = [...all].filter((topic) => !topic.startsWith(priorityTopic(groupId, '')))
@@ -133,7 +140,7 @@ function chooseTopic({ groupId, given }: Call, partitions: readonly QueuePartiti
   )
 }
 
-/** `configureQueue` changes the settings, and creates no topic. */
+/** Whether a priority or outcome topic is missing. That happens after `configureQueue`, which changes settings but creates no topics. */
 async function lacksTopic({ requests, options }: Call, layout: QueueLayout): Promise<boolean> {
   const { groupId, priorities, hasOutcomes } = layout
   const names = priorities
@@ -165,7 +172,7 @@ async function warnOfDifferences(
     ['topic', given.topic, topic],
     ['partitions', given.partitions, partitions.filter((each) => each.topic === topic).length],
   ]
-  // A handle need not list the priorities that it does not use.
+  // Compare only the priorities that the handle lists, because it need not list those that it does not use.
   pairs.find(([name]) => name === 'priorities')![2] = stored.priorities?.filter((each) =>
     given.priorities?.includes(each),
   )
@@ -197,7 +204,7 @@ async function warnOfDifferences(
   )
 }
 
-/** @returns Undefined without the right. */
+/** @returns Undefined if the user lacks the permission. */
 function unlessDenied<T>(work: Promise<T>): Promise<T | undefined> {
   return work.catch((error: unknown) => {
     if (error instanceof ClientError && error.code.endsWith('_AUTHORIZATION_FAILED')) return undefined

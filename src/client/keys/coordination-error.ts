@@ -1,4 +1,7 @@
-/** The failures that are particular to keys, leases and locks. They have a class of their own, because `ClientErrorCode` is closed. */
+/**
+ * The failures that are particular to keys, leases and locks. They have their own class, because no codes may be added to
+ * `ClientErrorCode`.
+ */
 import { brandErrorClass } from '../../base/error-brand.ts'
 
 /**
@@ -58,7 +61,7 @@ export class CoordinationError extends Error {
   }
 
   override readonly name = 'CoordinationError'
-  /** Match this; the wording of `message` may change. */
+  /** The error code. Match on this, because the wording of `message` may change. */
   readonly code: CoordinationErrorCode
 
   /** @hidden */

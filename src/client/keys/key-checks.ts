@@ -13,9 +13,9 @@ import { wholeNumber } from '../client-options.ts'
 import { CoordinationError } from './coordination-error.ts'
 
 const DEFAULT_TTL_MS = 15_000
-/** The slash and the ID that follow the name of a lock or service in its keys. */
+/** The bytes reserved for the slash and ID that follow a lock's or service's name in its keys. */
 const SUFFIX_BYTES = 30
-/** UTF-8 cannot encode one, so two different keys would become the same. */
+/** Matches a lone surrogate. UTF-8 cannot encode one, so two different keys could get the same bytes. */
 const LONE_SURROGATE = /\p{Surrogate}/u
 
 const encoder = new TextEncoder()
@@ -34,7 +34,7 @@ export function checkKey(key: string, what = 'key', bytesMax = KEY_BYTES_MAX): s
   return checkPrefix(key, what, bytesMax)
 }
 
-/** Of a lock, an election or a service. */
+/** Checks the name of a lock, an election or a service. */
 export function checkName(name: string): string {
   return checkKey(name, 'name', KEY_BYTES_MAX - SUFFIX_BYTES)
 }

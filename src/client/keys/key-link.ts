@@ -26,17 +26,20 @@ import type { KeyCallOptions } from './key-types.ts'
 export interface KeyCall extends KeyCallOptions {
   /** Starts an error message, such as `Cannot put "a"`. */
   readonly attempted: string
-  /** `once`: a write that must not be applied twice. `repeatable`: one that may. Absent: it changes nothing. */
+  /** `once` is a write that must not be applied twice, and `repeatable` a write that is safe to retry. Absent for a read. */
   readonly write?: 'once' | 'repeatable'
-  /** The signal ends only the retries: a request that is on its way is awaited, so that its result can be undone. */
+  /** If true, the signal ends only the retries. A request in flight is still awaited, so that its result can be undone. */
   readonly finishesAttempt?: boolean
-  /** The request is sent only after this, which never rejects. */
+  /** The request is sent only after this promise resolves. The promise must never reject. */
   readonly after?: Promise<unknown> | undefined
   /** The version of the API that the request needs. Default 0, which every broker with a key store can forward and serve. */
   readonly version?: number
   /** Called when an attempt has failed and the write may have been applied. */
   readonly onDoubt?: () => void
-  /** The `Cluster.generation` of the leases that the request names. Another cluster can have other leases with their IDs. @internal */
+  /**
+   * The `Cluster.generation` in which the request's leases were granted. In a different cluster, the same IDs may belong to other
+   * leases. @internal
+   */
   readonly generation?: number
   /** Called just before each attempt is sent. Its error fails the attempt. @internal */
   readonly check?: (() => void) | undefined
@@ -47,9 +50,9 @@ export interface KeyCall extends KeyCallOptions {
   readonly silenceMsMax?: number
 }
 
-/** A connection of its own, so that a key request waits for no produce request. */
+/** Key requests use their own connection, so that they never wait behind a produce request. */
 const REQUESTS: Purpose = 'fetches keys'
-/** Retries stay frequent, because a lease may be running out. */
+/** The maximum retry delay. It is short, because a lease may be about to expire. */
 const RETRY_MS_MAX = 250
 
 const CODES: Partial<Record<ErrorName, CoordinationErrorCode>> = {
@@ -95,7 +98,8 @@ export class KeyLink {
         const { errorCode, errorMessage } = response as ResponseOf<KeyApi>
         if (errorCode === 0) return response
         const { name } = errorByCode(errorCode)
-        // Only this error leaves a write in doubt, and then the coordinator has usually changed.
+        // Of all error responses, only REQUEST_TIMED_OUT leaves a write's outcome unknown. It usually means that the coordinator
+        // has changed.
         attempt.wasSent = name === 'REQUEST_TIMED_OUT'
         this.#coordinator.handleTransientError(errorCode)
         throw refusal(attempted, errorCode, errorMessage)
@@ -117,13 +121,16 @@ export class KeyLink {
         }
         monitor.retrying('coordinator', count, error)
         const delayMs = Math.min(backoffMs(config.backoff, count, ports.random), RETRY_MS_MAX, leftMs)
-        // The next attempt reports an abort.
+        // Ignore an abort here. The next attempt reports it.
         await pause(ports.clock, delayMs, attempted, signal).catch(() => undefined)
       }
     }
   }
 
-  /** The deadline also covers the search for the coordinator and the connection, and ends no other call's request. */
+  /**
+   * Sends one attempt. The deadline also covers finding the coordinator and connecting, and its expiry does not affect other
+   * calls' requests.
+   */
   #send<A extends KeyApi>(
     api: A,
     body: RequestInputOf<A>,
@@ -185,12 +192,12 @@ function unknown(attempted: string, cause: ClientError): CoordinationError {
   return new CoordinationError('OUTCOME_UNKNOWN', message, { cause })
 }
 
-/** Whether a watch or observer should try again. It outlasts outages, but reports a cluster that was never reached. */
+/** Whether a watch or observer should retry. They retry during outages, but report a cluster that was never reached. */
 export function isOutage(error: unknown): boolean {
   return isTransient(error) && !(error instanceof ClientError && error.code === 'CLIENT_CANNOT_CONNECT')
 }
 
-/** Whether a call failed for a reason that may pass, so that a background task should try again. */
+/** Whether a call failed for a temporary reason, so that a background task should try again. */
 export function isTransient(error: unknown): boolean {
   return error instanceof ClientError
     ? error.retriable

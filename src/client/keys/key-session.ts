@@ -1,4 +1,4 @@
-/** What the keys, locks, elections and services of one client share: its way to the store, its leases and its poll. */
+/** The state that one client's keys, locks, elections and services share: the link to the key store, the leases, and the watch poll. */
 import { onAbort } from '../../base/on-abort.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { GRANTED_LEASE, NO_LEASE } from '../../protocol/key-limits.ts'
@@ -28,7 +28,7 @@ export interface LeasedKey {
   readonly key: string
   readonly createRevision: number
   readonly lease: KeptLease
-  /** It is a claim, and known to hold its lock. */
+  /** True if the key is a lock claim that is known to hold its lock. */
   readonly isHolder: boolean
 }
 
@@ -38,16 +38,16 @@ export interface LeasedKeyRequest extends KeyCallOptions {
   readonly value: Uint8Array
   readonly ttlMs: number
   readonly isClaim: boolean
-  /** It waits until this client's former keys of the same name are gone. */
+  /** If true, the request first waits until this client's earlier keys with the same name are deleted. */
   readonly followsReleases: boolean
 }
 
-/** Starts the ID of a claim, so that its deletion can be recognized, too. */
+/** The prefix of a lock claim's ID. It identifies claims by their key alone, which also works for deletion events. */
 const CLAIM_MARK = '#claim-'
 const CLAIM_KEY = /\/#claim-[\w-]{22}$/
-/** The broker also ends a page at a megabyte. */
+/** The maximum entries in one page of a list. The broker also limits a page to a megabyte. */
 const PAGE_LENGTH = 10_000
-/** Attempts at a list that the history has outrun. */
+/** The maximum attempts at a list that fails with `REVISION_COMPACTED`, because the history was compacted while its pages were read. */
 const LIST_ATTEMPTS_MAX = 3
 const RETRY_MS = 250
 
@@ -61,7 +61,7 @@ export class KeySession {
    * The creations of leased keys that are in progress. Each ends when its lease is being renewed or has been abandoned.
    */
   readonly #creations = new Set<Promise<unknown>>()
-  /** A closing client keeps each lock until its work has settled. @internal */
+  /** The work that runs under this client's locks. A closing client keeps each lock until its work has settled. @internal */
   readonly works = new LockedWorks()
   readonly #stopping = new AbortController()
   #stopped: Promise<void> | null = null
@@ -96,7 +96,7 @@ export class KeySession {
     const result = abortable(creating, attempted, ending.signal)
     const settled: Promise<unknown> = result
       .catch(async () => (await creating).lease.release())
-      .catch(() => undefined) // The caller has the error.
+      .catch(() => undefined) // The error is already reported to the caller.
       .finally(() => this.#creations.delete(settled))
     this.#creations.add(settled)
     try {
@@ -108,7 +108,7 @@ export class KeySession {
     }
   }
 
-  /** A retry recognizes the key by its random ID. */
+  /** Creates the key with a random ID, by which a retry recognizes a key that an earlier attempt created. */
   async #createLeased(request: LeasedKeyRequest): Promise<LeasedKey> {
     const { attempted, name, value, ttlMs, isClaim, signal, timeoutMs } = request
     const { clock, random } = this.link.cluster.ports
@@ -144,12 +144,15 @@ export class KeySession {
     try {
       return (await this.link.call('WatchKeys', request, call)).heldClaims.length > 0
     } catch (cause) {
-      if (!isTransient(cause)) return false // The wait for the lock reports it.
+      if (!isTransient(cause)) return false // The later wait for the lock reports this error.
       throw new CoordinationError('OUTCOME_UNKNOWN', toError(cause).message, { cause })
     }
   }
 
-  /** The current revision, for a watch that starts now. It outlasts outages, and this client's later writes wait for it. @internal */
+  /**
+   * Reads the current revision for a watch that starts now. It retries during outages, and this client's later writes wait for
+   * it. @internal
+   */
   findStart(prefix: string, signal: AbortSignal): Promise<number> {
     const call = { attempted: `Cannot watch ${show(prefix)}`, signal }
     const find = async (): Promise<number> => {
@@ -215,7 +218,7 @@ export class KeySession {
     }
   }
 
-  /** Between two attempts of a background task. Ends early when the client has closed. */
+  /** Waits between two attempts of a background task. Ends early when the client has closed. */
   async pause(): Promise<void> {
     const { ports, closeSignal } = this.link.cluster
     await pause(ports.clock, RETRY_MS, 'Cannot retry', closeSignal).catch(() => undefined)
@@ -264,7 +267,7 @@ export class KeySession {
       page = await this.link.call('ListKeys', { ...request, afterKey: page.entries.at(-1)!.key }, call)
       for (const entry of page.entries) state.set(entry.key, entry)
     }
-    // Each page is of its own revision. The changes since the first bring them all to one.
+    // Each page was read at a different revision. Apply the changes since the first page, so that all entries reflect one revision.
     while (revision < page.revision) {
       const watches = [{ prefix, afterRevision: revision }]
       const pollId = this.link.cluster.ports.random.uuid()
@@ -282,7 +285,7 @@ export class KeySession {
   }
 }
 
-/** Claims are not among the application's keys: its lists and watches leave them out. */
+/** Whether a key belongs to the application. Lock claims do not, and are omitted from the application's lists and watches. */
 export function isApplicationKey({ key }: { readonly key: string }): boolean {
   return !CLAIM_KEY.test(key)
 }

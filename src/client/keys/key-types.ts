@@ -43,7 +43,7 @@ export interface KeyEntry<V> {
 
 /** The keys with a prefix, as of one revision. */
 export interface KeyList<V> {
-  /** Watch from here to miss nothing. */
+  /** The revision of the list. A watch that starts after it misses no change. */
   readonly revision: number
   /** In the order of their keys. */
   readonly entries: readonly KeyEntry<V>[]
@@ -93,7 +93,7 @@ export type CompareAndSetResult<V> =
       readonly revision: number
       /** The key of the first false condition. */
       readonly key: string
-      /** That key now; null if it does not exist. */
+      /** The current entry of that key, or null if it does not exist. */
       readonly current: KeyEntry<V> | null
     }
 
@@ -129,8 +129,8 @@ export interface WatchOptions extends ObserveOptions {
 /** Options of everything that holds a lease. */
 export interface LeaseOptions {
   /**
-   * How long the lease outlives its last renewal, in ms, from 1,000. The default of 15,000 outlasts the replacement of a broker
-   * that hangs.
+   * How long the lease outlives its last renewal, in ms, from 1,000. The default of 15,000 is long enough for a hung broker to be
+   * replaced.
    */
   readonly ttlMs?: number | undefined
   /** Ends the wait. */
@@ -154,7 +154,7 @@ export interface Lease extends AsyncDisposable {
 export interface LeaseDescription {
   readonly id: number
   readonly ttlMs: number
-  /** Until it expires without a renewal. */
+  /** The time until the lease expires if it is not renewed, in ms. */
   readonly remainingMs: number
   /** The number of its keys, including claims on locks. */
   readonly keyCount: number
@@ -176,9 +176,9 @@ export interface LockOptions extends LeaseOptions {
 
 /** What the work under a lock gets. */
 export interface HeldLock {
-  /** Aborts before the broker can grant the lock to another, unless the process is suspended or an operator revokes the lease. */
+  /** Aborts before the broker can grant the lock to another client, unless the process is suspended or an operator revokes the lease. */
   readonly signal: AbortSignal
-  /** Higher than that of every earlier holder. Pass it to any system that must reject a former holder. */
+  /** The fencing token, which is higher than that of every earlier holder. Pass it to any system that must reject a former holder. */
   readonly token: number
 }
 

@@ -37,7 +37,7 @@ export class KeyValues<V, In> {
       )
   }
 
-  /** Has the client check the schema ID that the serializer writes, if any. @internal */
+  /** Registers the serializer, so that the client checks the schema ID that it writes, if any. @internal */
   guardSchemaId(cluster: Cluster): void {
     if (this.#serialize !== undefined) SchemaIdGuard.of(cluster).addSerializer(this.#serialize)
   }
@@ -58,7 +58,7 @@ export class KeyValues<V, In> {
   getEntry({ key, value, revision, createRevision, leaseId, ttlMs }: WireEntry): KeyEntry<V> {
     const entry = {
       key,
-      // A copy, so that a kept value does not keep the whole response.
+      // Copy the value, so that keeping it does not keep the whole response in memory.
       value: new runtime.Bytes(new Uint8Array(value).buffer, 0, value.length),
       revision,
       createRevision,
@@ -78,7 +78,7 @@ export class KeyValues<V, In> {
       return { ...entry, value: policy(entry, error) }
     }
     if (!isDeferred(result)) return { ...entry, value: result }
-    result.catch(() => undefined) // The error below takes its place.
+    result.catch(() => undefined) // Ignore the promise's rejection, because the error below is thrown instead.
     throw badArgument(`Cannot deserialize the value of ${show(key)}: ${ASYNC_SCHEMA_CAUSE}`)
   }
 

@@ -132,8 +132,9 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
    */
   watch<Watch extends KeyWatch<V> = KeyWatch<V>>(prefix: string, options?: WatchOptions): NoInfer<Watch>
   /**
-   * What a test double must implement: it needs no `ready`. Calls use the first signature, whose type parameter the compiler erases
-   * when it compares overloads. Both declare it, or the parameters of a double would get no types.
+   * The overload that a test double must implement, which needs no `ready`. Real calls use the first overload. The compiler erases that
+   * overload's type parameter when it compares overloads. Both must declare the parameter, or a double's own parameters would get
+   * no types.
    */
   // eslint-disable-next-line @typescript-eslint/no-unused-vars, @typescript-eslint/no-unnecessary-type-parameters -- See above.
   watch<_Watch extends KeyWatch<V> = KeyWatch<V>>(
@@ -169,7 +170,7 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
     const { link, leases } = this.#session
     const grantedTtlMs = checkTtl(options.ttlMs)
     const sentAtMs = leases.clock.monotonicMs()
-    // A second lease from a retry has no keys, and expires.
+    // A retry is safe: at worst it creates an extra lease without keys, which expires.
     const call = { attempted: 'Cannot create a lease', write: 'repeatable', signal: options.signal } as const
     return leases.keep(
       (await link.call('ChangeKeys', { grantedTtlMs }, call)).revision,
@@ -194,7 +195,7 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
     return locks.sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** The live leases: of all users with DESCRIBE on the cluster, otherwise of this one. */
+  /** Lists the live leases. A user with DESCRIBE on the cluster sees those of all users, and any other user only their own. */
   async listLeases(options: KeyCallOptions = {}): Promise<LeaseDescription[]> {
     const call = callOf('Cannot list leases', options)
     const leases: LeaseDescription[] = []
@@ -246,7 +247,7 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
     const values = (request.changes ?? []).map(({ value }) => value)
     return withSchemaIdCheck(link.cluster, call.attempted, values, (checkSchemaIds) => {
       const check = (): void => {
-        // The client may have moved to another cluster, where the lease's ID belongs to someone else.
+        // Reject a lease from before the client moved to another cluster, where its ID may belong to a different lease.
         const ended = leases.find((lease) => lease instanceof KeptLease && lease.isOfPreviousCluster)
         if (ended !== undefined)
           throw new CoordinationError(

@@ -16,7 +16,10 @@ import type { Lease } from './key-types.ts'
 import { Revocations } from './revocations.ts'
 
 const TRUSTED_SHARE = 0.9
-/** With the default TTL this leaves 10.5 s for a renewal, and a broker that hangs is replaced in 9 s. */
+/**
+ * The fraction of the TTL after which a lease is renewed. With the default TTL, that leaves 10.5 s for the renewal, and a hung
+ * broker is replaced in 9 s.
+ */
 const RENEWAL_SHARE = 0.2
 const RENEWAL_MS_MAX = 5000
 /** The pause between two series of attempts. */
@@ -25,7 +28,7 @@ const RETRY_MS = 50
 export class KeptLease implements Lease {
   readonly id: number
   readonly ttlMs: number
-  /** Monotonic: when the last confirmed renewal, or the grant, was sent. */
+  /** The monotonic time at which the last confirmed renewal, or the grant, was sent. */
   renewedAtMs = -Infinity
   /** The `Cluster.generation` in which it was granted. */
   readonly #generation: number
@@ -52,7 +55,7 @@ export class KeptLease implements Lease {
     return this.#generation !== this.#keeper.generation
   }
 
-  /** Also true when the time is over and the timer is late, as after a suspension. */
+  /** Whether the lease has ended. It checks the clock itself, because the expiry timer can be late, as after a process suspension. */
   hasEnded(): boolean {
     if (this.#generation !== this.#keeper.generation) {
       const message = `Cannot keep lease ${this.id}: the client has moved to another cluster`
@@ -106,7 +109,7 @@ export class KeptLease implements Lease {
   }
 }
 
-/** Shared, because every release of a lock needs one. */
+/** The abort reason of a revoked lease. One instance is shared, to avoid creating an error for every release of a lock. */
 const REVOKED = new CoordinationError('LEASE_EXPIRED', 'Cannot keep the lease: its holder has revoked it')
 
 export class LeaseKeeper {
@@ -134,11 +137,11 @@ export class LeaseKeeper {
   }
 
   /**
-   * @param sentAtMs - Monotonic: no later than the sending of the request that granted the lease.
-   * @param name - Of its lock or service.
+   * @param sentAtMs - A monotonic time no later than when the request that granted the lease was sent.
+   * @param name - The name of the lease's lock or service.
    */
   async keep(id: number, ttlMs: number, sentAtMs: number, name: string | null = null): Promise<KeptLease> {
-    // A grant that was delayed, as by a failover, would be over before its first renewal.
+    // Renew at once if the grant was delayed, for example by a failover. Otherwise the lease could end before its first renewal.
     const isLate = this.clock.monotonicMs() - sentAtMs > ttlMs * RENEWAL_SHARE && !this.#isClosed
     const lease = new KeptLease(this, id, ttlMs, name)
     const renewedAtMs = isLate ? ((await this.#renewNew(id, ttlMs)) ?? sentAtMs) : sentAtMs
@@ -166,7 +169,7 @@ export class LeaseKeeper {
     for (const lease of leases) if (!inUse.has(lease)) lease.release()
   }
 
-  /** @returns When the renewal was sent; null if it failed, which the next one will report. */
+  /** Renews a just-granted lease. @returns When the renewal was sent, or null if it failed. The next regular renewal reports the failure. */
   async #renewNew(id: number, ttlMs: number): Promise<number | null> {
     const sentAtMs = this.clock.monotonicMs()
     const timeoutMs = Math.min(ttlMs, RENEWAL_MS_MAX)
@@ -177,7 +180,7 @@ export class LeaseKeeper {
 
   async #renew(): Promise<void> {
     const sentAtMs = this.clock.monotonicMs()
-    // Those that are half due come along, so that many leases settle into few requests.
+    // Also renew leases that are halfway to being due, so that many leases converge on few requests.
     const due = [...this.#leases]
       .filter((lease) => sentAtMs >= (lease.renewedAtMs + dueAtMs(lease)) / 2 && !lease.hasEnded())
       .sort((a, b) => dueAtMs(a) - dueAtMs(b))
@@ -199,8 +202,8 @@ export class LeaseKeeper {
   async #send(due: readonly KeptLease[], sentAtMs: number): Promise<void> {
     let ttlMs = Infinity
     for (const lease of this.#leases) ttlMs = Math.min(ttlMs, lease.ttlMs)
-    // A renewal counts from its first attempt, so a long series of attempts starts again. A stalled connection is replaced while
-    // the lease can still be saved.
+    // Limit the call's duration, because a renewal counts from its first attempt, and a new call starts that count again. The same limit
+    // replaces a stalled connection while the lease can still be saved.
     const timeoutMs = Math.ceil(Math.min(ttlMs / 3, RENEWAL_MS_MAX))
     const { endedIds } = await this.#link.call(
       'RenewLeases',

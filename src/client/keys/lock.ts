@@ -48,7 +48,7 @@ export async function runLocked<T>(
     if (isLost()) throw lost()
     return result
   } catch (error) {
-    // Work that stops for the signal throws what its runtime chooses, such as an AbortError.
+    // If the lock was lost, report that instead of the AbortError that the work threw in response to its signal.
     throw isLost() && toError(error).name === 'AbortError' ? lost() : error
   } finally {
     for (const forget of listeners) forget()
@@ -56,13 +56,14 @@ export async function runLocked<T>(
     // A closing client releases the lock itself, after it has flushed what the work has sent.
     if (!stopSignal.aborted) await lease.revoke()
     else if (lease.hasEnded()) lease.release()
-    // The application may exit next, and has no other promise for the release.
+    // The last work also awaits a deferred `close()`, because the application may exit next and has no other promise for the
+    // locks' release.
     const { count, deferredClose } = session.works
     if (count === 0 && deferredClose !== null) await deferredClose
   }
 }
 
-/** Stops what the work has left running. Shared, because every release needs one. */
+/** The abort reason that stops whatever the work has left running. One instance is shared, to avoid creating an error for every release. */
 const RELEASED = new CoordinationError('LOCK_LOST', 'Cannot keep the lock: its work has ended')
 
 export function claimOf({ createRevision: token, value, leaseId }: WireEntry): LockClaim {
@@ -73,7 +74,7 @@ export function textOf(value: Uint8Array): string {
   return decodeUtf8Anew(value, 0, value.length)
 }
 
-/** A waiter whose lease ends, as during an outage, queues again at the back. */
+/** Waits until the lock is held. A waiter whose lease ends, for example during an outage, joins the end of the queue again. */
 async function acquire(session: KeySession, name: string, options: LockOptions): Promise<LeasedKey> {
   const { clock } = session.link.cluster.ports
   const { signal } = options

@@ -1,26 +1,32 @@
-/** The work that runs under a client's locks, and which of it a call of `close()` may wait for. */
+/** Tracks the work that runs under a client's locks, and decides which of it `close()` can wait for without a deadlock. */
 import { within } from '../../base/wait.ts'
 import type { Clock } from '../../env/index.ts'
 import { runtime } from '../runtime.ts'
 import type { KeptLease } from './lease-keeper.ts'
 
-/** How long `close()` waits for work in a runtime that cannot tell whether that work is its caller. */
+/** How long `close()` waits for the work in a runtime that cannot detect whether the work itself called `close()`. */
 const UNKNOWN_CALLER_WAIT_MS = 1000
-/** How long it waits in a callback that the work has registered, such as a signal handler. The work may be waiting for that callback. */
+/**
+ * How long `close()` waits when it is called from a callback that the work registered, such as a signal handler. The work may be
+ * waiting for that callback.
+ */
 const CALLBACK_WAIT_MS = 3000
-/** Work can start the next lock's work without end, as a timer does that sets itself again. */
+/** The limit on tracked nested locks. Work can start the next lock's work endlessly, for example from a timer that reschedules itself. */
 const NESTED_LOCKS_MAX = 256
 
 interface Work {
   readonly settled: Promise<void>
-  /** Resolves when it has settled, or has called `close()`. */
+  /** Resolves when the work has settled or has called `close()`, so that `close()` need not wait for it. */
   readonly excused: Promise<void>
   readonly excuse: () => void
 }
 
 export class LockedWorks {
   readonly #works = new Map<KeptLease, Work>()
-  /** The rest of a `close()` that has returned to some work. It releases the locks once all work has settled. */
+  /**
+   * The remainder of a `close()` that returned early because it was called from work under a lock. It releases the locks once all
+   * work has settled.
+   */
   deferredClose: Promise<void> | null = null
 
   get leases(): Set<KeptLease> {
@@ -52,12 +58,15 @@ export class LockedWorks {
     return Promise.all(Array.from(this.#works.values(), ({ settled }) => settled))
   }
 
-  /** False if the caller is known to be outside all work. */
+  /** Whether the current caller may be work under a lock. False only if it is known to be outside all such work. */
   get mayBeCaller(): boolean {
     return runtime.heldLocks === null ? this.count > 0 : this.#callers().length > 0
   }
 
-  /** Await it directly: see `CallContext.isAwaited`. `otherWork` resolves when only work that may await `close()` still runs. */
+  /**
+   * Lets `close()` proceed without waiting for the work that called it. Await the result directly (see `CallContext.isAwaited`).
+   * `otherWork` resolves when the only work still running is work that may be awaiting `close()`.
+   */
   async excuseCaller(clock: Clock): Promise<{ otherWork: Promise<unknown> }> {
     const waitAtMost = (ms: number): Promise<unknown> => within(clock, ms, this.whenSettled())
     if (runtime.heldLocks === null) return { otherWork: waitAtMost(UNKNOWN_CALLER_WAIT_MS) }

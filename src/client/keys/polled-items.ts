@@ -1,6 +1,7 @@
 /**
- * The watches and lock waiters of a client, and which of them a poll must name. The others are kept by the coordinator's session
- * (services/keys/state/watch-sessions.ts) and share one revision, so a poll costs nothing for them on either side. Pure.
+ * Tracks a client's watches and lock waiters (the items). A "named" item must be listed in each poll. A "kept" item is remembered by the
+ * coordinator's session (services/keys/state/watch-sessions.ts). Kept items share one revision, so they add no cost to a poll on
+ * either side. Pure.
  *
  * Invariant: from the poll `baseSequence` on, the session has every kept item.
  */
@@ -12,11 +13,14 @@ export type WireEvent = ResponseOf<'WatchKeys'>['events'][number]
 
 export interface PolledWatch {
   readonly prefix: string
-  /** It has every event up to this revision and, while it is kept, up to that of its session. */
+  /**
+   * The watch has received every event up to this revision. While the session keeps the watch, it also has those up to the
+   * session's revision.
+   */
   revision: number
-  /** Its reader has fallen behind. It is left out of polls until it resumes. */
+  /** True if the watch's reader has fallen behind. The watch is then left out of polls until it resumes. */
   readonly isFull: boolean
-  /** Whole revisions, in order. */
+  /** Receives the events of complete revisions, in order. */
   deliver(events: readonly WireEvent[]): void
   fail(error: Error): void
 }
@@ -31,7 +35,7 @@ export type PolledItem = PolledWatch | PolledClaim
 
 export interface PollSession {
   readonly kept: Set<PolledItem>
-  /** Of the kept watches, or `ANY_REVISION` before the first. */
+  /** The revision that the kept watches share, or `ANY_REVISION` before the first watch is kept. */
   revision: number
   /** The newest poll that the coordinator has confirmed; 0 for none. */
   baseSequence: number
@@ -40,12 +44,12 @@ export interface PollSession {
 }
 
 export class PolledItems {
-  /** Those that polls name, with the first poll that can. */
+  /** The items that polls must list, each with the sequence number of the first poll that can include it. */
   readonly named = new Map<PolledItem, number>()
   readonly watches = new PrefixIndex<PolledWatch>()
   readonly claims = new Map<string, PolledClaim>()
   session = newSession()
-  /** Of the last poll that was sent. */
+  /** The sequence number of the last poll that was sent. */
   sequence = 0
   /** The number of items for each prefix and key. */
   readonly #counts = new Map<string, number>()
@@ -85,9 +89,9 @@ export class PolledItems {
   }
 
   /**
-   * The coordinator has applied this poll to the session, and its response has been delivered.
+   * Marks a poll's items as kept by the session. Call it once the coordinator has applied the poll and its response has been delivered.
    *
-   * @param revision - Of the response.
+   * @param revision - The revision of the response.
    */
   confirm(sequence: number, items: readonly PolledItem[], revision: number): void {
     const { session } = this
@@ -95,7 +99,7 @@ export class PolledItems {
     session.baseSequence = sequence
     for (const [text, since] of session.removed) if (since <= sequence) session.removed.delete(text)
     for (const item of items) {
-      // One that has left and come back may be missing from a later poll's session.
+      // Skip an item that was removed and added again after this poll, because a later poll may have dropped it from the session.
       if ((this.named.get(item) ?? Infinity) > sequence) continue
       if (!('key' in item)) {
         if (item.revision < Math.max(revision, session.revision)) continue
@@ -106,7 +110,10 @@ export class PolledItems {
     }
   }
 
-  /** The next poll names everything. The former session keeps its items, for the responses that are on their way. */
+  /**
+   * Starts a new session, so that the next poll lists every item. The old session object keeps its items, for responses that are
+   * still in flight.
+   */
   restart(): void {
     for (const item of this.session.kept) {
       this.#catchUp(item)

@@ -8,11 +8,11 @@ import type { TimeSlice } from '../time-slice.ts'
 import type { PolledWatch, WireEvent } from './polled-items.ts'
 import type { WatchPoller } from './watch-poller.ts'
 
-/** Beyond this the watch waits for its reader, and the broker's history holds the rest. */
+/** The buffer limit. Above it, the watch stops polling until its reader catches up, and the broker's history holds the later events. */
 const BUFFER_BYTES_MAX = 1024 * 1024
 const EVENT_BYTES = 256
 
-/** Shared, because every watch needs one. */
+/** The abort reason of an ended watch. One instance is shared, to avoid creating an error for every watch. */
 const ENDED = new Error('the watch has ended')
 
 /** The events of one revision. Never empty. */
@@ -32,7 +32,7 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
   readonly #forgetSignal: () => void
   #bytes = 0
   #remove: () => void = () => undefined
-  /** Null while it runs. An error is thrown once, after the buffered revisions. */
+  /** Why the watch ended, or null while it runs. An error is thrown once, after the buffered revisions. */
   #end: Error | 'done' | null = null
 
   /**
@@ -69,7 +69,7 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
     return this.#bytes > BUFFER_BYTES_MAX
   }
 
-  /** Whether `next` has a revision at once. */
+  /** Whether `next` can return a revision without waiting. */
   get hasNext(): boolean {
     return this.#buffer.count > 0
   }
@@ -86,7 +86,7 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
   }
 
   fail(error: Error): void {
-    // Closing the client ends an iteration as it ends a consumer's.
+    // Closing the client ends the iteration without an error, as it does for a consumer.
     this.#end ??= error instanceof ClientError && error.code === 'CLIENT_CLOSED' ? 'done' : error
     this.#forgetSignal()
     this.#wake()
@@ -94,7 +94,7 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
 
   async next(): Promise<IteratorResult<T, undefined>> {
     for (;;) {
-      // One response can wake thousands of readers, so each of them waits for a turn of its own.
+      // Yield to the event loop when necessary, because one response can wake thousands of readers.
       const mustPause = this.#buffer.count === 0 || this.#slice.isOver()
       while (this.#buffer.count === 0 && this.#end === null)
         await new Promise<void>((resolve) => this.#readers.push(resolve))

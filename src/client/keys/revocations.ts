@@ -8,13 +8,13 @@ import { isTransient } from './key-link.ts'
 import type { KeyLink } from './key-link.ts'
 
 const RETRY_MS = 250
-/** What a closing client grants even to a revocation that is older than its TTL. */
+/** The minimum time that a closing client waits for pending revocations, even those that are older than their TTL. */
 const LAST_WAIT_MS = 1000
 
 interface Revocation {
-  /** Of the lock or service; null for a plain lease. */
+  /** The name of the lock or service, or null for a plain lease. */
   readonly name: string | null
-  /** Monotonic: when the lease expires if its coordinator stays. No caller waits beyond it. */
+  /** The monotonic time at which the lease expires unless its coordinator changes. No caller waits beyond this time. */
   readonly expiresAtMs: number
   readonly done: Promise<void>
 }
@@ -27,7 +27,7 @@ export class Revocations {
     this.#link = link
   }
 
-  /** @returns A wait for the revocation, which ends after the TTL or the close timeout at the latest and never rejects. */
+  /** @returns A function that waits for the revocation. The wait ends after the TTL or the close timeout at the latest and never rejects. */
   revoke(leaseId: number, ttlMs: number, name: string | null, generation: number): () => Promise<void> {
     const done = this.#start(name, ttlMs, leaseId, () => this.#revoke(leaseId, ttlMs, generation))
     return () => this.#link.cluster.closeTimer.waitFor(done, ttlMs)
@@ -45,13 +45,13 @@ export class Revocations {
     })
   }
 
-  /** Resolves when this client's former keys of a lock or service are gone; undefined if they are. */
+  /** Returns a promise that resolves when this client's earlier keys of a lock or service are deleted. Undefined if none are pending. */
   findPending(name: string): Promise<unknown> | undefined {
     const own = [...this.#pending].filter((one) => one.name === name)
     return own.length === 0 ? undefined : Promise.all(own.map(({ done }) => done))
   }
 
-  /** Waits for those that are pending, within the close timeout. */
+  /** Waits for the pending revocations, within the close timeout. */
   async close(): Promise<void> {
     if (this.#pending.size === 0) return
     const nowMs = this.#link.cluster.ports.clock.monotonicMs()

@@ -38,7 +38,7 @@ export class Service {
       value: valueBytes(name, value),
       ttlMs: checkTtl(options.ttlMs),
       isClaim: false,
-      // The broker may still count a former lease, and the process must not be listed twice.
+      // Wait for earlier releases, because the broker may still have a former lease, and the process must not be listed twice.
       followsReleases: true,
     }
     const member = await this.#session.createLeased({ ...request, signal: options.signal })

@@ -1,8 +1,9 @@
 /**
- * One long poll for all watches and lock waiters of a client. It names only those that the coordinator does not keep.
+ * One long poll for all watches and lock waiters of a client. A poll lists only the items that the coordinator's session does not
+ * already keep (polled-items.ts).
  *
- * When one is added, the next poll leaves on another connection, and the broker ends the earlier one. Any response may be
- * applied, also a late one: each watch takes only the events after its own revision.
+ * When an item is added, the next poll is sent on another connection, and the broker ends the earlier poll. Even a late response
+ * is safe to apply: each watch takes only the events after its own revision.
  *
  * Invariant (docs/development/faults.md K4): a watch's `revision` advances only together with all its events up to it.
  */
@@ -19,7 +20,7 @@ import type { KeyLink } from './key-link.ts'
 import { PolledItems } from './polled-items.ts'
 import type { PolledClaim, PolledItem, PolledWatch, PollSession, WireEvent } from './polled-items.ts'
 
-/** A coordinator that hangs is noticed after this long. */
+/** How long a poll waits at the broker. It also bounds how soon a hung coordinator is noticed. */
 const WAIT_MS = 5000
 /** Polls in flight: the current one, and earlier ones that the broker is about to end. */
 const CONNECTIONS_MAX = 3
@@ -40,12 +41,12 @@ interface Poll {
 export class WatchPoller {
   readonly #link: KeyLink
   readonly #pollId: string
-  /** Each with the `Cluster.generation` in which it began. Also the full watches, which `#items` lacks. */
+  /** All items, each with the `Cluster.generation` in which it began. Unlike `#items`, it includes watches whose buffer is full. */
   readonly #all = new Map<PolledItem, number>()
   readonly #items = new PolledItems()
   readonly #idleConnections = Array.from({ length: CONNECTIONS_MAX }, (_, index) => index)
   readonly #inFlight = new Set<Poll>()
-  /** The newest poll is in flight and covers everything that waits. */
+  /** True while the newest poll is in flight and covers every waiting item. */
   #isCovered = false
   #isScheduled = false
   /** The `Cluster.generation` of the last response. */
@@ -172,13 +173,14 @@ export class WatchPoller {
     )
   }
 
-  /** @returns Whether a watch's error was put off, because the response to an earlier poll may still advance its revision. */
+  /** @returns Whether a watch's error was deferred, because the response to an earlier poll may still advance its revision. */
   #apply(poll: Poll, response: Response): boolean {
     const { sequence, session, afterRevision } = poll
     const items = this.#items
     const { served, isPutOff } = this.#checkNamed(poll, response)
     const isInHistory = afterRevision >= response.oldestRevision && afterRevision <= response.newestRevision
-    // A later poll has confirmed watches that this one may not have had.
+    // Use the response for the kept watches only if no later poll has been confirmed. A later poll may have added watches that
+    // this one lacked.
     const servesKept = response.hasSession && isInHistory && sequence > session.baseSequence
     if (servesKept && session !== items.session)
       for (const item of session.kept) if (!('key' in item) && !items.session.kept.has(item)) served.add(item)
@@ -193,7 +195,7 @@ export class WatchPoller {
     return isPutOff
   }
 
-  /** Fails the named watches that the response does not serve. */
+  /** Fails the watches that the poll listed and that the response cannot serve. */
   #checkNamed(poll: Poll, response: Response): { served: Set<PolledWatch>; isPutOff: boolean } {
     const denied = new Set(response.deniedWatches)
     const served = new Set<PolledWatch>()

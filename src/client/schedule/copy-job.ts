@@ -1,4 +1,4 @@
-/** A schedule uses its job and options as they were at the call of `client.schedule()`, whatever the application changes later. */
+/** Copies a schedule's job and options at the call of `client.schedule()`, so that later changes by the application have no effect. */
 import { copyArgument } from '../copy-argument.ts'
 import { headerPairs } from '../producer/header-pairs.ts'
 import { recordFault } from '../producer/record-checks.ts'
@@ -15,7 +15,7 @@ export const SCHEDULE_OPTIONS = {
 export function copyJob(record: ScheduledRecord): ScheduledRecord {
   const fault = recordFault(record, null)
   if (fault !== null) throw fault
-  // These may be getters of a class, which a spread leaves out.
+  // Read these fields explicitly, because they may be getters of a class, which a spread would omit.
   const { topic, partition, key, value = null, headers } = record
   const pairs = headers === undefined ? undefined : headerPairs(headers, topic)
   return copyArgument({ ...record, topic, partition, key, value, headers: pairs })

@@ -1,27 +1,27 @@
 /**
- * The times that a cron expression names in a time zone, in ms since the Unix epoch. Reads no clock.
+ * Computes the tick times of a cron expression in a time zone, in ms since the Unix epoch. Reads no clock.
  *
- * Invariant: a local time fires at the first moment at which the zone's clocks show it or a later one. So a skipped time fires at the
- * change, and a repeated one once. An expression for every hour keeps its interval instead. The parser's own `fixedTimeRule` would
- * do this for lists and ranges, but not for steps.
+ * Invariant: a local time fires at the first moment at which the zone's clocks show it or a later one. So at a daylight saving
+ * change, a skipped time fires at the change, and a repeated time fires once. An expression that covers every hour keeps its
+ * regular interval instead. The parser's own `fixedTimeRule` would do this for lists and ranges, but not for steps.
  */
 import { Cron, CronDate, CronPattern } from 'croner'
 import { show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
 
 const SECOND_MS = 1000
-/** More than any zone's offset. No zone changes its offset twice within twice this time. */
+/** One day, which exceeds any zone's UTC offset. No zone changes its offset twice within two days. */
 const DAY_MS = 86_400_000
 
 export class CronTicks {
-  /** Unless it is for every hour, it runs in UTC on local times. */
+  /** The parsed expression. Unless it covers every hour, it is evaluated in UTC on local wall-clock times. */
   readonly #cron: Cron
   readonly #timeZone: string
   readonly #isEveryHour: boolean
 
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
   constructor(cron: string, timeZone: string) {
-    // The parser takes text with a colon for a single date, and an empty zone for the machine's.
+    // Reject a colon and an empty zone, which the parser would read as a single date and as the machine's zone.
     const { hour } = checked('cron', cron, 'an expression such as "0 9 * * MON-FRI"', () =>
       cron.includes(':') ? null : new CronPattern(cron),
     )
@@ -40,7 +40,7 @@ export class CronTicks {
     return this.#isEveryHour || nextMs === Infinity ? nextMs : this.#firstMomentOf(nextMs)
   }
 
-  /** The last tick in `(afterMs, untilMs]`, or null. It bisects, because a long downtime can have millions. */
+  /** The last tick in `(afterMs, untilMs]`, or null. It uses binary search, because a long downtime can span millions of ticks. */
   findLast(afterMs: number, untilMs: number): number | null {
     if (afterMs >= untilMs || this.after(afterMs) > untilMs) return null
     let [lowMs, highMs] = [afterMs, untilMs]

@@ -12,7 +12,10 @@ import type { KeyCallOptions, KeyEntry } from '../keys/key-types.ts'
 import type { Keys } from '../keys/keys.ts'
 import type { ListSchedulesOptions, ScheduleDescription } from './schedule-types.ts'
 
-/** Running instances read the key every 30 s. A deleted one they would create again, as they must after a failover. */
+/**
+ * How long the removal marker is kept. Removal stores a marker instead of deleting the key, because running instances read the key
+ * every 30 s and would recreate a missing one, as they must after a failover.
+ */
 const REMOVED_TTL_MS = 24 * 3_600_000
 
 export async function listSchedules(
@@ -52,7 +55,7 @@ export async function removeSchedule(
   const key = scheduleKey(topic, name)
   const entry = await keys.get(key, options)
   if (entry === null || textOf(entry) === SCHEDULE_REMOVED) return false
-  // No condition: a tick that is stored in between must not undo the removal.
+  // Write unconditionally, so that a tick that is stored concurrently cannot defeat the removal.
   await keys.put(key, SCHEDULE_REMOVED, { ...options, ttlMs: REMOVED_TTL_MS })
   return true
 }

@@ -1,9 +1,10 @@
 /**
  * Sends one job for each tick of a cron expression. Every instance reads the time of the last sent tick from the key store, sends the
- * next one with an ID, and stores its time. The topic drops the duplicates. An election would save those sends, but no tick could be
- * sent while a dead leader's lease lasts.
+ * next one with an ID, and stores its time. The topic drops the duplicates. Electing one sender would avoid the duplicate sends,
+ * but no tick could then be sent until a dead sender's lease expired.
  *
- * Invariants (docs/development/jobs-design.md J3): a tick's time is stored only after its job is committed, and the stored time only grows.
+ * Invariants (docs/development/jobs-design.md J3): a tick's time is stored only after its job is committed, and the stored time
+ * only grows.
  */
 import {
   formatScheduleTime,
@@ -27,16 +28,16 @@ import { SCHEDULE_OPTIONS } from './copy-job.ts'
 import { CronTicks } from './cron-ticks.ts'
 import type { Schedule, ScheduledRecord, ScheduleOptions } from './schedule-types.ts'
 
-/** Leaves space for the time in an ID. */
+/** The size limit of a schedule's name, which leaves space for the tick's time in the job's ID. */
 const NAME_BYTES_MAX = 200
 /** A tick that is later than this counts as missed. A failover is much shorter. */
 const LATE_MS_MAX = 60_000
-/** A send ends well within the shortest window. Its retry reads the stored time first. */
+/** The timeout of a send, well below the shortest deduplication window. A retry reads the stored time first. */
 const SEND_TIMEOUT_MS = 15_000
 const WINDOW_MS_MIN = 60_000
-/** The wall clock can be set during a wait. */
+/** The longest single wait, because the wall clock can be changed during a wait. */
 const WAIT_MS_MAX = 30_000
-/** A clock that is further ahead of the broker's is corrected. */
+/** If this machine's clock is ahead of the broker's by more than this, the broker's time is used instead. */
 const CLOCK_AHEAD_MS_MAX = 30_000
 const RETRY_MS = 1000
 /** How long `close` lets a tick finish. */
@@ -64,16 +65,19 @@ export class Scheduler implements Schedule {
   readonly #ticks: CronTicks
   readonly #producer: Producer
   readonly #attempted: string
-  /** Ends the waits between ticks; `#abort` also ends a tick. */
+  /** `#stop` ends the waits between ticks. `#abort` also ends a tick in progress. */
   readonly #stop = new AbortController()
   readonly #abort = new AbortController()
-  /** On the monotonic clock. */
+  /** When this instance started, on the monotonic clock. */
   readonly #startedMs: number
   /** The broker's time minus the monotonic time, once this machine's wall clock has proved to be ahead. */
   #brokerOffsetMs = Infinity
-  /** The last tick that this instance has sent, even if it could not store that. */
+  /** The last tick that this instance has sent, even if storing its time failed. */
   #sentMs = -Infinity
-  /** The last tick that a wrong clock had sent early. It is not stored, because this clock may be wrong too. */
+  /**
+   * The last tick that another instance with a wrong clock had already sent early. It is not stored, because this machine's clock
+   * may be wrong too.
+   */
   #passedMs = -Infinity
   #isRemoved = false
   #running: Promise<void> = Promise.resolve()
@@ -164,7 +168,7 @@ export class Scheduler implements Schedule {
         this.#report(toError(error))
         waitMs = RETRY_MS * ++failureCount
       }
-      // It rejects only for the signal, which ends the loop.
+      // The pause rejects only when the signal aborts, which ends the loop.
       await pause(
         this.#parts.cluster.ports.clock,
         Math.min(waitMs, WAIT_MS_MAX),
@@ -189,7 +193,8 @@ export class Scheduler implements Schedule {
       return 0
     }
     if (this.#sentMs <= progress.timeMs) {
-      // After a suspension, another instance may have sent the tick more than a window ago.
+      // Read again if too much time has passed. After a process suspension, another instance may have sent the tick longer ago
+      // than the deduplication window.
       if (clock.monotonicMs() - readAtMs > SEND_TIMEOUT_MS) return 0
       const nowMs = this.#nowMs()
       const tickMs = this.#tickAfter(Math.max(progress.timeMs, this.#passedMs), nowMs)
@@ -202,7 +207,8 @@ export class Scheduler implements Schedule {
         this.#passedMs = tickMs
         return 0
       }
-      // Storing a future time would silence the instances whose clocks are right.
+      // The tick was sent early, so use the broker's time from now on. Do not store the future tick, which would stop the
+      // instances with correct clocks.
       if (isEarly && duplicate !== true) {
         this.#passedMs = -Infinity
         this.#brokerOffsetMs = timestamp - clock.monotonicMs()
@@ -216,7 +222,7 @@ export class Scheduler implements Schedule {
         )
         return 0
       }
-      // The wrong clock may have been the broker's, and may be right by now.
+      // Update the offset on each send, because the wrong clock may have been the broker's, and may have been corrected since.
       if (this.#brokerOffsetMs < Infinity && duplicate !== true)
         this.#brokerOffsetMs = timestamp - clock.monotonicMs()
       this.#sentMs = tickMs
@@ -232,7 +238,12 @@ export class Scheduler implements Schedule {
     return missedMs ?? this.#ticks.after(Math.max(lastMs, missedUntilMs))
   }
 
-  /** A new schedule begins now, as does a removed one at the start of an instance. @returns Null if it was removed since. */
+  /**
+   * Reads the schedule's progress. A new schedule starts at the current time, and so does a removed one if this instance is just
+   * starting.
+   *
+   * @returns Null if the schedule was removed while this instance was running.
+   */
   async #readProgress(isStarting: boolean): Promise<Progress | null> {
     const key = this.#key
     for (;;) {
@@ -241,7 +252,8 @@ export class Scheduler implements Schedule {
       if (entry !== null && entry.value !== SCHEDULE_REMOVED) {
         const stored = parseScheduleTime(entry.value)
         if (stored === null) throw this.#invalid(`key ${show(key)} does not hold a time. Delete it`)
-        // No broker has confirmed the time of creation, so an instance that began before it ignores it.
+        // Use this instance's start time if it is earlier than the stored creation time, which came from another machine's
+        // unverified clock.
         const ownStartMs = this.#nowMs() - (this.#parts.cluster.ports.clock.monotonicMs() - this.#startedMs)
         return {
           timeMs: stored.isStart ? Math.min(stored.timeMs, Math.floor(ownStartMs)) : stored.timeMs,
@@ -252,7 +264,7 @@ export class Scheduler implements Schedule {
     }
   }
 
-  /** If another instance was first, the next read shows its time. */
+  /** Stores the time if the key is unchanged. If another instance wrote first, the next read returns that instance's time. */
   async #store(time: ScheduleTime, revision: number): Promise<void> {
     const key = this.#key
     await this.#parts.keys.compareAndSet([{ key, revision }], [{ key, value: formatScheduleTime(time) }], {

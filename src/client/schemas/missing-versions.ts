@@ -5,7 +5,10 @@ import type { SchemaExport } from './schema-types.ts'
 
 type Version = SchemaExport['versions'][number]
 
-/** A version joins an existing subject as soft-deleted: records can be read, and the subject's latest version stays. */
+/**
+ * Returns the versions to import. A version for an existing subject is marked soft-deleted, so that its records can be read while the
+ * subject's latest version stays the same.
+ */
 export function missingVersions(needed: readonly Version[], existing: readonly Version[]): Version[] {
   const contentOf = ({ subject, id, type, schema, references }: Version): string =>
     JSON.stringify([

@@ -35,7 +35,7 @@ const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 /** After this many ms without a leader, the request goes to the next broker. */
 const ATTEMPT_MS = 5000
-/** For a job that starts at the broker's deadline, and its commit. */
+/** The extra time allowed for a response. It covers a registry job that starts just at the broker's deadline, and that job's commit. */
 const GRACE_MS = 10_000
 /** The registry's codes for "no leader" and "throttled": nothing was applied. */
 const NOT_APPLIED = [50004, 42901]
@@ -44,7 +44,7 @@ const ATTEMPTED = 'Cannot reach the schema registry'
 export class RegistryRequests {
   readonly cluster: Cluster
   readonly #remote: SchemaRegistryOptions | null
-  /** Selects the broker; it moves on after a failure. */
+  /** A counter that selects the broker. It advances to the next broker after a failure. */
   #turn: number | undefined
 
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
@@ -58,7 +58,7 @@ export class RegistryRequests {
     return this.#remote?.url ?? null
   }
 
-  /** For a URL that ends in `/contexts/NAME`: that context, and the requests to the whole registry. */
+  /** Splits a URL that ends in `/contexts/NAME` into that context and a request sender for the whole registry. */
   splitContext(): { readonly context: string; readonly requests: RegistryRequests } {
     const [, url, name] =
       /^(.*?\/\/.+)\/contexts\/(?::|%3A)?\.?([\w.-]+)(?::|%3A)?$/i.exec(this.#remote?.url ?? '') ?? []
@@ -80,7 +80,7 @@ export class RegistryRequests {
   ): Promise<T> {
     const { ports, config } = this.cluster
     const { signal, timeoutMs = config.requestTimeoutMs } = options
-    // The body may contain the application's objects, which can change during a wait.
+    // Serialize the body now, because it may contain the application's objects, which can change during a wait.
     const text = body && JSON.stringify(body)
     if (this.#remote === null) await this.cluster.connect(signal)
     const deadlineMs = ports.clock.monotonicMs() + timeoutMs
@@ -114,7 +114,7 @@ export class RegistryRequests {
     const { cluster } = this
     const nodeIds = [...cluster.nodes.keys()]
     this.#turn ??= cluster.ports.random.below(2 ** 16)
-    // A connection of its own, because a request that waits for the registry's leader would hold up those behind it.
+    // Use a dedicated connection, because a request that waits for the registry's leader would block later requests on a shared one.
     const link =
       cluster.findLink(nodeIds[this.#turn % nodeIds.length] ?? -1, 'schemas') ??
       (await cluster.anyLink(signal))
@@ -177,7 +177,7 @@ export class RegistryRequests {
   }
 }
 
-/** Moves credentials out of the URL, which appears in errors. */
+/** Validates the options, and moves credentials out of the URL, because the URL appears in error messages. */
 function checkRemote(options: SchemaRegistryOptions): SchemaRegistryOptions {
   checkOptions('the options of a schema registry', options, OPTIONS)
   const invalid = new ClientError(
@@ -204,7 +204,7 @@ async function authorizationOf({
 }: SchemaRegistryOptions): Promise<{ authorization?: string }> {
   if (token !== undefined) {
     const value = (typeof token === 'function' ? await token() : token).trim()
-    // The error of `fetch` would quote it.
+    // Validate the token here, because the error from `fetch` would quote it.
     if (!/^[!-~]+$/.test(value)) throw new Error('the token has characters that a header cannot hold')
     return { authorization: `Bearer ${value}` }
   }

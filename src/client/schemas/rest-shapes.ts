@@ -54,7 +54,7 @@ export function toBody(definition: SchemaDefinition): SchemaBody {
       'CLIENT_BAD_ARGUMENT',
       'Cannot use the schema: expected text, bytes in UTF-8 or UTF-16, or for Avro and JSON Schema an object',
     )
-  // Old registries know none of the other fields.
+  // Send optional fields only when needed, because old registries know only `schema`.
   return {
     schema: cleanText(text),
     ...(oneOf('type', type, SCHEMA_TYPES) !== 'AVRO' && { schemaType: type }),

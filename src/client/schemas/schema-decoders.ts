@@ -12,9 +12,9 @@ import type { Cluster } from '../cluster/cluster.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import type { SchemaCallOptions } from './schema-types.ts'
 
-/** Beyond this, the oldest decoder is dropped. */
+/** The maximum number of cached decoders. At the limit, the oldest is dropped. */
 const DECODERS_MAX = 1000
-/** An ID may be imported later, and a permission granted. */
+/** How long a failed lookup is cached. It expires, because the ID may be imported or a permission granted later. */
 const FAILURE_MS = 10_000
 const RETRY_MS = 1000
 const ATTEMPTED = 'Cannot fetch a schema'
@@ -70,7 +70,10 @@ export class SchemaDecoders {
     return null
   }
 
-  /** Another cluster can have another schema under an ID. Copied records may still have the previous cluster's IDs. */
+  /**
+   * Resets the cache after a move to another cluster, where an ID may mean a different schema. The old decoders remain as a fallback,
+   * because copied records may still have the previous cluster's IDs.
+   */
   #changeCluster(): void {
     const decoders = [...this.#previous, ...this.#entries].filter(([, entry]) => typeof entry === 'function')
     this.#generation = this.#cluster.schemaGeneration

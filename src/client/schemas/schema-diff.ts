@@ -5,12 +5,12 @@ import { SCHEMA_DEPTH_MAX } from '../../schemas/core/limits.ts'
 import { SchemaFault } from '../../schemas/core/schema-fault.ts'
 import type { RegisteredSchema, SchemaDiffLine } from './schema-types.ts'
 
-/** The search takes time quadratic in the number of changed lines. With more, everything is shown as replaced. */
+/** The maximum number of changed lines, because the diff takes quadratic time. With more changes, the whole schema is shown as replaced. */
 const CHANGES_MAX = 2000
 
 export function diffSchemas(from: RegisteredSchema, to: RegisteredSchema): SchemaDiffLine[] {
   const [before, after] = [linesOf(from), linesOf(to)]
-  // A comma appears whenever an item is added at the end of a list.
+  // Ignore a trailing comma, which appears on the previous line whenever an item is appended to a list.
   const comparator = (a: string, b: string): boolean => a === b || a === `${b},` || b === `${a},`
   const parts = diffArrays(before, after, { comparator, maxEditLength: CHANGES_MAX }) ?? [
     { value: before, added: false, removed: true },
@@ -32,7 +32,7 @@ function indent(text: string): string {
   try {
     return stringifyJson(parseJson(text, SCHEMA_DEPTH_MAX, { numbers: 'written' }), { isIndented: true })
   } catch (error) {
-    if (error instanceof SchemaFault) return text // Another registry may accept more than JSON.
+    if (error instanceof SchemaFault) return text // Show the text unchanged. Another registry may accept schemas that are not strict JSON.
     throw error
   }
 }

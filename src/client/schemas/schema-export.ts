@@ -43,7 +43,7 @@ export async function exportSchemas(
   given: RegistryRequests,
   { prefix: ownPrefix = '', onError, ...options }: SchemaExportOptions,
 ): Promise<SchemaExport> {
-  // Below a context's URL, the names of other contexts and the settings of the registry would mean that context's.
+  // Send requests to the registry's root URL. Under a context's URL, subject names and global settings would refer to that context.
   const { context: ownContext, requests } = given.splitContext()
   const prefix = ownContext === '' ? ownPrefix : inContext(ownPrefix, ownContext)
   const list = async <T>(target: string, isItem: (value: unknown) => value is T): Promise<Set<T>> => {
@@ -56,7 +56,7 @@ export async function exportSchemas(
     }
     return items
   }
-  /** What is deleted meanwhile is left out. */
+  /** Reads part of a subject. Returns null if it was deleted meanwhile, or if `onError` handles the failure. */
   const read = <T>(subject: string, call: () => Promise<T>): Promise<T | null> =>
     orNull(Promise.resolve().then(call)).catch((error: unknown) => {
       const isOfSubject =
@@ -77,7 +77,7 @@ export async function exportSchemas(
   )
   const subjects: Subject[] = []
   const versions: SchemaExport['versions'][number][] = []
-  // The loop also reaches the referenced subjects that it adds.
+  // Referenced subjects are added to `names` during the loop, so they are exported too.
   for (const subject of names) {
     const numbers = await read(subject, async () => ({
       all: await list(`/subjects/${subjectPath(subject)}/versions?deleted=true`, isInteger),

@@ -1,5 +1,6 @@
 /**
- * Writes an export to the cluster's registry. Every version is tried first, so a dry run is the first half of an import.
+ * Writes an export to the cluster's registry. Every version is validated before any is written, and a dry run stops after that
+ * validation.
  *
  * Invariants:
  * - The IDs are reserved before a schema is written, so a registration meanwhile cannot take one of them.
@@ -34,9 +35,9 @@ interface Verdict {
 
 interface Step {
   readonly version: Version
-  /** Before `#toStorable`. */
+  /** The version before `#toStorable` removed any fields. */
   readonly original: Version
-  /** The registry has a version of this number. */
+  /** Whether the registry already has a version with this number. */
   readonly exists: boolean
   verdict?: Verdict
   error?: ClientError
@@ -52,14 +53,14 @@ export class SchemaImport {
   readonly #requests: RegistryRequests
   readonly #contents: SchemaExport
   readonly #options: SchemaCallOptions
-  /** Each after those that it references. */
+  /** The import step of each version, ordered after the versions that it references. */
   readonly #steps = new Map<string, Step>()
   readonly #settingErrors = new Map<string | null, ClientError>()
-  /** Versions that are not soft-deleted here. */
+  /** The versions that the target registry has and that are not soft-deleted. */
   readonly #live = new Set<string>()
   #highestId = 0
   #predicts = false
-  /** The cluster is at feature level 4. */
+  /** Whether the cluster is at feature level 4 or higher. */
   #hasExtensions = false
 
   constructor(
@@ -74,7 +75,7 @@ export class SchemaImport {
     this.#options = { signal, timeoutMs }
   }
 
-  /** Writes nothing unless everything passes its trial. @returns The number of versions that the registry lacked. */
+  /** Imports all versions, and writes nothing unless all pass validation. @returns The number of versions that the registry lacked. */
   async all(validateOnly: boolean): Promise<number> {
     await this.#try()
     this.#throwFirstError()
@@ -128,7 +129,8 @@ export class SchemaImport {
       this.#blockIfOrphaned(step)
       if (step.error !== undefined) continue
       const assumed = this.#unwrittenReferences(version)
-      // An old broker cannot try one with missing references, which conflicts only if its ID or version is taken.
+      // An old broker cannot validate a version whose references are not written yet. Such a version can conflict only if its ID
+      // or version number is taken, so it is validated only then.
       const isTestable =
         this.#predicts || assumed.length === 0 || step.exists || (await this.#isTaken(version.id))
       if (isTestable) await this.#put(step, { assumed, assumedBytes: Math.min(assumedBytes, SCHEMA_ID_MAX) })
@@ -139,8 +141,8 @@ export class SchemaImport {
   }
 
   /**
-   * Release 0.2.0 imported such a version of another registry without these fields. A backup must lose nothing, so its
-   * version is rejected instead.
+   * Below feature level 4, drops `metadata` and `messageIndexes` from another product's version, as release 0.2.0 did. A version from a
+   * Millrace backup keeps them, and is rejected instead, because a restore must lose nothing.
    */
   #toStorable(version: Version): Version {
     return this.#hasExtensions || this.#contents.isForeign !== true
@@ -220,7 +222,7 @@ export class SchemaImport {
   async #configure(subject: string | null, settings: SchemaSettings): Promise<void> {
     if (Object.keys(settings).length === 0) return
     const current = await this.#registry.getSettings(subject, this.#options)
-    // IMPORT is a state of a migration, not a setting to carry over.
+    // Skip unchanged settings and the mode IMPORT, which is a temporary state during a migration.
     const { mode, ...config }: SchemaSettings = Object.fromEntries(
       Object.entries(settings).filter(
         ([key, value]) => value !== current[key as keyof SchemaSettings] && value !== 'IMPORT',
@@ -247,7 +249,7 @@ export class SchemaImport {
     )
   }
 
-  /** Direct and indirect ones. */
+  /** Returns the versions that `version` references directly or indirectly and that the registry does not have yet. */
   #unwrittenReferences(version: Version): Version[] {
     const keys = new Set(referencesOf(version))
     const found: Version[] = []
@@ -342,7 +344,7 @@ function mayNestAfterMap(text: string): boolean {
   return position >= 0 && /\b(message|group)\b/.test(text.slice(position))
 }
 
-/** Any other error is about the registry or the login, and ends the import. */
+/** Whether an error rejects only one version. Any other error concerns the registry or the login, and ends the import. */
 function isRefusal(error: unknown): error is ClientError {
   return error instanceof SchemaRegistryError
     ? !error.retriable && error.status !== 401
@@ -355,7 +357,7 @@ function isConflict({ error }: Step): boolean {
   )
 }
 
-/** Each after those that it references. */
+/** Sorts versions so that each comes after the versions that it references. */
 function inReferenceOrder(versions: readonly Version[]): Version[] {
   const unvisited = new Map(versions.map((one) => [keyOf(one), one]))
   const ordered: Version[] = []

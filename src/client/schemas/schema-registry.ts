@@ -110,7 +110,10 @@ export class SchemaRegistry {
     return toVersion(await this.#requests.send('POST', target, body, options, isVersionBody))
   }
 
-  /** Returns why a schema is incompatible with the versions that the subject's level names, or with `version`. Empty if it is compatible. */
+  /**
+   * Returns why a schema is incompatible with the versions that the subject's compatibility level covers, or with `version`.
+   * Empty if it is compatible.
+   */
   async check(
     subject: string,
     definition: SchemaDefinition,
@@ -272,7 +275,7 @@ export class SchemaRegistry {
    * Writes an export to the cluster's own registry, with its IDs and version numbers. It writes nothing unless every version
    * can be imported, and can be repeated. It needs ALTER on the cluster.
    *
-   * @param options - With `validateOnly`, it only checks that.
+   * @param options - With `validateOnly`, it only checks that every version can be imported.
    * @returns The number of versions that the registry lacked.
    */
   async import(
@@ -282,7 +285,7 @@ export class SchemaRegistry {
     return (await this.#loadImport(contents, options)).all(isRequested(options))
   }
 
-  /** As `import`, but a version that cannot be imported stops only those that reference it. Returns a report on each subject. */
+  /** As `import`, but a version that cannot be imported blocks only the versions that reference it. Returns a report on each subject. */
   async importSubjects(contents: SchemaExport, options: SchemaImportOptions = {}): Promise<SubjectImport[]> {
     return (await this.#loadImport(contents, options)).bySubject({
       ...options,

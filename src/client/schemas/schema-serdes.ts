@@ -38,7 +38,10 @@ const CODECS: Readonly<Record<SchemaType, () => Promise<FormatCodecs>>> = {
 
 const JSON_STYLE: ValueStyle = { isJson: true, usesBigInt: false }
 
-/** By client, and then by registry, subject and schema: serializers that are created for each request share one. */
+/**
+ * The shared `SerializerId`s, by client and then by registry, subject and schema. Serializers that an application creates for
+ * each request thus share one.
+ */
 const serializerIds = new WeakMap<Cluster, Map<string, SerializerId>>()
 
 export class SchemaSerdes {
@@ -83,7 +86,7 @@ export class SchemaSerdes {
     if (options.reader === undefined) return this.#deserializer<T>(null, style, options)
     const reader = await this.#sourceOf(toSchema(0, toBody(options.reader)), options)
     const codecs = await loadCodecs(reader.type)
-    // An invalid reader would otherwise make every record look bad.
+    // Validate the reader schema now. Otherwise an invalid one would make every record fail to decode.
     checked('use the reader schema', () => codecs.decoder(reader, reader, style), 'CLIENT_BAD_ARGUMENT')
     return this.#deserializer<T>(reader, style, options)
   }
@@ -116,7 +119,7 @@ export class SchemaSerdes {
       'CLIENT_BAD_ARGUMENT',
     )
     const guard = SchemaIdGuard.of(this.#cluster)
-    // Older serializers give up their IDs first, so that this one's records are not taken for theirs.
+    // Let older serializers update their IDs first, so that this serializer's records are not mistaken for theirs.
     const checking = guard.check()
     if (checking !== null) await abortable(checking, `Cannot use schema ${id}`, options.signal)
     const holder = this.#holderOf(options, schema, source)
@@ -151,7 +154,7 @@ export class SchemaSerdes {
         cluster === this.#cluster
           ? this
           : new SchemaSerdes(this.#registryOf(cluster), cluster, null, this.#registryOf)
-      // Equal text may refer to versions that differ between the registries.
+      // Compare the references' contents too, because equal text may refer to versions that differ between the registries.
       const isSame = async (found: RegisteredSchema, text = found.schema): Promise<boolean> =>
         JSON.stringify({ ...(await serdes.#sourceOf(found, callOptions)), text }) === JSON.stringify(source)
       const last = await orNull(serdes.#registry.getSchema(lastId, callOptions))

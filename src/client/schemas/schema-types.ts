@@ -43,7 +43,7 @@ export interface SchemaDefinition {
   readonly normalize?: boolean | undefined
   /** Confluent's metadata. Default: that of the subject's latest version; `{}` is none. */
   readonly metadata?: Readonly<Record<string, unknown>> | undefined
-  /** Confluent's data rules, with the same default. They are stored and returned; neither brokers nor this client run them. */
+  /** Confluent's data rules, with the same default as `metadata`. They are stored and returned; neither brokers nor this client run them. */
   readonly ruleSet?: Readonly<Record<string, unknown>> | undefined
 }
 
@@ -55,9 +55,12 @@ export interface RegisteredSchema {
   readonly references: readonly SchemaReference[]
   readonly metadata?: Readonly<Record<string, unknown>> | undefined
   readonly ruleSet?: Readonly<Record<string, unknown>> | undefined
-  /** Why the registry could not parse this imported schema. It serves the text as it came. */
+  /** Why the registry could not parse this imported schema. The registry serves the text unchanged. */
   readonly unchecked?: string | undefined
-  /** Protobuf: with `text`, records number messages as the text shows them. Otherwise the entry types of maps count too. */
+  /**
+   * Protobuf: how the message indexes in records are counted. With `text`, only the messages written in the schema text count.
+   * Otherwise the implicit entry types of maps count too.
+   */
   readonly messageIndexes?: 'text' | undefined
 }
 
@@ -101,7 +104,7 @@ export interface SchemaExport {
 /** Options of `export`. */
 export interface SchemaExportOptions extends SchemaCallOptions {
   readonly prefix?: string | undefined
-  /** Gets the registry's errors for single subjects, and the export continues without what they concern. Default: it fails. */
+  /** Receives the registry's errors for single subjects. The export then continues without the affected data. Default: the export fails. */
   readonly onError?: ((subject: string, error: ClientError) => void) | undefined
 }
 
@@ -120,9 +123,9 @@ export interface SubjectImport {
   /** The versions that were written, and those that the registry had already. */
   readonly imported: readonly number[]
   readonly existing: readonly number[]
-  /** One of its IDs or versions belongs to another schema here. */
+  /** Whether one of the subject's IDs or versions belongs to a different schema in this registry. */
   readonly hasConflict: boolean
-  /** For each version that was left out, and for its settings. */
+  /** An error for each version that was left out, and for the subject's settings if they failed. */
   readonly errors: readonly ClientError[]
   /** Sentences on unchecked versions, rules, later deletions and omitted settings. */
   readonly notes: readonly string[]
@@ -134,20 +137,20 @@ export interface SchemaDeserializerOptions extends SchemaCallOptions {
   readonly int64?: 'auto' | 'bigint' | undefined
   /** The schema into which values are resolved. Default: each value has the shape that its writer gave it. */
   readonly reader?: SchemaDefinition | undefined
-  /** Its context, as in `:.eu:orders-value`, is that of the records' IDs. Default: the default context. */
+  /** A subject whose context, as in `:.eu:orders-value`, is used to resolve the records' schema IDs. Default: the default context. */
   readonly subject?: string | undefined
 }
 
 /** Options of `serde`. Without `schema`, a registered version of the subject is used. */
 export interface SchemaSerdeOptions
   extends Omit<SchemaDefinition, 'schema'>, Omit<SchemaDeserializerOptions, 'reader' | 'subject'> {
-  /** Without it, the subject's registered `version` is used. */
+  /** The schema to write with. Without it, the subject's registered `version` is used. */
   readonly schema?: SchemaDefinition['schema'] | undefined
   /** By convention `TOPIC-value` or `TOPIC-key`. */
   readonly subject: string
   /** If false, `schema` must be registered already. Default true. */
   readonly register?: boolean | undefined
-  /** Without `schema`. Default `latest`. */
+  /** The registered version to use if `schema` is absent. Default `latest`. */
   readonly version?: number | 'latest' | undefined
   /** Protobuf: the message to write. Default: the first of the file. */
   readonly message?: string | undefined
@@ -155,9 +158,9 @@ export interface SchemaSerdeOptions
 
 /** Reads values in Confluent's wire format, and fetches their schemas on first sight. Null stays null. */
 export interface SchemaDeserializer<T> {
-  /** For consumers and queues, which wait while a schema is fetched. */
+  /** The deserializer for consumers and queues, which wait while a schema is fetched. */
   readonly deserialize: Deserializer<T | null>
-  /** For bytes from anywhere else. */
+  /** Decodes bytes from any other source, and fetches their schema if necessary. */
   decode(bytes: Uint8Array): Promise<T>
 }
 

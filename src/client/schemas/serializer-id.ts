@@ -1,7 +1,8 @@
 /**
- * The ID that the serializers of one schema write. It follows the schema to another cluster, when a `SchemaIdGuard` asks for that.
+ * The schema ID that the serializers of one schema write. When the client moves to another cluster, a `SchemaIdGuard` has it look up the
+ * schema's ID there.
  *
- * Invariant: once the new registry is known to lack the schema, nothing is serialized until it has it.
+ * Invariant: once the new registry is known to lack the schema, nothing is serialized until the schema is registered there.
  */
 import { schemaPrefix } from '../../records/schema-id.ts'
 import { ClientError, toError } from '../client-error.ts'
@@ -16,8 +17,8 @@ const RETRY_MS = 1000
 const UNRELATED_WAIT_MS = 5000
 
 /**
- * Returns a schema's present ID in a client's registry, given the last one. With `mayBeCentral`, it registers nothing and returns
- * null if that registry has neither the schema nor the ID.
+ * Looks up a schema's current ID in a client's registry, given its previous ID. With `mayBeCentral` (the old ID may come from a central
+ * registry), it registers nothing, and returns null if the client's registry has neither the schema nor the ID.
  */
 export type FindId = (
   cluster: Cluster,
@@ -33,7 +34,7 @@ export class SerializerId implements SchemaIdHolder {
   #cluster: Cluster
   readonly #isRemote: boolean
   readonly #find: FindId
-  /** Null until the guards know that the ID is in use, and while there is a failure. */
+  /** The cached prefix. Null until the `SchemaIdGuard`s have been told that the ID is in use, and while `#failure` is set. */
   #prefix: Uint8Array | null = null
   /** Why the schema has no valid ID. */
   #failure: Error | null = null
@@ -84,8 +85,9 @@ export class SerializerId implements SchemaIdHolder {
       const isDenied = isRefusal && !hasMoved && [401, 403].includes(thrown.status)
       const isMissing =
         (isRefusal && !isDenied) || (thrown instanceof ClientError && thrown.code === 'CLIENT_BAD_FORMAT')
-      // A registry outside the producer's cluster has probably kept its IDs, and its outage must not stop the producer.
-      // Nor may a client that closes during the lookup decide for the others.
+      // Keep the old ID if the lookup failed without proving that the schema is missing. A registry outside the producer's
+      // cluster has probably kept its IDs, and its outage must not stop the producer. A client that closes during the lookup must
+      // not invalidate the ID for other clients.
       if (!isMissing && (this.#isRemote || !hasMoved || producers.isClosed)) return keep
       if (cluster.isClosed && !producers.isClosed && !this.#isRemote)
         return await this.check(producers, hasMoved)

@@ -33,7 +33,7 @@ export class ReadOffsets {
     for (const waiter of progress.waiters) if (waiter.nextOffset <= nextOffset) waiter.settle()
   }
 
-  /** @param timeoutMs - Without progress, so that a long topic needs no longer one. */
+  /** @param timeoutMs - The longest time without progress, so that a large topic needs no larger timeout. */
   wait(
     partition: number,
     nextOffset: number,

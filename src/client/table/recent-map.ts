@@ -1,6 +1,6 @@
 /** A map that forgets its oldest entries, half of its budget at a time. */
 
-/** The heap of an entry beside its key. */
+/** The estimated heap size of an entry, excluding its key. */
 const ENTRY_BYTES = 100
 
 export class RecentMap<V> {

@@ -4,7 +4,7 @@ import type { Deserializer, Serde } from '../serde.ts'
 
 /** Options of `client.table()`. */
 export interface TableOptions<K, V> {
-  /** All of its partitions are read, from their beginning. */
+  /** The topic. All of its partitions are read, from their beginning. */
   readonly topic: string
   /** Converts keys. Two keys are the same if their bytes are. Default `text`. */
   readonly key?: Serde<K | null> | Serde<K> | undefined
@@ -33,7 +33,7 @@ export interface TableChange<K, V> {
 export interface TableRow<V> {
   /** Undefined if the table does not have the key. */
   readonly value: V | undefined
-  /** That of the key's latest record; for a missing key, the one that the default partitioner chooses. */
+  /** The partition of the key's latest record. For a missing key, the partition that the default partitioner chooses. */
   readonly partition: number
   /** The table has read the partition up to, and not including, this offset. Pass it to `send` as `keyUnchangedSince`. */
   readonly nextOffset: number

@@ -1,7 +1,7 @@
 /**
  * The latest value of each key of a topic, in memory. Data plane.
  *
- * Invariant: the rows are the fold of exactly the records below each partition's read offset. A table that would miss a record
+ * Invariant: the rows are the result of applying exactly the records below each partition's read offset. A table that would miss a record
  * fails, and then serves nothing.
  */
 import { latin1Of } from '../../base/arrays.ts'
@@ -37,7 +37,7 @@ const OPTIONS: Readonly<Record<keyof TableOptions<never, never>, true>> = {
   bytesMax: true,
 }
 const DEFAULT_BYTES_MAX = 256 * 1024 * 1024
-/** The heap of a row beside its key and value. */
+/** The estimated heap size of a row, excluding its key and value. */
 const ROW_BYTES = 200
 const ISSUED_BYTES_MAX = 8 * 1024 * 1024
 const TOMBSTONE_BYTES_MAX = 32 * 1024 * 1024
@@ -45,7 +45,7 @@ const RETRY_MS = 250
 
 const encoder = new TextEncoder()
 
-/** Of a key's latest record. */
+/** The partition and timestamp of a key's latest record. */
 interface Version {
   readonly partition: number
   readonly timestamp: number
@@ -74,14 +74,17 @@ export class Table<K = string, V = ConsumedBytes> {
   readonly #onClosed: () => void
   /** By the bytes of the key. */
   readonly #rows = new Map<string, Row<K, V>>()
-  /** Its reason is what every call throws from then on. */
+  /** Aborts when the table fails or closes. Every later call throws its reason. */
   readonly #ending = new AbortController()
-  /** What `row` returned, by offset and key. Two partitions can be at the same offset. */
+  /** The routes that `row` has returned, by offset and key. Each entry is a list, because two partitions can be at the same offset. */
   readonly #issued = new RecentMap<readonly KeyRoute[]>(ISSUED_BYTES_MAX)
-  /** Another partition may still deliver an older value of these keys. */
+  /** The recently deleted keys. They are remembered, because another partition may still deliver an older value for them. */
   readonly #tombstones = new RecentMap<Version>(TOMBSTONE_BYTES_MAX)
   readonly #removeRouter: () => void
-  /** The table has read every key that was placed by a smaller partition count. 0 until it is ready. */
+  /**
+   * The partition count at the last `ready`. The table has read every key that was written under a smaller count. 0 until the
+   * table is ready.
+   */
   #partitionCount = 0
   #isCatchingUp = false
   #bytes = 0
@@ -191,9 +194,10 @@ export class Table<K = string, V = ConsumedBytes> {
     const deadlineMs = this.#cluster.ports.clock.monotonicMs() + this.#timeoutOf(options)
     const lookUp = async (): ReturnType<typeof lookUpOffsets> => {
       await this.#consumer.ready()
-      // The topic may have new partitions.
+      // Refresh the metadata, because the topic may have new partitions.
       await tryRefresh(this.#cluster, { deadlineMs, signal: this.signal })
-      // Not the last stable offset: acknowledged records can lie behind an open transaction, or one that awaits its marker.
+      // Use the high watermark, not the last stable offset. Acknowledged records can follow a transaction that is open or still
+      // awaits its marker.
       const queries = this.#consumer.assignment.map((one) => ({ ...one, timestamp: LATEST }))
       return lookUpOffsets(this.#cluster, queries, {
         isReadCommitted: false,
@@ -263,7 +267,7 @@ export class Table<K = string, V = ConsumedBytes> {
     if (this.#isCatchingUp) return
     this.#isCatchingUp = true
     void this.ready()
-      .catch(() => undefined) // The next new key starts it again.
+      .catch(() => undefined) // Ignore a failure. The next new key starts the catch-up again.
       .finally(() => (this.#isCatchingUp = false))
   }
 
@@ -273,7 +277,7 @@ export class Table<K = string, V = ConsumedBytes> {
         for await (const record of this.#consumer) this.#apply(record)
         return
       } catch (error) {
-        // The consumer outlasts outages, except while it looks for a partition's start.
+        // Retry outages here. The consumer retries them itself, except while it looks up a partition's start offset.
         const isOutage = error instanceof ClientError && error.retriable && !isUnknownTopic(error)
         if (!isOutage || this.#cluster.nodes.size === 0 || this.signal.aborted) throw error
         await pause(this.#cluster.ports.clock, RETRY_MS, 'Cannot read the table', this.signal)
@@ -284,7 +288,7 @@ export class Table<K = string, V = ConsumedBytes> {
   #apply({ key, value, partition, offset, timestamp }: ConsumerRecord<Key<K>, Value<V>>): void {
     if (this.signal.aborted) return
     if (key !== null) this.#store(key, value, partition, timestamp)
-    // The position is also past the markers that follow the last record of a batch.
+    // Use the consumer's position, which also skips transaction markers after the last record of a batch.
     this.#offsets.advance(partition, this.#consumer.position({ topic: this.topic, partition }) ?? offset + 1)
     if (this.#bytes > this.#bytesMax) {
       const message = `Cannot keep the table of '${this.topic}': it exceeds bytesMax (${this.#bytesMax}). Raise the limit`
@@ -312,7 +316,8 @@ export class Table<K = string, V = ConsumedBytes> {
   ): void {
     const row = this.#rows.get(id)
     const latest = row ?? this.#tombstones.get(id)
-    // Offsets do not order the records of two partitions, and each table reads them in another order.
+    // If a key is in two partitions, the later timestamp wins. Offsets do not order records across partitions, and each table reads the
+    // partitions in a different order.
     if (latest !== undefined && latest.partition !== partition && recordTimestamp < latest.timestamp) {
       latest.rivalTimestamp = Math.max(recordTimestamp, latest.rivalTimestamp ?? -Infinity)
       return
@@ -407,12 +412,12 @@ function timestampMinOf(latest: Version | undefined, partition: number): number 
   return (findRivalTimestamp(latest, partition) ?? -Infinity) + 1
 }
 
-/** One character for each byte: decoding as text would merge keys that are not UTF-8. */
+/** Converts a key's bytes to a map key, with one character per byte. Decoding as UTF-8 would merge different invalid keys. */
 function idOf(bytes: Uint8Array): string {
   return latin1Of(bytes)
 }
 
-/** What a deserializer keeps must not keep the whole fetch response. */
+/** Copies bytes, so that a value that a deserializer keeps does not keep the whole fetch response in memory. */
 function copyOf(bytes: Uint8Array): RecordBytes {
   return new runtime.Bytes(new Uint8Array(bytes).buffer, 0, bytes.length)
 }

@@ -23,7 +23,7 @@ const STATES = {
   cancelled: 'Cancelled',
   failed: 'Failed',
 }
-/** Planning a large cluster takes the controller's time. */
+/** The plan is polled rarely, because planning a large cluster is expensive for the controller. */
 const PLAN_POLL_MS = 30_000
 const TYPING_PAUSE_MS = 400
 

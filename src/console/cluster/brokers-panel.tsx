@@ -67,7 +67,7 @@ export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
   )
 }
 
-/** All columns must fit a window of 1280 px. */
+/** Narrows a column, so that all columns fit a window of 1280 px. */
 function narrow(column: Column<BrokerDescription>): Column<BrokerDescription> {
   return { ...column, width: 'minmax(72px, 0.9fr)' }
 }

@@ -22,7 +22,7 @@ export function FindingsAlert({ findings }: { readonly findings: readonly Findin
       className="wrapping"
     >
       {findings.map((finding, index) => (
-        // The key is the position among its kind, so that a finding that arrives later does not reset this one.
+        // The React key is the index among findings of the same name, so that a new finding does not reset this one's state.
         <div
           key={`${finding.name} ${index - findings.findIndex(({ name }) => name === finding.name)}`}
           className="finding"
@@ -59,7 +59,7 @@ function Remark({ message, advice, partitions }: Health['notes'][number]): React
 
 function Partitions({ names }: { readonly names: readonly string[] }): ReactNode {
   const [count, setCount] = useState(FIRST_LINKS)
-  // Operators know their own topics better than the internal ones.
+  // List internal topics last, because operators recognize their own topics more easily.
   const ordered = names.toSorted((a, b) => Number(a.startsWith('__')) - Number(b.startsWith('__')))
   return (
     <div className="finding-partitions">

@@ -8,10 +8,10 @@ export interface Segment {
   readonly widthPx: number
 }
 
-/** These two match cluster.css. */
+/** The cell pitch and the segment gap must match cluster.css. */
 const CELL_PITCH_PX = 28
 const SEGMENT_GAP_PX = 16
-/** Leaves room for the topic's name. */
+/** The minimum width of a segment, which leaves space for the topic's name. */
 const SEGMENT_WIDTH_MIN_PX = 3 * CELL_PITCH_PX
 
 /** @param partitions - Grouped by topic. */

@@ -116,7 +116,7 @@ function Overview({ cluster, topics }: Props): ReactNode {
   )
 }
 
-/** Shown if the brokers have a bucket. Only the active controller knows the time. */
+/** Shows the age of the newest restore point, if the brokers have a bucket. Only the active controller reports that time. */
 function RestorePoint(): ReactNode {
   const buckets = useLogDirs()?.logDirs.flatMap(({ bucket }) => bucket ?? []) ?? []
   if (buckets.length === 0) return null

@@ -69,7 +69,7 @@ export function PartitionsTable({ rows, showsTopic = false }: Props): ReactNode 
   )
 }
 
-/** Unknown if the lag of any replica is. */
+/** The largest lag among the replicas, or null if any replica's lag is unknown. */
 function largestLag(row: PartitionRow): number | null {
   const lags = row.replicas.map((id) => replicaLag(row, id))
   return lags.every((lag) => lag !== null) ? maxOf(lags) : null

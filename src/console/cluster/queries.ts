@@ -32,13 +32,13 @@ export function useQuorum(): UseQueryResult<QuorumDescription> {
   return useQuery({ queryKey: ['quorum'], queryFn: () => admin.describeQuorum(READ) })
 }
 
-/** By broker ID. */
+/** The disk usage of each broker, by broker ID. */
 export function useDisks(): ReadonlyMap<number, Disk> | undefined {
   const logDirs = useLogDirs()?.logDirs
   return useMemo(() => logDirs && new Map(logDirs.map((one) => [one.brokerId, diskOf(one)])), [logDirs])
 }
 
-/** A broker that does not respond or does not permit the request is absent. */
+/** The brokers' log directories. Brokers that do not respond or that deny the request are omitted. */
 export function useLogDirs(): DiskFacts | undefined {
   return useLogDirsQuery().data
 }
@@ -57,7 +57,7 @@ export function useLogDirsQuery(): UseQueryResult<DiskFacts> {
   })
 }
 
-/** @param scope - Names the set of topics, whose samples are compared with each other. */
+/** @param scope - A cache key for this set of topics. Rates are computed between successive samples with the same scope. */
 export function useUsage(
   scope: string,
   topics: readonly TopicDescription[] | undefined,
@@ -75,7 +75,8 @@ export function useUsage(
           .filter(({ leader }) => leader !== null)
           .map(({ partition }) => ({ topic: name, partition })),
       )
-      // In this order, a replica that reports no lag really had these offsets, even if its broker then dies.
+      // Read the offsets before the lags. A replica that then reports no lag is known to have these offsets, even if its broker
+      // dies afterwards.
       const ranges = await admin.listOffsetRanges(led, READ)
       const timeMs = Date.now()
       const replicas = isHidden ? [] : await admin.describeReplicas(topics!, READ)

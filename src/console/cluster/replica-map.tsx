@@ -18,12 +18,12 @@ interface Props {
   readonly partitions: readonly PartitionRow[]
 }
 
-/** These match cluster.css. The margin holds the brokers' names, the padding and a scroll bar. */
+/** These sizes must match cluster.css. The margin holds the brokers' names, the padding and a scroll bar. */
 const MARGIN_PX = 140
 const ROW_PITCH_PX = 23
 const BAND_HEADING_PX = 34
 
-/** The state is never shown by colour alone. */
+/** A text mark for each state, so that the state is never shown by colour alone. */
 const MARKS: Readonly<Record<ReplicaState, string>> = {
   leader: 'L',
   'in-sync': '',

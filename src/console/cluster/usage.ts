@@ -20,7 +20,7 @@ export interface ReplicaUsage {
 export interface PartitionUsage {
   readonly startOffset: number | null
   readonly endOffset: number | null
-  /** Of the leader's log. */
+  /** The size of the leader's log. */
   readonly sizeBytes: number | null
   readonly recordsPerSecond: number | null
   readonly bytesPerSecond: number | null
@@ -39,7 +39,7 @@ export function nextUsage(previous: Usage | undefined, { topics, ranges, replica
   const rangeOf = new Map(ranges.map((one) => [`${one.topic} ${one.partition}`, one]))
   const replicaOf = new Map(replicas.map((one) => [`${one.topic} ${one.partition} ${one.brokerId}`, one]))
   const seconds = (timeMs - (previous?.timeMs ?? timeMs)) / 1000
-  // Retention and truncation shrink a log; that is not negative throughput.
+  // Clamp the rate at zero, because retention and truncation shrink a log.
   const rate = (now: number | null, before: number | null = null): number | null =>
     now === null || before === null || seconds <= 0 ? null : Math.max(0, now - before) / seconds
 

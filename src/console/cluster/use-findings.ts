@@ -16,13 +16,13 @@ import { useLogDirsQuery, useQuorum } from './queries.ts'
 
 const QUEUE_POLL_MS = 10_000
 const MIRROR_POLL_MS = 10_000
-/** This check describes the producers of every partition. */
+/** Transactions are polled rarely, because the check describes the producers of every partition. */
 const TRANSACTION_POLL_MS = 60_000
-/** This one reads a config of every replicated topic. */
+/** Configs are polled rarely, because the check reads a config of every replicated topic. */
 const CONFIG_POLL_MS = 60_000
 
 interface Findings extends Pick<Health, 'findings' | 'notes'> {
-  /** Unless it is `complete`, the absence of findings proves nothing. */
+  /** Whether all checks have run. Unless it is `complete`, an empty list of findings does not mean that the cluster is healthy. */
   readonly coverage: 'loading' | 'failed' | 'complete'
 }
 
@@ -30,13 +30,14 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
   const { admin, client } = useSession()
   const quorum = useQuorum()
   const names = topics.filter(({ partitions }) => partitions.some(isUnderReplicated)).map(({ name }) => name)
-  // These tell a replica that is missing from one that is being added, so they are read again for each new set of topics.
+  // These facts distinguish a missing replica from one that is being added. They are read again whenever the set of
+  // under-replicated topics changes.
   const replication = useQuery({
     queryKey: ['health-replication', names],
     enabled: names.length > 0,
     gcTime: 0,
     queryFn: async () => {
-      // Without a controller, or without the right to see moves, replicas that are out of sync must still be reported.
+      // Ignore failures, so that out-of-sync replicas are still reported without a controller or without permission to see reassignments.
       const [minimums, reassignments, balance] = await Promise.all([
         readMinimums(admin, names).catch(() => []),
         admin.listPartitionReassignments(null, READ).catch(() => []),
@@ -106,7 +107,7 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     stuckTransactions,
     mirrors,
   ]
-  // A query without data forgets its error during each new attempt.
+  // Remember failures across retries, because a query without data clears its error during each new attempt.
   const failures = useRef<boolean[]>([])
   failures.current = checks.map(
     ({ isEnabled, data, error }, index) =>

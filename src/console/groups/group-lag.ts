@@ -12,7 +12,7 @@ export function partitionKey({ topic, partition }: TopicPartition): string {
   return `${topic} ${partition}`
 }
 
-/** For each group in order, the partitions that it has an offset for or is assigned. */
+/** Returns, for each group in order, the partitions that it has a committed offset for or is assigned. */
 export async function readGroupPartitions(
   admin: Admin,
   groups: readonly GroupDescription[],
@@ -38,7 +38,7 @@ export async function readGroupPartitions(
   )
 }
 
-/** Leaves out topics that are deleted or hidden from the user, which would fail the whole lookup. */
+/** Reads the offset ranges. Topics that are deleted or hidden from the user are skipped, because they would fail the whole lookup. */
 async function readRanges(
   admin: Admin,
   partitions: readonly TopicPartition[],
@@ -50,7 +50,7 @@ async function readRanges(
   return new Map((await admin.listOffsetRanges(known, READ)).map((range) => [partitionKey(range), range]))
 }
 
-/** The last entry for each partition. */
+/** Removes duplicate partitions, and keeps the last entry of each. */
 function distinct<T extends TopicPartition>(list: readonly T[]): T[] {
   return [...new Map(list.map((one) => [partitionKey(one), one])).values()]
 }

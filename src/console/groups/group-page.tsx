@@ -99,7 +99,7 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
     const timestamp = waiting.data?.nextRecords.get(partitionKey(one))?.timestamp ?? -1
     return one.lag === 0 || timestamp < 0 ? null : timestamp
   }
-  /** Markers and compacted offsets may lie between the committed offset and the next record. */
+  /** The shift that skips the next record. It can exceed 1, because markers and compacted offsets may precede that record. */
   const skipOf = (one: GroupPartition): number => {
     const next = waiting.data?.nextRecords.get(partitionKey(one))
     return next?.committed === one.committed ? next.offset + 1 - next.committed : 1

@@ -40,7 +40,7 @@ const COLUMNS: readonly Column<PlannedReset>[] = [
 interface Props {
   readonly group: GroupDescription
   readonly partitions: readonly GroupPartition[]
-  /** Starts the form as a shift of one partition. */
+  /** If set, the form opens prefilled to shift this one partition. */
   readonly only?: TopicPartition & { readonly shift: number }
 }
 
@@ -52,7 +52,7 @@ export function ResetForm({ group: { groupId, members }, partitions, only }: Pro
   const [argument, setArgument] = useInputState(only === undefined ? '' : String(only.shift))
   const ofTopic = partitions.filter((one) => topic === '' || one.topic === topic)
   const plan = useQuery({
-    // Members commit until they leave, so a plan from before then is out of date.
+    // The member count is part of the key: members commit until they leave, so an earlier plan would be stale.
     queryKey: ['reset', groupId, topic, partition, kind, argument, members.length],
     queryFn: () =>
       planReset(

@@ -1,4 +1,4 @@
-/** Works out a group's new offsets. A target outside a log moves to its nearest end. */
+/** Computes a group's new offsets. A target outside a log is clamped to the log's nearest end. */
 import type { Admin, TopicPartition } from '../../browser.ts'
 import { READ } from '../session/session.ts'
 import { parseInteger, parseTime } from '../ui/input.ts'

@@ -1,4 +1,4 @@
-/** Polls what a group is waiting at: the next record of each lagging partition, and the open transactions there. */
+/** Polls where a group is stuck: the next record of each lagging partition, and the open transactions in those partitions. */
 import { useQuery } from '@tanstack/react-query'
 import type { Admin, Client, ProducerDescription } from '../../browser.ts'
 import { peek } from '../records/peek.ts'
@@ -19,7 +19,7 @@ export interface OpenTransaction extends ProducerDescription {
   /** Null if no coordinator reports it, or if the user may not describe it. */
   readonly transactionalId: string | null
   readonly startTimestamp: number | null
-  /** A `read_committed` group has nothing to read until it ends. */
+  /** Whether this transaction blocks the group: a `read_committed` group cannot read on until the transaction ends. */
   readonly isBlocking: boolean
 }
 
@@ -29,7 +29,7 @@ export interface Waiting {
   readonly transactions: readonly OpenTransaction[]
 }
 
-/** Each partition costs a fetch of one batch whenever its offset has moved. */
+/** The maximum number of partitions to inspect. Each costs a fetch of one batch whenever its offset has moved. */
 const PARTITIONS_MAX = 100
 const POLL_MS = 5000
 
@@ -63,7 +63,7 @@ export function useWaiting(
   })
 }
 
-/** Checks the permissions first, which keeps denials out of the audit log. */
+/** Keeps only the partitions that the user may read. Checking first avoids denied requests in the audit log. */
 async function readable(admin: Admin, partitions: GroupPartition[]): Promise<GroupPartition[]> {
   if (partitions.length === 0) return []
   const topics = [...new Set(partitions.map(({ topic }) => topic))]
@@ -129,7 +129,8 @@ async function readTransactions(
     READ,
   )
 
-  // The offsets up to a transaction may hold only markers and aborted records, which a group never commits past.
+  // Check whether each partition has a readable record left. The offsets before a transaction may hold only markers and aborted records,
+  // which a group never commits past.
   const affected = partitions.filter((one) =>
     open.some((producer) => partitionKey(producer) === partitionKey(one)),
   )
@@ -151,7 +152,7 @@ async function readTransactions(
       (other) =>
         partitionKey(other) === key && other.transactionStartOffset < producer.transactionStartOffset,
     )
-    // A group that has committed an offset inside the transaction reads uncommitted records.
+    // A group that has committed an offset inside the transaction reads uncommitted records, and so is not blocked.
     const isBlocking = isFirst && (blocked.get(key) ?? Infinity) <= producer.transactionStartOffset
     return { ...producer, transactionalId, startTimestamp, isBlocking }
   })

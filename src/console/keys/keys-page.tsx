@@ -20,7 +20,7 @@ import { Empty, Loaded, Page } from '../ui/states.tsx'
 
 type Entry = KeyEntry<Uint8Array>
 
-/** Each refresh reads every value with the prefix. */
+/** The refresh interval. It is long, because each refresh reads every value under the prefix. */
 const REFRESH_MS = 10_000
 const TYPING_PAUSE_MS = 250
 const NEEDS = [onTopic('WRITE')]
@@ -50,7 +50,7 @@ export function KeysPage(): ReactNode {
     queryFn: () => client.keys().list(prefix, READ),
     refetchInterval: REFRESH_MS,
   })
-  // A prefix, not a filter: a user may be allowed to read only some keys.
+  // The prefix is sent to the broker instead of filtering locally, because a user may be allowed to read only some keys.
   const actions = (
     <>
       <TextInput
@@ -93,7 +93,7 @@ export function KeysPage(): ReactNode {
 function RowActions({ entry }: { readonly entry: Entry }): ReactNode {
   return (
     <Group gap={4} wrap="nowrap" justify="flex-end" w="100%">
-      {/* A put would detach the key from its lease, and so make it permanent. */}
+      {/* A key with a lease cannot be edited, because a put would detach it from the lease and make it permanent. */}
       {entry.leaseId === null && (
         <Action needs={NEEDS} label={`Edit ${entry.key}`} icon={Pencil} look="icon" isWide>
           <KeyForm entry={entry} />
@@ -154,7 +154,7 @@ function DeleteForm({ entry }: { readonly entry: Entry }): ReactNode {
   )
 }
 
-/** Changes a key only if it is still as the dialog found it. A null value deletes it. */
+/** Returns a function that changes a key only if it is unchanged since the dialog opened. A null value deletes the key. */
 function useChange(entry: Entry | null): (key: string, value: Uint8Array | null) => Promise<void> {
   const { client } = useSession()
   const [revision] = useState(entry?.revision ?? 0)

@@ -15,9 +15,9 @@ import { onCluster, onTopic } from '../session/permissions.ts'
 
 interface ClaimRow extends LockClaim {
   readonly name: string
-  /** 0 for the holder. */
+  /** The position in the lock's queue: 0 for the holder, then 1 for the first waiter. */
   readonly position: number
-  /** Absent if it belongs to a user whose leases this one may not list. */
+  /** Undefined if the lease belongs to a user whose leases the current user may not list. */
   readonly lease: LeaseDescription | undefined
 }
 
@@ -61,7 +61,7 @@ export function LocksPage(): ReactNode {
   const leases = useQuery({ queryKey: ['leases'], queryFn: () => client.keys().listLeases(READ) })
   const locks = useQuery({ queryKey: ['locks', prefix], queryFn: () => readClaims(client, prefix) })
   const leaseById = new Map(leases.data?.map((lease) => [lease.id, lease]))
-  // A prefix, not a filter: a user may be allowed to read only some locks.
+  // The prefix is sent to the broker instead of filtering locally, because a user may be allowed to read only some locks.
   const actions = (
     <TextInput
       type="search"
@@ -117,7 +117,7 @@ export function LocksPage(): ReactNode {
 
 function Revoke({ id, user: owner }: LeaseDescription): ReactNode {
   const { client, user } = useSession()
-  // The page does not know the name in a token or a certificate, so such a user may own any lease.
+  // Assume that a user who signed in with a token or certificate may own any lease, because the page does not know that user's name.
   const mayOwn = user === null || user === TOKEN_USER || user === owner
   const run = async (): Promise<string> =>
     (await client.keys().revokeLease(id)) ? `Revoked lease ${id}` : `Lease ${id} had already ended`

@@ -14,7 +14,10 @@ import { Empty, Loaded, Page, Panel } from '../ui/states.tsx'
 import { Name, Stat, Status } from '../ui/text.tsx'
 
 interface Mirror extends MirrorStatus {
-  /** When it was read, so that a page that has lost its connection does not blame the mirror. */
+  /**
+   * Whether the status was stale when it was read. It is not updated later, so that a page that loses its connection does not
+   * blame the mirror.
+   */
   readonly isStale: boolean
 }
 

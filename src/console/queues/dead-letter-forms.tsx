@@ -1,4 +1,4 @@
-/** The form that redrives or discards a queue's dead letters. It acts only on those that it has counted. */
+/** The form that redrives or discards a queue's dead letters. It acts only on the dead letters that it has counted for the user. */
 import { Text, TextInput } from '@mantine/core'
 import { useDebouncedValue, useInputState } from '@mantine/hooks'
 import { useId } from 'react'

@@ -6,7 +6,7 @@ export function discardNeeds(groupId: string, deadLetterTopic: string): Need[] {
   return [onTopic('READ', deadLetterTopic), onGroup('READ', `${groupId}.millrace-redrive`)]
 }
 
-/** The form can choose any topic as the destination. */
+/** A redrive also needs WRITE on some topic, because the form lets the user choose any destination. */
 export function redriveNeeds(groupId: string, deadLetterTopic: string): Need[] {
   return [...discardNeeds(groupId, deadLetterTopic), onTopic('WRITE')]
 }

@@ -34,7 +34,7 @@ interface Props {
 }
 
 const PAGE_LETTERS = 100
-/** Each listing opens a consumer and reads records. */
+/** The list is polled rarely, because each listing opens a consumer and reads records. */
 const LIST_POLL_MS = 10_000
 
 const COLUMNS: readonly Column<DeadLetter>[] = [
@@ -46,7 +46,7 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   {
     title: 'Origin',
     width: 'minmax(160px, 1.3fr)',
-    // Its click reaches the row.
+    // The button needs no handler, because its click bubbles up to the row.
     cell: ({ origin }) => (
       <button className="link-button name">
         <Name text={`${origin.topic}-${origin.partition} at ${origin.offset}`} />

@@ -13,7 +13,7 @@ import { Loaded } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
 import { ScanStatus, useScan } from './use-scan.tsx'
 
-/** Counting downloads each dead letter, so more are counted only on request. */
+/** The number of dead letters that are counted automatically. Counting downloads each one, so more are counted only on request. */
 const UNASKED_MAX = 10_000
 const RECOUNT_MS = 10_000
 
@@ -62,7 +62,7 @@ export function ErrorCounts({ queue }: { readonly queue: QueueDescription }): Re
               { ...numberColumn('Count', (one: Tally['errors'][number]) => one.count), width: '80px' },
               {
                 title: 'Error',
-                // Its click reaches the row.
+                // The button needs no handler, because its click bubbles up to the row.
                 cell: ({ error }) => (
                   <button className="link-button name">
                     <Name text={error} />

@@ -1,4 +1,4 @@
-/** Facts about a job or a dead letter, in full. They only ever become text nodes. */
+/** A list of facts about a job or a dead letter. Values are shown in full, and only as text nodes, never as HTML. */
 import type { ReactNode } from 'react'
 import { visible } from '../ui/format.ts'
 

@@ -20,7 +20,7 @@ import { usePages } from './use-pages.tsx'
 import { ScanStatus, useScan } from './use-scan.tsx'
 
 const PAGE_JOBS = 100
-/** Each listing reads records. */
+/** The jobs are polled at a long interval, because each listing reads records. */
 const POLL_MS = 5000
 
 export const STATE_LABELS = { waiting: 'Waiting', delayed: 'Delayed', running: 'Running', failed: 'Failed' }
@@ -94,7 +94,7 @@ export function JobsPanel({
       cell: (job) => <Name text={placeText(job)} to={['queues', groupId, placeText(job)]} />,
     },
     ...(hasPriorities ? [priority] : []),
-    // A column that is empty on this page leaves its room to the value and the error.
+    // Shrink columns that are empty on this page, to leave more width for the value and the error.
     ...COLUMNS.map((column) =>
       column.emptyWidth !== undefined && rows.every((job) => (job[column.field!] ?? null) === null)
         ? { ...column, width: column.emptyWidth }
@@ -103,7 +103,7 @@ export function JobsPanel({
     {
       title: 'Actions',
       width: '108px',
-      // Clicks in a dialog would reach the row too.
+      // Stop click events here, because clicks in the controls' dialogs would otherwise bubble up to the row.
       cell: (job) => (
         <Group gap={2} wrap="nowrap" onClick={(event) => event.stopPropagation()}>
           <JobControls groupId={groupId} job={job} look="icon" />

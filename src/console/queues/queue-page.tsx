@@ -68,7 +68,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
   const queue = query.data?.queue
   const deadLetterTopic = queue?.settings.deadLetterTopic ?? ''
   const isPaused = queue?.settings.paused === true
-  // Older brokers lack the settings.
+  // Hide the controls on older brokers, which lack the pause and rate limit settings.
   const controls = queue?.settings.paused !== undefined && (
     <>
       <Action

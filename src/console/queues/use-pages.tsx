@@ -10,7 +10,7 @@ interface Pages<Place> {
   readonly buttons: (next: Place | null) => ReactNode
 }
 
-/** @param list - Names the list. Another one begins at its first page. */
+/** @param list - A key that identifies the list. When it changes, paging returns to the first page. */
 export function usePages<Place>(list: string): Pages<Place> {
   const [state, setState] = useState({ list, ends: [] as readonly Place[] })
   if (state.list !== list) setState({ list, ends: [] })

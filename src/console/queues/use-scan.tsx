@@ -15,15 +15,15 @@ export interface Scanned<T> {
 export interface Scan<T> {
   readonly query: UseQueryResult<Scanned<T>>
   readonly isRunning: boolean
-  /** Keeps what was found so far. */
+  /** Stops the scan, and keeps the results found so far. */
   readonly cancel: () => void
 }
 
 /**
- * A repetition replaces the previous result only when it ends.
+ * Runs a scan. When the scan is repeated, the previous result stays visible until the new scan ends.
  *
- * @param steps - Each value replaces the one before.
- * @param repeatMs - When to repeat a scan that is done, or has failed.
+ * @param steps - Yields the cumulative result so far.
+ * @param repeatMs - Returns the delay before a finished or failed scan is repeated, or false for no repeat.
  */
 export function useScan<T>(
   queryKey: readonly unknown[],
@@ -69,7 +69,7 @@ export function ScanStatus<T>({
   readonly scan: Scan<T>
   readonly children: ReactNode
 }): ReactNode {
-  // "Found 0" beside an error would read as a result.
+  // Show no status after an error without results, because "Found 0" would look like a real result.
   if (scan.query.isError && !scan.query.data?.found) return null
   return (
     <Group gap="xs" px={16} pb={10} role="status" className="dimmed">

@@ -1,6 +1,6 @@
 /** Saves data as a file. */
 
-/** The browser reads the object URL after the click has returned. */
+/** How long the object URL is kept, because the browser reads it after the click has returned. */
 const URL_LIFETIME_MS = 10_000
 
 export function download(fileName: string, parts: BlobPart[]): void {

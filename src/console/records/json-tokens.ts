@@ -5,7 +5,7 @@ export interface JsonToken {
   readonly text: string
 }
 
-/** Without a limit, the indentation of deeply nested input would grow quadratically. */
+/** The maximum indentation depth. Without it, the output for deeply nested input would grow quadratically. */
 const DEPTH_MAX = 24
 const TOKEN = /"(?:[^"\\]|\\.)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g
 

@@ -12,10 +12,10 @@ export interface RecordSelection {
   readonly isolation: 'read_uncommitted' | 'read_committed'
 }
 
-/** A single larger record is still shown. */
+/** The memory limit for the kept records. A single record above the limit is still shown. */
 export const KEPT_BYTES_MAX = 16 * 1024 * 1024
 
-/** What an object costs besides its payload. Many empty headers must count, too. */
+/** The estimated memory overhead of a record or header, so that many empty headers also count toward the limit. */
 const OBJECT_BYTES = 160
 
 export const FETCH_LIMITS = {
@@ -23,7 +23,7 @@ export const FETCH_LIMITS = {
   partitionBytesMax: 512 * 1024,
 } satisfies ConsumerOptions
 
-/** How many records from the start of the list are within both bounds. */
+/** Counts the records at the start of the list that fit within both `countMax` and `KEPT_BYTES_MAX`. */
 export function countFitting(records: readonly ConsumerRecord[], countMax: number): number {
   let bytes = 0
   const index = records.findIndex((record, count) => {
@@ -33,7 +33,7 @@ export function countFitting(records: readonly ConsumerRecord[], countMax: numbe
   return index < 0 ? records.length : index
 }
 
-/** A fetched record's bytes are views that would keep the whole response in memory. */
+/** Copies a record's bytes. A fetched record holds views that would keep the whole response in memory. */
 export function detached({
   topic,
   partition,

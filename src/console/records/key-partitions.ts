@@ -1,7 +1,6 @@
 /**
- * Works out which partitions can hold a key. Brokers do not know how producers partition, so a partitioner counts as
- * known if it explains where a sample of the oldest and newest keys are. Partitions that were added since the oldest
- * records make every partitioner fail.
+ * Infers which partitions can hold a key. Brokers do not know which partitioner the producers use, so each known partitioner is tested
+ * against a sample of the oldest and newest keys. If partitions were added since the oldest records, no partitioner matches.
  */
 import { keyPartitioner, librdkafkaPartitioner } from '../../browser.ts'
 import type { Assignment, Client } from '../../browser.ts'
@@ -26,10 +25,13 @@ const PARTITIONERS: Readonly<Record<string, (key: Uint8Array, count: number) => 
 
 const SAMPLED_PARTITIONS_MAX = 3
 const SAMPLED_RECORDS_MAX = 200
-/** With fewer, two partitions could fit by chance, or hide that partitions were added. */
+/**
+ * The minimum number of distinct keys in the sample. With fewer, a partitioner could match by chance, or added partitions could
+ * go unnoticed.
+ */
 const DISTINCT_KEYS_MIN = 16
 
-/** Null if the partitioner is not known, or if keys have a schema: their bytes then depend on the version that wrote them. */
+/** Returns null if no partitioner matches, or if the keys have a schema, because their bytes then depend on the schema version. */
 export async function findKeyPartitions(
   client: Client,
   { topic, partitions }: { readonly topic: string; readonly partitions: readonly number[] },
@@ -45,7 +47,7 @@ export async function findKeyPartitions(
       ? []
       : [{ partition, startOffset, endOffset }],
   )
-  // The lowest partitions have existed for longest.
+  // Sample the oldest records from the lowest partitions, which have existed the longest.
   const oldest = filled
     .slice(0, SAMPLED_PARTITIONS_MAX)
     .map(({ partition, startOffset }) => ({ topic, partition, from: startOffset }))

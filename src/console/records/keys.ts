@@ -9,7 +9,7 @@ export const KEY_FORMATS = [
 
 export type KeyFormat = (typeof KEY_FORMATS)[number]['value']
 
-/** Null unless the key has 4 or 8 bytes. `auto` also leaves keys alone that read as text. */
+/** Reads a key as an integer. Null unless the key has 4 or 8 bytes. With `auto`, also null if the key is printable text. */
 export function integerOf(key: Uint8Array | null, format: KeyFormat): bigint | null {
   if (key === null || (key.length !== 4 && key.length !== 8) || format === 'text' || format === 'hex')
     return null
@@ -18,7 +18,7 @@ export function integerOf(key: Uint8Array | null, format: KeyFormat): bigint | n
   return key.length === 4 ? BigInt(view.getInt32(0)) : view.getBigInt64(0)
 }
 
-/** Every key that the typed text can stand for. */
+/** Returns every byte sequence that the typed key could mean. */
 export function encodingsOf(text: string, format: KeyFormat): Uint8Array[] {
   if (format === 'hex') {
     const digits = text.replace(/\s/g, '')

@@ -12,10 +12,10 @@ import { RecordsTable } from './records-table.tsx'
 import { Tail } from './tail.ts'
 
 const RENDER_MS = 250
-/** The view is rendered again when one of these has changed. */
+/** The fields whose changes trigger a new render. */
 const SHOWN_FIELDS = ['readCount', 'hasStarted', 'awaitsBacklog'] as const
 
-/** The selection must not change; give the component another key instead. */
+/** The selection must not change. To show another selection, remount the component with a new React key. */
 export function LiveRecords({ selection }: { readonly selection: RecordSelection }): ReactNode {
   const { client } = useSession()
   const [tail] = useState(() => new Tail(client, selection))

@@ -1,5 +1,5 @@
 /**
- * Finds out which records belong to aborted transactions. Brokers tell that only to a `read_committed` fetch, so the
+ * Finds out which records belong to aborted transactions. Brokers report that only in a `read_committed` fetch, so the
  * offsets are read again at that level.
  */
 import type { Client, ConsumerRecord } from '../../browser.ts'
@@ -16,7 +16,10 @@ export function placeKey({ partition, offset }: Place): string {
   return `${partition} ${offset}`
 }
 
-/** @param records - Of one topic. @returns By `placeKey`. Records whose leader does not respond are absent. */
+/**
+ * @param records - Records of a single topic.
+ * @returns The outcomes by `placeKey`. Records whose leader does not respond are omitted.
+ */
 export async function findOutcomes(
   client: Client,
   records: readonly Place[],
@@ -32,7 +35,7 @@ export async function findOutcomes(
   const known = records.filter(({ partition }) => stableOffsets.get(partition) !== null)
   const stable = known.filter(({ partition, offset }) => offset < stableOffsets.get(partition)!)
   const hidden = await findAbsent(client, stable, { isolation: 'read_committed', signal })
-  // Compaction and retention also make a record disappear.
+  // Check the missing records again with `read_uncommitted`, because compaction or retention may have removed them.
   const deleted = await findAbsent(client, hidden, { isolation: 'read_uncommitted', signal })
   const outcomes = new Map<string, Outcome>()
   for (const record of known) outcomes.set(placeKey(record), 'unstable')

@@ -21,7 +21,7 @@ const NOTHING_READ: PageProgress = { records: [], readCount: 0, share: 0 }
 interface Props {
   readonly selection: RecordSelection
   readonly start: Start
-  /** Whether a search for a key may leave out partitions. The selection then has all of the topic's. */
+  /** Whether a search for a key may skip partitions that cannot hold the key. If true, the selection covers all of the topic's partitions. */
   readonly mayNarrow: boolean
 }
 
@@ -32,7 +32,7 @@ type State = PageProgress &
     | { readonly kind: 'failed'; readonly error: Error }
   )
 
-/** The properties must not change; give the component another key instead. */
+/** The props must not change. To change them, remount the component with a new React key. */
 export function PagedRecords({ selection, start, mayNarrow }: Props): ReactNode {
   const { client } = useSession()
   /** Where each page after the first starts. */
@@ -84,7 +84,7 @@ export function PagedRecords({ selection, start, mayNarrow }: Props): ReactNode 
   }, [trail])
 
   const { kind, readCount, share } = state
-  // Without a search, the first page would reorder itself as each partition arrives.
+  // Without a search, show no records until the page is complete, because they would be reordered as each partition arrives.
   const records = search === null && kind === 'reading' ? [] : state.records
   const next = kind === 'read' ? state.next : []
   const percent = Math.floor(100 * share)

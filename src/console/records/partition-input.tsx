@@ -1,4 +1,4 @@
-/** Chooses a partition, or none as ''. A list of thousands would be slow and hard to use, so the number is then typed. */
+/** An input for a partition, where '' means none. It is a list for small topics, and a text field for topics with many partitions. */
 import { NativeSelect, TextInput } from '@mantine/core'
 import type { ChangeEvent, ReactNode } from 'react'
 
@@ -6,7 +6,7 @@ const LISTED_MAX = 100
 
 interface Props {
   readonly count: number
-  /** What choosing none means. */
+  /** The label that explains what choosing no partition means. */
   readonly placeholder: string
   readonly label?: string
   readonly value: string

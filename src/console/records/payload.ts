@@ -11,7 +11,7 @@ export const ENCODINGS = [
   { value: 'hex', label: 'Hex' },
 ]
 
-/** More than a table cell can show. */
+/** The number of bytes decoded for a preview, which is more than a table cell can show. */
 export const PREVIEW_BYTES = 240
 const HEX_LINE_BYTES = 16
 
@@ -41,7 +41,7 @@ export function isJson(text: string): boolean {
 export function previewOf(bytes: Uint8Array): string {
   const start = bytes.subarray(0, PREVIEW_BYTES)
   const isTruncated = start.length < bytes.length
-  // Truncation may split the last character.
+  // Drop the last character of a truncated preview, because its bytes may have been split.
   const text = isTruncated ? toText(start).slice(0, -1) : toText(start)
   return (looksBinary(text) ? toHex(start) : visible(text)) + (isTruncated ? '…' : '')
 }
@@ -58,7 +58,7 @@ export function hexDump(bytes: Uint8Array): string {
   return lines.join('\n')
 }
 
-/** JSON is checked, and then sent as typed. */
+/** Converts typed text to bytes. JSON is validated, and then sent exactly as typed. */
 export function encodePayload(
   name: string,
   text: string,
@@ -74,7 +74,10 @@ export function encodePayload(
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16))
 }
 
-/** Text that `encodePayload` turns into the same bytes. A text field would change carriage returns. */
+/**
+ * Converts bytes to text that `encodePayload` turns back into the same bytes. Bytes with a carriage return use hex, because a
+ * text field would change it.
+ */
 export function toEditable(bytes: Uint8Array): { readonly text: string; readonly encoding: Encoding } {
   const encoding = bytes.includes(0x0d) ? 'hex' : detectEncoding(bytes)
   return { text: encoding === 'hex' ? toHex(bytes) : toText(bytes), encoding }

@@ -6,7 +6,7 @@ export interface PeekOptions {
   readonly signal: AbortSignal
 }
 
-/** A larger batch is still returned whole. */
+/** The fetch size for each partition. A larger batch is still returned whole. */
 const PARTITION_BYTES_MAX = 16 * 1024
 const TIMEOUT_MS = 20_000
 
@@ -14,7 +14,7 @@ const TIMEOUT_MS = 20_000
 const idle = new WeakMap<Client, Map<string, Consumer>>()
 
 /**
- * A partition without a record from its position on is not visited.
+ * Calls `visit` with the batch at each position. A partition with no record at or after its position is skipped.
  *
  * @param visit - Returns the next offset of interest in the batch's partition, or null if there is none.
  */

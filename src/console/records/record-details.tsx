@@ -1,4 +1,4 @@
-/** One record in full. Its contents only ever become text nodes. */
+/** Shows one record in full. Its contents are rendered only as text nodes, never as HTML. */
 import { ActionIcon, Group, SegmentedControl, Stack } from '@mantine/core'
 import { Download } from 'lucide-react'
 import { memo, useMemo, useState } from 'react'
@@ -14,12 +14,12 @@ import { detectEncoding, ENCODINGS, hexDump, previewOf, toText } from './payload
 import type { Encoding } from './payload.ts'
 import { useDecoded } from './use-decoded.ts'
 
-/** Laying out more text than this would stall the page. */
+/** The maximum number of bytes shown, because laying out more text would stall the page. */
 const SHOWN_BYTES_MAX = 64 * 1024
 /** Beyond this many tokens, JSON is indented but not coloured. */
 const COLORED_TOKENS_MAX = 5000
 
-/** Memoized, because the tail behind it keeps rendering. */
+/** Memoized, because the live tail behind the drawer re-renders continually. */
 export const RecordDetails = memo(function RecordDetails({
   record,
 }: {

@@ -9,7 +9,7 @@ import { RecordDetails } from './record-details.tsx'
 export function useRecordDrawer<R extends ConsumerRecord>(
   lead?: (record: R) => ReactNode,
 ): [drawer: ReactNode, open: (record: R) => void] {
-  // The record stays while the drawer slides out.
+  // Keep the record after closing, so that it stays visible while the drawer slides out.
   const [{ record, isOpen }, setState] = useState({ record: null as R | null, isOpen: false })
   const title = record && `Partition ${record.partition}, offset ${record.offset}`
   const drawer = (

@@ -1,7 +1,7 @@
 /**
  * Reads one page of records from a start position, merging the partitions by timestamp.
  *
- * Invariant: a page holds a prefix of each partition's matching records, and `next` points just behind that prefix, so
+ * Invariant: a page holds a prefix of each partition's matching records, and `next` points just after that prefix, so
  * successive pages show every record once. Timestamps may decrease within a partition, so a record is ordered by the
  * largest timestamp up to it.
  */
@@ -16,7 +16,7 @@ export type Start = { readonly offset: number } | { readonly timestamp: number }
 /** The offsets of a partition that are left to read. */
 export interface Position extends TopicPartition {
   readonly from: number
-  /** When the first page was read. */
+  /** The partition's end offset when the first page was read. */
   readonly endOffset: number
 }
 
@@ -24,7 +24,7 @@ export interface PageProgress {
   /** The matches so far. An earlier record of another partition may still displace one. */
   readonly records: readonly ConsumerRecord[]
   readonly readCount: number
-  /** Of the offsets to read, from 0 to 1. */
+  /** The fraction of the offsets that have been read, from 0 to 1. */
   readonly share: number
 }
 
@@ -41,7 +41,10 @@ interface Candidate {
 
 export const PAGE_RECORDS_MAX = 200
 
-/** An offset outside a partition moves to its nearest end. Partitions whose leader does not respond are counted. */
+/**
+ * Finds where each partition starts. An offset outside a partition is clamped to its nearest end. Partitions whose leader does not
+ * respond are skipped and counted in `unavailableCount`.
+ */
 export async function locate(
   client: Client,
   { topic, partitions }: RecordSelection,
@@ -95,7 +98,7 @@ export async function readPage(
   let passedCount = 0
   let readCount = 0
   let kept: Candidate[] = []
-  /** The first record that did not fit. Nothing behind it can be on this page. */
+  /** The first record that did not fit. No later record can be on this page. */
   let cutoff: Candidate | undefined
 
   const consumer = client.consumer({ ...FETCH_LIMITS, isolation, untilEnd: true, onOutOfRange: 'beginning' })

@@ -74,7 +74,7 @@ function Toolbar({ topic }: Props): ReactNode {
           type="datetime-local"
           step={1}
           defaultValue={timeFieldOf(Date.parse(at))}
-          // The address has UTC, so that a link means the same in every time zone.
+          // Store the time in UTC, so that a link means the same in every time zone.
           onChange={({ target: { value } }) =>
             setAt(Number.isNaN(Date.parse(value)) ? '' : new Date(value).toISOString())
           }

@@ -127,7 +127,7 @@ const PLACE_COLUMNS: readonly Column<ConsumerRecord>[] = [
     title: 'Offset',
     width: '106px',
     isNumeric: true,
-    // Its click reaches the row.
+    // The button needs no handler, because its click bubbles up to the row.
     cell: ({ partition, offset }) => (
       <button className="link-button" aria-label={`Open offset ${offset} of partition ${partition}`}>
         {offset}

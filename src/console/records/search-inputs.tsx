@@ -12,7 +12,7 @@ export function SearchInputs(): ReactNode {
   const [name, setName] = useParameter('name')
   const [keyFormat, setKeyFormat] = useParameter('keys')
   const hasName = kind === 'header' || kind === 'field'
-  // The live tail has only the newest records, and an exact search is usually for an older one.
+  // Choosing a search kind switches from the live tail to the oldest records, because an exact search is usually for an older record.
   const setKind = (by: string): void =>
     setParameters({ by, scope: '', from: mode === '' || mode === 'live' ? 'oldest' : mode })
   return (

@@ -12,7 +12,7 @@ import { toText } from './payload.ts'
 export type Search =
   /** A substring of the key, the value or a header, ignoring case. */
   | { readonly kind: 'text'; readonly text: string }
-  /** `json` is compared with the keys that have a schema. */
+  /** An exact key. `json` is the text to compare with keys that have a schema. */
   | { readonly kind: 'key'; readonly keys: readonly Uint8Array[]; readonly json?: string | undefined }
   /** `name` is that of a header, or the path of a JSON field. An empty `text` accepts any value. */
   | { readonly kind: 'header' | 'field'; readonly name: string; readonly text: string }
@@ -35,7 +35,7 @@ export function searchOf(kind: string, name: string, text: string, keyFormat: Ke
     : { kind: 'text', text }
 }
 
-/** The matcher for one batch. A search for a key or a field sees what has a schema as JSON. */
+/** Creates the matcher for one batch. For a key or field search, payloads with a schema are decoded to JSON first. */
 export async function batchMatcherOf(
   client: Client,
   search: Search | null,
@@ -60,14 +60,14 @@ export async function batchMatcherOf(
       const found = await client.schemas().toJson(record.value, { ...READ, signal })
       if (found !== null) decoded.set(record, { ...record, value: new TextEncoder().encode(found.json) })
     } catch (error) {
-      // Bytes that do not fit their schema have no fields. Any other failure could hide a match.
+      // Ignore bytes that do not fit their schema, since they have no fields. Rethrow other failures, which could hide a match.
       if (codeOf(error) !== 'CLIENT_BAD_FORMAT') throw error
     }
   }
   return (record) => matches(decoded.get(record) ?? record)
 }
 
-/** A key as the page shows it, if it has a schema that the user can read. */
+/** Decodes a key to the JSON that the page shows. Null unless the key has a schema that the user can read. */
 export async function decodeKey(
   client: Client,
   key: Uint8Array | null,
@@ -77,7 +77,8 @@ export async function decodeKey(
   try {
     return (await client.schemas().toJson(key, { ...READ, signal }))?.json ?? null
   } catch (error) {
-    // An integer key can look like a schema ID. Only an unreachable registry could hide a match.
+    // Treat these errors as "no schema", because an integer key can look like a schema ID. Rethrow others, such as an unreachable
+    // registry, which could hide a match.
     if (
       isDenied(error) ||
       ['CLIENT_BAD_FORMAT', 'INVALID_REQUEST', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error) ?? '')
@@ -130,7 +131,7 @@ function parseExactly(json: string): unknown {
   try {
     return parseJson(json, VALUE_DEPTH_MAX, { numbers: 'written' })
   } catch {
-    return undefined // Such as a string without its quotes.
+    return undefined // The text is not JSON, for example a string without its quotes.
   }
 }
 
@@ -149,7 +150,7 @@ function hasField(json: string, path: string, text: string): boolean {
     if (typeof value !== 'number')
       return (typeof value !== 'object' || value === null) && String(value) === text
     if (text.trim() === '' || value !== Number(text)) return false
-    // Neighbouring 64-bit IDs and long decimals round to the same number, so their digits decide.
+    // Compare the exact digits, because different 64-bit IDs or long decimals can round to the same double.
     const quoted = json.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : `"${token}"`))
     const digits = parseDecimal(text) === null ? value : text
     return valuesAt(parse(quoted), path)
@@ -158,7 +159,10 @@ function hasField(json: string, path: string, text: string): boolean {
   })
 }
 
-/** A name may itself contain dots. An array takes an index, or else passes the path to each of its objects. */
+/**
+ * Finds the values at a dotted path. A field name may itself contain dots. At an array, the path continues with an index, or else is
+ * applied to each element.
+ */
 function valuesAt(value: unknown, path: string): unknown[] {
   if (typeof value !== 'object' || value === null) return []
   if (Array.isArray(value) && !/^\d+(\.|$)/.test(path))
@@ -173,7 +177,7 @@ function valuesAt(value: unknown, path: string): unknown[] {
 }
 
 function parse(json: string): unknown {
-  // Throwing for each record would make a topic without JSON slow to search.
+  // Check the first character before parsing, because an exception for each record would make a non-JSON topic slow to search.
   if (!/^\s*[[{]/.test(json)) return undefined
   try {
     return JSON.parse(json)

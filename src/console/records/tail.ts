@@ -21,14 +21,20 @@ export interface TailView {
 }
 
 export const TAIL_RECORDS_MAX = 1000
-/** Existing records to start with, over all partitions. */
+/** The number of existing records that the tail starts with, across all partitions. */
 const BACKLOG_COUNT = 200
-/** A partition that is further behind jumps to its end, unless a filter has to see every record. */
+/** The maximum lag in records. A partition that lags more skips to its end, unless a search has to see every record. */
 const LAG_MAX = 100_000
-/** Collected records hold their fetch responses, so they are copied after this many even if nothing is shown. */
+/**
+ * Collected records keep their fetch responses in memory. So they are merged and copied after this many records or bytes, even
+ * without a render.
+ */
 const READS_PER_MERGE = 20_000
 const BYTES_PER_MERGE = 16 * 1024 * 1024
-/** A shown record that is this much newer than an arrival still precedes it: the arrival's partition was read later. */
+/**
+ * A record that is already shown stays above newly arrived records if it is at most this much newer, because partitions are read
+ * at different times.
+ */
 const READ_SKEW_MS = 60_000
 
 export class Tail {
@@ -69,7 +75,7 @@ export class Tail {
         this.#readCount += records.length
         this.#unmergedCount += records.length
         if (this.#unmergedCount > READS_PER_MERGE || this.#unmergedBytes > BYTES_PER_MERGE) this.#merge()
-        // Committed records may end long before the high watermark.
+        // Skip ahead only with `read_uncommitted`, because the committed records may end long before the high watermark.
         const skips =
           search === null && isolation === 'read_uncommitted' && highWatermark - nextOffset > LAG_MAX
         const position = skips ? highWatermark - TAIL_RECORDS_MAX : nextOffset
@@ -113,7 +119,8 @@ export class Tail {
     this.#unmergedCount = 0
     this.#unmergedBytes = 0
     if (this.#collected.length === 0) return
-    // Sorting everything would pin records with a timestamp in the future on top, and hide those with an old one.
+    // Sort only the new records. Sorting all would keep records with a future timestamp on top, and hide new records with an old
+    // timestamp.
     const arrived = this.#collected.reverse().sort((a, b) => b.timestamp - a.timestamp)
     const fresh = arrived.slice(0, countFitting(arrived, TAIL_RECORDS_MAX)).map(detached)
     const newestMs = fresh[0]!.timestamp

@@ -46,7 +46,8 @@ export function SchedulesPage(): ReactNode {
     queryKey: ['schedules', topic],
     queryFn: () => client.listSchedules({ ...READ, topic: topic === '' ? undefined : topic }),
   })
-  // An exact name, not a filter: a user may be allowed to read only one topic's schedules.
+  // The exact topic name is sent to the broker instead of filtering locally, because a user may be allowed to read only one
+  // topic's schedules.
   const actions = (
     <TextInput
       type="search"

@@ -17,7 +17,7 @@ interface Draft {
   readonly subject: string
   readonly type: SchemaType
   readonly schema: string
-  /** One on each line. */
+  /** The references, one per line. */
   readonly references: string
 }
 
@@ -30,7 +30,7 @@ interface Verdict {
 const TYPING_PAUSE_MS = 400
 const FORMATS = Object.entries(FORMAT_NAMES).map(([value, label]) => ({ value, label }))
 
-/** @param subject - Null: the user names one. */
+/** @param subject - Null lets the user enter the subject. */
 export function RegisterAction({ subject }: { readonly subject: string | null }): ReactNode {
   return (
     <Action

@@ -10,7 +10,7 @@ import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { FORMAT_NAMES } from './format-names.ts'
 import { RegisterAction } from './register-action.tsx'
 
-/** Each row in view makes a request. */
+/** The refresh interval of a row. It is long, because each visible row makes its own request. */
 const ROW_REFRESH_MS = 15_000
 
 const COLUMNS: readonly Column<string>[] = [

@@ -1,4 +1,4 @@
-/** One subject: a version's text, with its differences from another version. The text only ever becomes text nodes. */
+/** One subject: a version's text, with its differences from another version. The text is rendered only as text nodes, never as HTML. */
 import { Alert, Group, NativeSelect } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
@@ -13,7 +13,7 @@ import { FORMAT_NAMES } from './format-names.ts'
 import { RegisterAction } from './register-action.tsx'
 import './schemas.css'
 
-/** Laying out more would stall the page. */
+/** The limits on the text shown, because laying out more would stall the page. */
 const LINES_MAX = 5000
 const LINE_LENGTH_MAX = 2000
 const CONTEXT_LINES = 20

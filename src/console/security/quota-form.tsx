@@ -7,7 +7,7 @@ import type { QuotaDescription, QuotaEntity } from '../../browser.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'
 
-/** A name, null for the default, or undefined if the quota does not depend on it. */
+/** The user or client ID of a quota: a name, null for the default, or undefined if the quota applies regardless of it. */
 type Part = QuotaEntity['user']
 
 const SCOPES = [
@@ -37,7 +37,7 @@ export function QuotaForm({ existing }: { readonly existing?: QuotaDescription }
       consumerByteRate: parseLimit(consume),
       requestPercentage: parseLimit(request),
     })
-    // The form for a new quota has not shown the limits that the entity may already have, so it must not remove them.
+    // For a new quota, send only the limits that were entered. The entity may already have other limits, which the form has not shown.
     const changed = limits.filter(([, limit]) => existing !== undefined || limit !== null)
     if (changed.length === 0) throw new Error('Cannot set the quota: enter at least one limit')
     await admin.alterQuotas({ user, clientId }, Object.fromEntries(changed))

@@ -1,7 +1,7 @@
 /** Describes listed items, some of which may be deleted by now or hidden from the user. */
 import { ClientError } from '../../browser.ts'
 
-/** An admin call fails if any item does. This repeats it without the items that failed. */
+/** Describes the items. An admin call fails if any one item fails, so the call is repeated without the failed items. */
 export async function describeEach<T>(
   ids: readonly string[],
   describe: (ids: readonly string[]) => Promise<T[]>,

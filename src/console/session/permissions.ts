@@ -23,7 +23,7 @@ export function onGroup(operation: Operation, resourceName: string): PermissionQ
   return { operation, resourceType: 'GROUP', resourceName }
 }
 
-/** Whether the user has all of them. False until that is known, and true if the brokers cannot tell. */
+/** Whether the user has all the needed permissions. False while that is loading, and true if the check itself fails. */
 export function useMay(needs: readonly Need[]): boolean {
   const { admin } = useSession()
   const { data, errorUpdateCount } = useQuery({

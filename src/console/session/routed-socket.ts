@@ -1,18 +1,18 @@
 /**
- * Chooses where each of the client's WebSockets really goes. Any broker forwards a WebSocket client's requests to the
- * responsible one, so the page's own address reaches the whole cluster.
+ * Chooses the address that each of the client's WebSockets connects to. Every broker forwards a WebSocket client's requests to the
+ * responsible broker, so the page's own address reaches the whole cluster.
  *
- * A page that was not loaded from an advertised address uses only its own: behind a port forward, an advertised
- * `localhost:9092` may be another cluster, which must not get the credentials. Any other page prefers the advertised
- * addresses, which saves a hop and outlives the broker that served it.
+ * A page that was not loaded from an advertised address uses only its own address. Behind a port forward, an advertised `localhost:9092`
+ * may be a different cluster, which must not get the credentials. Any other page prefers the advertised addresses, which saves a hop
+ * and keeps working if the broker that served the page fails.
  */
 import type { WebSocketConstructor, WebSocketLike } from '../../browser.ts'
 
-/** A firewall that drops packets must leave time for the other address within the client's connect timeout. */
+/** The timeout for the first address. If a firewall drops packets, the second address must still fit in the client's connect timeout. */
 const FIRST_ATTEMPT_MS = 3000
 
 export function routedSocket(ownUrl: string, isAdvertised: boolean): WebSocketConstructor {
-  /** Advertised addresses that were last reached through the page's own. */
+  /** The advertised addresses whose last successful connection went through the page's own address. */
   const forwarded = new Set<string>()
 
   return class RoutedSocket implements WebSocketLike {

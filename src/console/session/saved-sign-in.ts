@@ -1,11 +1,11 @@
 /**
- * Keeps a sign-in across reloads of one tab. The credentials are encrypted in the tab's session storage, with a key of
- * their own in IndexedDB that scripts cannot export. Closing the tab discards the former, and signing out both.
+ * Keeps a sign-in across reloads of one tab. The credentials are encrypted in the tab's session storage, with a non-exportable
+ * key in IndexedDB. Closing the tab discards the credentials, and signing out also deletes the key.
  */
 import type { SaslOptions } from '../../browser.ts'
 
 interface Saved {
-  /** Also identifies the key. */
+  /** The expiry time, which is also the ID of the encryption key in IndexedDB. */
   readonly expiresAtMs: number
   readonly iv: readonly number[]
   readonly data: readonly number[]
@@ -13,7 +13,7 @@ interface Saved {
 
 const NAME = 'millrace-sign-in'
 const LIFETIME_MS = 12 * 3_600_000
-/** A browser's storage can hang, and the form is better than an empty page. */
+/** The timeout for browser storage, which can hang. After it, the sign-in form is shown instead of an empty page. */
 const STORAGE_TIMEOUT_MS = 5000
 const CIPHER = 'AES-GCM'
 const IV_BYTES = 12
@@ -65,11 +65,11 @@ function readSaved(): Saved | null {
 
 function attempt<T>(work: () => Promise<T>): Promise<T | null> {
   const timeout = new Promise<null>((resolve) => setTimeout(resolve, STORAGE_TIMEOUT_MS, null))
-  // Every failure has the same remedy, which is to sign in again.
+  // Any failure or timeout returns null, because the remedy is always to sign in again.
   return Promise.race([work().catch(() => null), timeout])
 }
 
-/** Deletes the expired keys first. */
+/** Runs a request on the IndexedDB store of encryption keys, after deleting the expired keys. */
 function withKeys<T>(use: (keys: IDBObjectStore) => IDBRequest<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const fail = (): void => reject(new Error('Cannot use the storage of the browser'))

@@ -20,7 +20,7 @@ export interface Session {
 export const READ = { timeoutMs: 4000 } as const
 export const TOKEN_USER = 'Token holder'
 const POLL_MS = 2000
-/** Brokers write each denial to their audit log. */
+/** A denied query is polled rarely, because brokers write each denial to their audit log. */
 export const DENIED_POLL_MS = 60_000
 const UNUSED_CACHE_MS = 60_000
 
@@ -39,7 +39,7 @@ export function openSession(settings: Settings, sasl?: SaslOptions): Session {
   )
   const queries = new QueryClient({
     defaultOptions: {
-      // The browser's offline flag says nothing about a broker on this machine.
+      // Query even if the browser reports being offline, because the broker may be on this machine.
       queries: {
         networkMode: 'always',
         refetchInterval: ({ state }) => (isDenied(state.error) ? DENIED_POLL_MS : POLL_MS),

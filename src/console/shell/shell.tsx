@@ -106,7 +106,7 @@ function ConnectionAlert({ onSignOut }: Props): ReactNode {
 }
 
 function SchemeToggle(): ReactNode {
-  // Suppressing transitions would inject a style element.
+  // Keep transitions, because suppressing them would inject a style element, which the page's Content Security Policy forbids.
   const { setColorScheme } = useMantineColorScheme({ keepTransitions: true })
   const other = useComputedColorScheme() === 'dark' ? 'light' : 'dark'
   const label = `Use the ${other} theme`

@@ -17,9 +17,9 @@ interface Row {
   readonly isQueue: boolean
   readonly isPaused: boolean
   readonly state: string
-  /** Those that are assigned a partition of the topic. */
+  /** The number of members that are assigned a partition of the topic. */
   readonly memberCount: number
-  /** Of each of its partitions in the topic. */
+  /** The group's lag in each of the topic's partitions. */
   readonly lags: readonly (number | null)[]
 }
 

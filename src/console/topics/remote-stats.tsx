@@ -11,7 +11,7 @@ type Remote = NonNullable<LogDirDescription['partitions'][number]['remote']>
 /** One entry for each partition whose leader responds. Empty unless the topic is tiered. */
 export function useRemote(topic: string): Remote[] {
   const replicas = useLogDirs()?.logDirs.flatMap(({ partitions }) => partitions) ?? []
-  // Two brokers can report a partition while its leader changes.
+  // Remove duplicates, because two brokers can report a partition while its leader changes.
   const reported = replicas.flatMap((one) =>
     one.topic === topic && one.remote !== undefined ? [[one.partition, one.remote] as const] : [],
   )

@@ -27,7 +27,7 @@ import { TrimForm } from './trim-form.tsx'
 
 const TABS = { records: 'Records', partitions: 'Partitions', consumers: 'Consumers', settings: 'Settings' }
 
-/** The responding broker may not know a topic that was created a moment ago. */
+/** A missing topic is retried, because the responding broker may not yet know a topic that was just created. */
 const MISSING_RETRIES = 2
 const MISSING_RETRY_MS = 200
 

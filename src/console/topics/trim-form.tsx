@@ -110,7 +110,7 @@ export function TrimForm({ topic }: { readonly topic: TopicDescription }): React
   )
 }
 
-/** Trimming moves the start offset as a reset moves a committed one. */
+/** Plans a trim with the planner for offset resets, by treating each start offset as a committed offset. */
 async function planTrim(
   admin: Admin,
   { name, partitions }: TopicDescription,

@@ -20,9 +20,9 @@ interface ActionProps {
   /** `icon` is for table rows. */
   readonly look?: 'primary' | 'default' | 'icon'
   readonly isWide?: boolean
-  /** The permissions without which the brokers would deny it. */
+  /** The permissions that the action needs. Without them, the button is hidden. */
   readonly needs: readonly Need[]
-  /** Mounted while the dialog is open, so each use starts with empty fields. */
+  /** The dialog's content. It is mounted only while the dialog is open, so each use starts with empty fields. */
   readonly children: ReactNode
 }
 
@@ -126,9 +126,9 @@ export function ActionForm({
 }
 
 interface ConfirmProps extends Pick<FormProps, 'submit' | 'run'> {
-  /** What the user must type first. */
+  /** A phrase that the user must type to confirm. */
   readonly phrase?: string
-  /** The consequences. */
+  /** A description of the action's consequences. */
   readonly children: string
 }
 

@@ -24,9 +24,9 @@ interface Props<T> {
   readonly firstOnPhone?: readonly string[]
   readonly keyOf: (row: T) => string | number
   readonly empty: ReactNode
-  /** A CSS length. Default: what a page with one table has left. */
+  /** A CSS length. Default: the height that remains on a page with a single table. */
   readonly maxHeight?: string
-  /** For a click anywhere in the row. One of its cells must offer the same to the keyboard. */
+  /** Handles a click anywhere in the row. One cell must have a button or link with the same effect for keyboard users. */
   readonly onRowClick?: (row: T) => void
 }
 
@@ -36,7 +36,7 @@ interface Order {
 }
 
 const ROW_HEIGHT = 40
-/** As in ui.css. */
+/** The media query for phones. It must match ui.css. */
 const PHONE = '(max-width: 560px)'
 
 export function numberColumn<T>(

@@ -6,7 +6,7 @@ export interface Sample {
   readonly value: number | null
 }
 
-/** Ten minutes at the usual polling interval. */
+/** The number of samples kept: ten minutes at the usual polling interval. */
 const SAMPLES_MAX = 300
 
 export function withSample(

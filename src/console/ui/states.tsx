@@ -12,7 +12,7 @@ import { hrefOf } from '../route.ts'
 import { visible } from './format.ts'
 import { Name } from './text.tsx'
 
-/** An error for a call with thousands of items names each of them. */
+/** Error messages are truncated to this length, because the error of a call with thousands of items names each item. */
 const MESSAGE_LENGTH_MAX = 600
 
 interface PageProps {
@@ -132,7 +132,7 @@ interface LoadedProps<T> {
 /** After a failed refresh the previous data stays, with a warning, unless it was deleted or access was revoked. */
 export function Loaded<T>({ query: { data, error }, children }: LoadedProps<T>): ReactNode {
   const isConnected = useCluster().isSuccess
-  // A query without data forgets its error during each new attempt.
+  // Remember the last error, because a query without data clears its error during each new attempt.
   const lastError = useRef(error)
   if (error !== null || data !== undefined) lastError.current = error
   if (data === undefined)

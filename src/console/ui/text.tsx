@@ -6,7 +6,7 @@ import { visible } from './format.ts'
 
 export type Tone = 'good' | 'warn' | 'bad' | 'neutral'
 
-/** Text that a client chose. It is isolated from its neighbours and truncated to its cell. */
+/** Shows untrusted text, such as a name that a client chose. Its text direction is isolated, and it is truncated to its cell. */
 export function Name({
   text,
   to,
@@ -40,12 +40,12 @@ const STATE_COLORS = new Map([
   ['CompleteAbort', 'gray'],
 ])
 
-/** The state of a group or transaction. The unlisted states are transitions. */
+/** Shows the state of a group or transaction. States that `STATE_COLORS` lacks are transitional, and shown in yellow. */
 export function StateBadge({ state }: { readonly state: string | null }): ReactNode {
   return state === null ? null : <Badge color={STATE_COLORS.get(state) ?? 'yellow'}>{state}</Badge>
 }
 
-/** A queue's group is `Empty` while it has no members, however many jobs wait. */
+/** Shows a queue's state. `Empty` becomes "No workers", because it means that the group has no members, not that no jobs wait. */
 export function QueueBadge({
   state,
   isPaused,

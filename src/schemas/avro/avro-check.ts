@@ -19,7 +19,7 @@ export function checkAvro({ root, declared }: AvroSchema, previous: AvroSchema |
     if (!standIns.has(name)) standIns.set(name, `N${originals.push(name) - 1}_`)
     return standIns.get(name)!
   }
-  /** One declaration at a time, so that an error has a place. The named types that it uses become empty ones. */
+  /** Parse one declaration at a time, so that an error has a location. Named types that the declaration uses are replaced by empty types. */
   const parse = (place: string, skeleton: unknown): void => {
     try {
       avsc.Type.forSchema(skeleton as Schema, { wrapUnions: true })
@@ -60,13 +60,14 @@ export function checkAvro({ root, declared }: AvroSchema, previous: AvroSchema |
   }
   const finite = new Set<AvroRecord>()
   for (const type of declared) if (type.kind === 'record') checkFinite(type, new Set(), finite)
-  // Old versions of Java's Avro accepted any default, such as null for a string.
+  // Accept invalid defaults that the previous version already had. Old versions of Java's Avro accepted any default, such as null
+  // for a string.
   const inherited = new Set(invalidDefaults(previous?.declared ?? []).map(({ key }) => key))
   const invalid = invalidDefaults(declared, inherited, 1)[0]
   if (invalid !== undefined) throw invalid.fault
 }
 
-/** `key` is equal for the same default of the same field. */
+/** Finds the fields with invalid defaults. Each result's `key` identifies the field and its default across schema versions. */
 function invalidDefaults(
   declared: readonly AvroNamed[],
   exempt: ReadonlySet<string> = new Set(),
@@ -98,7 +99,7 @@ function skeletonOf(type: AvroNamed, standIn: (name: string) => string): unknown
     return { type: 'enum', name, symbols: type.symbols.map(standIn), default: hidden(type.json['default']) }
   const seen = new Set<string>()
   const fields = type.fields.map((field) => {
-    // The message of `avsc` lists all fields.
+    // Detect duplicates here, because the error message of `avsc` would list all fields.
     if (seen.has(field.name))
       throw new SchemaFault(`${type.name}.${field.name}`, 'the field is defined twice')
     seen.add(field.name)
@@ -109,7 +110,7 @@ function skeletonOf(type: AvroNamed, standIn: (name: string) => string): unknown
   return { type: 'record', name, fields }
 }
 
-/** No value exists of a record that contains itself without a union, array or map in between. */
+/** Rejects a record that contains itself without a union, array or map in between, because no finite value matches such a type. */
 function checkFinite(record: AvroRecord, open: Set<AvroRecord>, finite: Set<AvroRecord>): void {
   if (finite.has(record)) return
   open.add(record)

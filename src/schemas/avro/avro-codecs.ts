@@ -1,4 +1,4 @@
-/** Avro for clients. */
+/** The Avro encoder and decoder for clients. */
 import type { FormatCodecs } from '../core/format.ts'
 import { avroDecoder } from './avro-decoder.ts'
 import { avroEncoder } from './avro-encoder.ts'
@@ -7,7 +7,7 @@ import { decimalScale, fromDecimal, toDecimal } from './avro-values.ts'
 import { fromBytes, fromExactBase64, toBytes } from '../core/values.ts'
 import { parseDecimal } from '../core/exact-number.ts'
 
-/** Confluent's serializers write the schema `"bytes"` without a length. */
+/** The top-level schema `"bytes"` is a special case: Confluent's serializers write it without a length prefix. */
 export const avroCodecs: FormatCodecs = {
   encoder(source, options) {
     const { root } = parseAvro(source)
@@ -15,7 +15,7 @@ export const avroCodecs: FormatCodecs = {
     const scale = decimalScale(root, options)
     if (scale === null) return (writer, value) => writer.raw(toBytes(value, options))
     return (writer, value) => {
-      // 0.2.0 took and printed such a decimal as base64.
+      // Also accept a decimal as base64, which is how release 0.2.0 read and printed it.
       const bytes =
         typeof value === 'string' &&
         value.trim() !== '' &&

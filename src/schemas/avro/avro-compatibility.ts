@@ -4,7 +4,7 @@ import type { Finding } from '../core/format.ts'
 import { splitName, typeName } from './avro-schema.ts'
 import type { AvroField, AvroNamed, AvroRecord, AvroType } from './avro-schema.ts'
 
-/** The writer's types that a reader's type accepts beside its own. */
+/** For each reader type, the other writer types that it can read. */
 const PROMOTIONS: Partial<Record<AvroType['kind'], readonly AvroType['kind'][]>> = {
   long: ['int'],
   float: ['int', 'long'],
@@ -17,7 +17,7 @@ export function isPromotable(reader: AvroType, writer: AvroType): boolean {
   return PROMOTIONS[reader.kind]?.includes(writer.kind) === true
 }
 
-/** Namespaces do not count, except in aliases. */
+/** Compares names without their namespaces. Aliases are compared with the writer's full name. */
 export function namesMatch(reader: AvroNamed, writer: AvroNamed): boolean {
   return splitName(reader.name).name === splitName(writer.name).name || reader.aliases.includes(writer.name)
 }

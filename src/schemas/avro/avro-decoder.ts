@@ -1,6 +1,6 @@
 /**
  * Reads Avro's binary encoding into the shape of a reader's schema (Avro specification 1.12, "Schema Resolution"). Data plane.
- * A mismatch fails only the values that contain it.
+ * If the two schemas are incompatible in one place, only values that use that place fail.
  */
 import { setProperty } from '../core/exact-json.ts'
 import type { Decode } from '../core/format.ts'
@@ -29,7 +29,7 @@ export function avroDecoder(writer: AvroType, reader: AvroType, style: ValueStyl
 
 class Decoders {
   readonly #style: ValueStyle
-  /** By the writer's type, then the reader's. */
+  /** The cached record readers, by writer type and then by reader type. */
   readonly #records = new Map<AvroRecord, Map<AvroRecord, Read>>()
 
   constructor(style: ValueStyle) {
@@ -96,7 +96,7 @@ class Decoders {
     const shapes = reader.branches.map((one) => shapeOf(one, this.#style))
     if (!this.#style.isJson || shapeOf(branch, this.#style) !== 'number' || !shapes.includes('string'))
       return read
-    // "NaN" would be taken for a string.
+    // Wrap values such as "NaN" in their branch name, so that they are not mistaken for the union's string branch.
     return (input) => {
       const value = read(input)
       return typeof value === 'string' ? { [name]: value } : value
@@ -106,7 +106,7 @@ class Decoders {
   #record(writer: AvroRecord, reader: AvroRecord): Read {
     const byReader = this.#records.get(writer) ?? new Map<AvroRecord, Read>()
     this.#records.set(writer, byReader)
-    // On first use, which ends the recursion of recursive types.
+    // The steps are built on first use, which prevents endless recursion for recursive types.
     let steps: readonly Step[] | undefined
     const read: Read =
       byReader.get(reader) ??
@@ -130,7 +130,7 @@ class Decoders {
     return read
   }
 
-  /** The writer's fields, then the defaults of those that only the reader has. */
+  /** Builds the steps that read a record: first the writer's fields, then the defaults of fields that only the reader has. */
   #steps(writer: AvroRecord, reader: AvroRecord): Step[] {
     const matched = [...matchFields(reader, writer)]
     const targets = new Map(matched.map(([field, [written]]) => [written, field]))

@@ -28,9 +28,9 @@ import { decimalScale, FIT, fitOf, isWrapped, shapeOf, toDecimal, unitsPerMs } f
 
 type Write = (writer: ValueWriter, value: unknown, depth: number) => void
 
-/** The form of defaults in a schema: bytes are ISO 8859-1, and unions are never wrapped. */
+/** The value style of a schema's defaults: bytes are ISO 8859-1 strings, and unions are never wrapped. */
 const DEFAULTS: ValueStyle = { isJson: true, usesBigInt: false }
-/** Defaults of records that are filled from further defaults can double with each level. */
+/** The work limit for encoding a default. A record default that is filled from nested defaults can double in size with each level. */
 const DEFAULT_STEPS_MAX = 100_000
 
 export function avroEncoder(type: AvroType, style: ValueStyle): Encode {
@@ -122,7 +122,7 @@ class Encoders {
   #record(type: AvroRecord): Write {
     const style = this.#style
     const names = new Set(type.fields.map(({ name }) => name))
-    // On first use, which ends the recursion of recursive types.
+    // The field writers are built on first use, which prevents endless recursion for recursive types.
     let fields:
       | {
           readonly field: AvroField
@@ -142,7 +142,7 @@ class Encoders {
         this.#stepCount += 1 + fields.length
         if (this.#stepCount > DEFAULT_STEPS_MAX) throw new SchemaFault('', 'the default is too large')
       } else
-        // A misspelled field would be lost without a trace.
+        // Reject unknown properties, because a misspelled field would otherwise be lost silently.
         for (const key in value)
           if (
             !names.has(key) &&
@@ -170,7 +170,10 @@ class Encoders {
     return write
   }
 
-  /** A value is wrapped, or goes to the branch that keeps it best. A default goes to the first that accepts it, as in Java. */
+  /**
+   * Builds the writer of a union. A wrapped value names its branch; any other value uses the branch that represents it most exactly.
+   * A default uses the first branch that accepts it, as in Java.
+   */
   #union(type: AvroUnion): Write {
     const style = this.#style
     const branches = type.branches.map((branch, index) => ({
@@ -227,7 +230,7 @@ class Encoders {
           branch.write(writer, value[branch.name], depth)
           return
         }
-        // Trying each record at each level would take exponential time.
+        // With several object branches, require a wrapper. Trying each record type at each level would take exponential time.
         if (objectCount > 1) throw mismatch(`an object whose only key is ${expected}`, value)
       }
       if (style === DEFAULTS && ++this.#stepCount > DEFAULT_STEPS_MAX)

@@ -1,4 +1,4 @@
-/** Avro for the registry. */
+/** The registry's rules for Avro schemas. */
 import { parseJson } from '../core/exact-json.ts'
 import type { FormatRules } from '../core/format.ts'
 import { SCHEMA_DEPTH_MAX } from '../core/limits.ts'
@@ -13,7 +13,7 @@ export const avroRules: FormatRules<AvroSchema> = {
   check: checkAvro,
   print(schema, normalizes) {
     const text = printAvro(schema, normalizes)
-    // A type is declared at its first use, which may be nested deeper than in the given text.
+    // Check the depth again. The printed text declares a type at its first use, which may be nested deeper than in the original text.
     if (schema.hasForwardReference) parseJson(text, SCHEMA_DEPTH_MAX)
     return text
   },

@@ -13,12 +13,12 @@ const NAMED_KINDS: readonly unknown[] = ['record', 'error', 'enum', 'fixed']
 const NAME = /^[A-Za-z_]\w*$/
 
 interface Declared {
-  /** The JSON object that declares it; empty for a bare name or a union. */
+  /** The JSON object that declares the type or field. Empty for a bare name or a union. */
   readonly json: JsonObject
 }
 
 interface Named extends Declared {
-  /** With the namespace, as are the aliases. */
+  /** The full name, including the namespace. The aliases are full names too. */
   readonly name: string
   readonly aliases: readonly string[]
 }
@@ -41,13 +41,13 @@ export type AvroType =
 
 export interface AvroSchema {
   readonly root: AvroType
-  /** The named types that references declare. */
+  /** The named types that are declared in referenced schemas. */
   readonly imported: ReadonlySet<AvroNamed>
-  /** Its own named types. */
+  /** The named types that this schema declares itself. */
   readonly declared: readonly AvroNamed[]
-  /** It uses a type before its declaration. */
+  /** Whether the schema uses a type before declaring it. */
   readonly hasForwardReference: boolean
-  /** Several references declare one type. */
+  /** Whether several referenced schemas declare the same type. */
   readonly hasSharedImport: boolean
 }
 
@@ -72,7 +72,7 @@ export function parseAvro({ text, imports }: SchemaSource): AvroSchema {
       throw new SchemaFault('', `the type ${quote(other.name)} is defined twice, in different ways`)
     return { ...names, root }
   }
-  // One schema may be referenced under the names of several of its types.
+  // Parse each distinct text once, because one schema may be referenced under the names of several of its types.
   const references = Array.from(new Map(imports.map((one) => [one.text, one.name])), ([source, name]) =>
     inImport(name, () => parse(source)),
   )
@@ -174,7 +174,10 @@ function findDeclarations(json: unknown, outer: string, found: Names['ahead']): 
     if (isObject(field)) findDeclarations(field['type'], splitName(name).namespace, found)
 }
 
-/** Equal for declarations that differ only in documentation and aliases. Named types within count by their names. */
+/**
+ * Returns a signature that is equal for declarations that differ only in documentation and aliases. Nested named types are
+ * represented by their names.
+ */
 function signatureOf(declaration: AvroNamed): string {
   const attributes = (json: JsonObject): unknown =>
     Object.fromEntries(

@@ -1,4 +1,4 @@
-/** Prints an Avro schema without what does not change its meaning: white space, repeated namespaces and `{"type":"int"}` for `"int"`. */
+/** Prints an Avro schema in compact form: without white space or repeated namespaces, and with `"int"` for `{"type":"int"}`. */
 import { stringifyJson } from '../core/exact-json.ts'
 import type { JsonObject } from '../core/exact-json.ts'
 import { splitName } from './avro-schema.ts'
@@ -6,7 +6,7 @@ import type { AvroField, AvroNamed, AvroSchema, AvroType } from './avro-schema.t
 
 /**
  * @param normalizes - Also sorts aliases and custom attributes.
- * @param roundsNumbers - To doubles.
+ * @param roundsNumbers - Rounds numbers to doubles.
  */
 export function printAvro(
   { root, imported }: AvroSchema,
@@ -15,7 +15,7 @@ export function printAvro(
 ): string {
   const printed = new Set<AvroNamed>(imported)
 
-  /** The attributes of the specification in a fixed order, then the others. */
+  /** Prints an object with the specification's attributes in a fixed order, followed by custom attributes. */
   function object(known: JsonObject, json: JsonObject): string {
     const others = Object.entries(json).filter(([key]) => !Object.hasOwn(known, key))
     if (normalizes) others.sort(([a], [b]) => (a < b ? -1 : 1))
@@ -79,7 +79,7 @@ export function printAvro(
   return print(root, '')
 }
 
-/** The short name of a type such as `a.string` would mean the primitive. */
+/** Drops the namespace if it equals `outer`. A name such as `a.string` stays qualified, because `string` would mean the primitive type. */
 function relative(fullName: string, outer: string): string {
   const { namespace, name } = splitName(fullName)
   return namespace === outer && !/^(null|boolean|int|long|float|double|bytes|string)$/.test(name)

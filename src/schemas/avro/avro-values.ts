@@ -5,7 +5,7 @@ import { INT32, INT64, isInteger, mismatch, shortestFloat } from '../core/values
 import type { ValueStyle } from '../core/values.ts'
 import type { AvroType, AvroUnion } from './avro-schema.ts'
 
-/** Converting between digits and bytes takes quadratic time. Longer decimals stay bytes. */
+/** The maximum digits of a decimal, because converting between digits and bytes takes quadratic time. Longer decimals remain bytes. */
 const DECIMAL_DIGITS_MAX = 1000
 
 const UNITS_PER_MS = new Map<unknown, bigint>([
@@ -14,7 +14,7 @@ const UNITS_PER_MS = new Map<unknown, bigint>([
   ['timestamp-nanos', 1_000_000n],
 ])
 
-/** Null unless the type is an instant, which a `Date` fits. */
+/** The units per millisecond of a timestamp type, whose values can be given as a `Date`. Null for other types. */
 export function unitsPerMs({ kind, json }: AvroType): bigint | null {
   return kind === 'long' ? (UNITS_PER_MS.get(json['logicalType']) ?? null) : null
 }
@@ -31,10 +31,13 @@ export function shapeOf({ kind }: AvroType, style: ValueStyle): string {
   return kind === 'enum' ? 'string' : kind
 }
 
-/** How well a branch of a union keeps a value. Lower is better. */
+/** How exactly a branch of a union represents a value. Lower is better. */
 export const FIT = { EXACT: 0, CONVERTED: 1, ROUNDED_TO_DOUBLE: 2, ROUNDED_TO_FLOAT: 3, LOSSY: 4 } as const
 
-/** `CONVERTED`: it reads back as the same value, but another branch may be closer. The branch may still refuse the value. */
+/**
+ * Rates a branch for a value. `CONVERTED` means that the value reads back unchanged, but another branch may be a closer match.
+ * A rated branch may still reject the value.
+ */
 export function fitOf(branch: AvroType, value: unknown, style: ValueStyle): number {
   const { kind } = branch
   if (kind === 'bytes' || kind === 'fixed') {
@@ -52,11 +55,14 @@ export function fitOf(branch: AvroType, value: unknown, style: ValueStyle): numb
   const float = Math.fround(double)
   const isShownAsGiven = shortestFloat(float) === double
   if (float === double && (isShownAsGiven || !style.isJson)) return FIT.EXACT
-  // A float that is only printed like a large integer is another integer for other readers.
+  // A large integer counts as rounded even if the float prints the same digits, because other readers would see a different integer.
   return isShownAsGiven && !Number.isInteger(double) ? FIT.CONVERTED : roundedFit(kind, value)
 }
 
-/** A fraction or a magnitude such as 1e30 may be rounded. An exact integer may be an ID or a time, and must not change. */
+/**
+ * Rates a value that the type must round. Fractions and magnitudes such as 1e30 may be rounded. An exact integer must not change,
+ * because it may be an ID or a time.
+ */
 function roundedFit(kind: AvroType['kind'], value: JsonNumber): number {
   const stored = kind === 'float' ? Math.fround(Number(value)) : Number(value)
   if (!Number.isFinite(stored)) return FIT.LOSSY

@@ -1,6 +1,6 @@
 /**
- * Compares recursive types in bounded time. A pair that is being compared is assumed to be compatible; what was concluded
- * from that assumption is forgotten if it turns out to be wrong.
+ * Compares recursive types in bounded time. A pair of types is assumed to be compatible while it is being compared. If that
+ * proves wrong, the results that relied on it are discarded.
  */
 import type { Finding } from './format.ts'
 import { COMPARISON_STEPS_MAX, FINDINGS_MAX } from './limits.ts'

@@ -7,10 +7,10 @@ export type JsonObject = Readonly<Record<string, unknown>>
 
 const SPACE = /[ \t\r\n]*/y
 const COMMENT = /\/\/[^\r\n]*|\/\*[^]*?\*\//y
-/** No space or comment starts with a higher code. */
+/** The character code of `/`. No white space or comment starts with a higher code. */
 const SLASH = 0x2f
 const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
-/** Longer integers are no bigints, because parsing a bigint takes quadratic time. */
+/** The integers that are parsed as bigints. The length is limited, because parsing a bigint takes quadratic time. */
 const EXACT_INTEGER = /^-?\d{16,80}$/
 
 export function isObject(value: unknown): value is JsonObject {
@@ -27,24 +27,24 @@ export function isList(value: unknown): value is readonly unknown[] {
   return Array.isArray(value)
 }
 
-/** Also for the key `__proto__`, which an assignment would take for the prototype. */
+/** Sets an own property, even for the key `__proto__`, where a plain assignment would change the prototype. */
 export function setProperty(object: Record<string, unknown>, key: string, value: unknown): void {
   if (key !== '__proto__') object[key] = value
   else Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true })
 }
 
-/** Reads a property that may have the name of a member of `Object.prototype`. Getters of classes count. */
+/** Reads a property, but ignores members inherited from `Object.prototype`. Getters of classes are read. */
 export function getProperty(object: JsonObject, key: string): unknown {
   return key in Object.prototype && !Object.hasOwn(object, key) ? undefined : object[key]
 }
 
 export interface JsonSyntax {
   /**
-   * Which numbers become an `ExactNumber`: with `exact` those whose value a double would change, and with `written` also those that
-   * it would print otherwise, such as 1.50. Default: none.
+   * Which numbers become an `ExactNumber`. `exact`: numbers whose value a double would change. `written`: also numbers that a double
+   * would print differently, such as 1.50. Default: none.
    */
   readonly numbers?: 'exact' | 'written'
-  /** As in Java. */
+  /** Accepts Java-style line and block comments. */
   readonly allowsComments?: boolean
 }
 
@@ -55,7 +55,7 @@ export function parseJson(
   { numbers, allowsComments = false }: JsonSyntax = {},
 ): unknown {
   let position = 0
-  /** Of all open arrays. An array that grew by itself would take 17 slots for its first item. */
+  /** One shared stack for the items of all unfinished arrays. Growing each array separately would allocate 17 slots for its first item. */
   const items: unknown[] = []
 
   function fail(reason: string): never {
@@ -72,7 +72,7 @@ export function parseJson(
   }
   function peek(): string | undefined {
     for (;;) {
-      // Most tokens have nothing before them, and a call of a pattern costs more than a bracket.
+      // Fast path: most tokens have no white space before them, and running a regular expression costs more than parsing a bracket.
       if (text.charCodeAt(position) > SLASH || text[position] === ',') return text[position]
       SPACE.lastIndex = position
       SPACE.test(text)
@@ -150,7 +150,7 @@ export interface JsonLayout {
 
 /** As `JSON.stringify`, with all digits of bigints and exact numbers. */
 export function stringifyJson(value: unknown, layout: JsonLayout = {}): string {
-  // A join at each level would copy the text as often as it is nested.
+  // Collect tokens and join them once. Joining at each level would copy the text once per level of nesting.
   const tokens: string[] = []
   addTokens(tokens, value, layout, '\n')
   return tokens.join('')

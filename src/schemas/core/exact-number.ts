@@ -1,6 +1,6 @@
-/** Decimal numbers with all their digits. */
+/** Decimal numbers of arbitrary precision. */
 
-/** A JSON number that a double would change. */
+/** A JSON number that a double cannot represent exactly, kept as text. */
 export class ExactNumber {
   readonly text: string
 
@@ -22,7 +22,7 @@ export interface Decimal {
   readonly exponent: number
 }
 
-/** Converting between digits and bigints takes quadratic time. */
+/** The maximum digits in a division, because converting between digits and bigints takes quadratic time. */
 const DIVISION_DIGITS_MAX = 2000
 const DOUBLE_DIGITS = 17
 
@@ -58,14 +58,14 @@ export function isSameNumber(a: JsonNumber | string, b: JsonNumber | string): bo
   return left !== null && right !== null && compareDecimals(left, right) === 0
 }
 
-/** 19.989999999999998 becomes 19.99: it is how C's `%.17g` prints that double. Other numbers stay as they are. */
+/** Shortens a number that C's `%.17g` printed from a double: 19.989999999999998 becomes 19.99. Other numbers are unchanged. */
 export function shortenDouble(number: JsonNumber): JsonNumber {
   const double = Number(number)
   const isPrinted = !Number.isInteger(double) && isSameNumber(number, double.toPrecision(DOUBLE_DIGITS))
   return isPrinted && !isSameNumber(number, double) ? double : number
 }
 
-/** The greatest integer that is not above it. The number must be in the range of a double. */
+/** Rounds down to an integer. The number must be in the range of a double. */
 export function floorOf({ sign, digits, exponent }: Decimal): bigint {
   const length = Math.max(0, digits.length + exponent)
   const whole = BigInt(sign) * BigInt(digits.slice(0, length).padEnd(length, '0'))

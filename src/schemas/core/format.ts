@@ -3,20 +3,20 @@ import type { CompatibilityPolicy, SchemaSource } from './schema-types.ts'
 import type { ValueWriter } from './value-writer.ts'
 import type { ValueStyle } from './values.ts'
 
-/** For the registry. `Parsed` is the format's own model. */
+/** The rules that the registry applies to one format. `Parsed` is the format's parsed schema. */
 export interface FormatRules<Parsed> {
   parse(source: SchemaSource): Parsed
   /**
-   * The checks for a new schema. Imported and stored ones are exempt, because other registries accept more.
+   * The checks for a new schema. Imported and stored schemas are exempt, because other registries accept more.
    *
-   * @param previous - The subject's latest version. What the schema keeps of it is exempt too.
+   * @param previous - The subject's latest version. Parts that are unchanged from it are also exempt.
    */
   check(schema: Parsed, previous: Parsed | null): void
   /** The text to store. */
   print(schema: Parsed, normalizes: boolean): string
-  /** Equal for schemas that share an ID. Its hash is stored, so a change here gives known schemas new IDs. */
+  /** Returns a text that is equal for schemas that share an ID. Its hash is stored, so changing this function gives known schemas new IDs. */
   identify(schema: Parsed, normalizes: boolean): string
-  /** `identify` as it is below feature level 4, for the schemas that were stored then. Null if it is the same. */
+  /** Returns the `identify` function used below feature level 4, to find schemas stored at those levels. Null if the results are the same. */
   identifyFormerly(schema: Parsed, source: SchemaSource): ((normalizes: boolean) => string) | null
   traits(schema: Parsed): SchemaTraits
   /** Why `reader` cannot read all data of `writer`; empty if it can. */
@@ -24,15 +24,18 @@ export interface FormatRules<Parsed> {
 }
 
 export interface SchemaTraits {
-  /** What it uses that brokers of feature level 3 cannot parse. */
+  /** Describes a feature of the schema that brokers at feature level 3 cannot parse. Null if there is none. */
   readonly novelty: string | null
-  /** See `SchemaSource.messageIndexes`. False if the schema shows which one its sender uses. */
+  /**
+   * True if the schema's Protobuf messages can be numbered in two ways (see `SchemaSource.messageIndexes`). False if the schema
+   * shows which way its sender uses.
+   */
   readonly hasTwoNumberings?: boolean
 }
 
 export interface Finding {
   readonly place: string
-  /** Stable, such as `READER_FIELD_MISSING_DEFAULT_VALUE`. */
+  /** A stable identifier of the violated rule, such as `READER_FIELD_MISSING_DEFAULT_VALUE`. */
   readonly rule: string
   readonly detail: string
 }
@@ -43,10 +46,13 @@ export interface CodecOptions extends ValueStyle {
 }
 
 export type Encode = (writer: ValueWriter, value: unknown) => void
-/** @param start - The position behind the schema ID. */
+/** @param start - The position after the schema ID. */
 export type Decode = (bytes: Uint8Array, start: number) => unknown
 
-/** For clients. Codecs are closures, not generated code, so they also run where a page's policy forbids `eval`. */
+/**
+ * The encoder and decoder of one format, for clients. They are closures, not generated code, so they also run where a web page's
+ * security policy forbids `eval`.
+ */
 export interface FormatCodecs {
   encoder(source: SchemaSource, options: CodecOptions): Encode
   /** @param reader - The shape that the application expects. Null: the writer's. */

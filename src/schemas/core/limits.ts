@@ -1,17 +1,17 @@
 /** The bounds on schemas and their values. docs/reference/schema-registry.md states them. */
 
 export const SCHEMA_BYTES_MAX = 1024 * 1024
-/** Direct and indirect references of one schema, and their total size. */
+/** The maximum number of direct and indirect references of one schema, and their maximum total size. */
 export const IMPORTS_MAX = 200
 export const IMPORT_BYTES_MAX = 4 * SCHEMA_BYTES_MAX
-/** Characters of a schema's `metadata`, and of its `ruleSet`. */
+/** The maximum length in characters of a schema's `metadata`, and of its `ruleSet`. */
 export const EXTRAS_LENGTH_MAX = 256 * 1024
 export const SUBJECT_LENGTH_MAX = 255
-/** Levels of arrays and objects in a schema's JSON. A nested Avro record takes three. */
+/** The maximum nesting of arrays and objects in a schema's JSON. Each nested Avro record takes three levels. */
 export const SCHEMA_DEPTH_MAX = 128
-/** Levels of a key or value. Recursive schemas allow any depth, and the stack does not. */
+/** The maximum nesting of a record's key or value. Recursive schemas allow any depth, which would overflow the stack. */
 export const VALUE_DEPTH_MAX = 500
-/** Pairs of types that one comparison may visit. */
+/** The maximum number of type pairs that one compatibility check may visit. */
 export const COMPARISON_STEPS_MAX = 200_000
-/** Incompatibilities that a check reports. */
+/** The maximum number of incompatibilities that a check reports. */
 export const FINDINGS_MAX = 20

@@ -3,7 +3,7 @@ import { isBytes } from '../../bytes/is-bytes.ts'
 import { isThenable, tagOf } from '../../base/object-contents.ts'
 import { ExactNumber } from './exact-number.ts'
 
-/** Messages quote names that the client chose. */
+/** The length limit for quoted text in error messages, because the client chooses the quoted names. */
 const QUOTE_LENGTH_MAX = 120
 
 /** An invalid schema or value. The message is the place and the cause; the caller adds what it attempted. */
@@ -19,14 +19,14 @@ export class SchemaFault extends Error {
   }
 }
 
-/** Adds a step to the place of a fault while the stack unwinds, so that valid values pay nothing for paths. */
+/** Prepends a path step to a fault's location. Paths are built while the stack unwinds, so valid values cost nothing extra. */
 export function within(step: string, error: unknown): unknown {
   if (!(error instanceof SchemaFault)) return error
   const { place, reason } = error
   return new SchemaFault(place === '' || place.startsWith('[') ? step + place : `${step}.${place}`, reason)
 }
 
-/** Names the referenced schema in which a fault lies. */
+/** Runs `parse`, and adds the name of the referenced schema to any fault that it throws. */
 export function inImport<T>(name: string, parse: () => T): T {
   try {
     return parse()
@@ -50,7 +50,7 @@ export function quote(value: unknown): string {
   return value === null ? 'null' : tagOf(value) === 'Object' ? 'an object' : `an instance of ${tagOf(value)}`
 }
 
-/** Keeps both ends, which say the most about a path. */
+/** Shortens a long text in the middle, because both ends of a path are the most informative. */
 export function shorten(text: string): string {
   if (text.length <= 2 * QUOTE_LENGTH_MAX) return text
   return `${text.slice(0, QUOTE_LENGTH_MAX)}…${text.slice(-QUOTE_LENGTH_MAX)}`

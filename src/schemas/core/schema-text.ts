@@ -1,6 +1,6 @@
-/** The text of a schema as editors save it. */
+/** Normalizes the encoding and line ends with which editors save a schema. */
 
-/** Without a byte order mark and with LF line ends, so that neither changes a schema's ID. */
+/** Removes a byte order mark and converts line ends to LF, so that neither changes a schema's ID. */
 export function cleanText(text: string): string {
   return text.replace(/^\ufeff/, '').replace(/\r\n?/g, '\n')
 }

@@ -1,4 +1,4 @@
-/** The vocabulary of the schema registry, which is Confluent's. */
+/** The basic types of the schema registry. Their names follow Confluent's. */
 
 export const SCHEMA_TYPES = ['AVRO', 'PROTOBUF', 'JSON'] as const
 /** A schema format. `JSON` is JSON Schema. */
@@ -36,9 +36,12 @@ export interface SchemaReference {
 export interface SchemaSource {
   readonly type: SchemaType
   readonly text: string
-  /** Direct and indirect references, each after those that it uses. */
+  /** The direct and indirect references. Each is listed after the schemas that it references. */
   readonly imports: readonly { readonly name: string; readonly text: string }[]
-  /** Protobuf: with `text`, records number messages as the text shows them. Default: the entry types of maps count too. */
+  /**
+   * Protobuf: how the message indexes in records are counted. With `text`, only the messages written in the schema text count.
+   * By default, the implicit entry types of maps count too.
+   */
   readonly messageIndexes?: 'text' | undefined
 }
 

@@ -12,7 +12,7 @@ export function withoutContext(subject: string): string {
   return QUALIFIED.exec(subject)?.[2] ?? subject
 }
 
-/** The name under which a subject is stored. One that names no context is in `context`. */
+/** Returns the name under which a subject is stored. A subject without a context prefix is placed in `context`. */
 export function inContext(subject: string, context: string): string {
   const own = QUALIFIED.test(subject) ? contextOf(subject) : context
   return own === '' ? withoutContext(subject) : `:${own}:${withoutContext(subject)}`

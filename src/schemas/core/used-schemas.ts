@@ -1,4 +1,4 @@
-/** Which schemas records need. Pure. */
+/** Finds the schemas that records depend on. Pure. */
 import { contextOf, inContext } from './subject-contexts.ts'
 
 interface Place {
@@ -6,16 +6,16 @@ interface Place {
   readonly version: number
 }
 
-/** A zero byte, and the ID as an int32. */
+/** The size of a value's prefix: a zero byte, then the schema ID as an int32. */
 const PREFIX_BYTES = 5
 
-/** The schema ID that a key or value starts with, or 0. Other binary data can look like one. */
+/** The schema ID that a key or value starts with, or 0. Other binary data can be mistaken for an ID. */
 export function schemaIdIn(bytes: Uint8Array | null): number {
   if (bytes === null || bytes.length < PREFIX_BYTES || bytes[0] !== 0) return 0
   return (bytes[1]! << 24) | (bytes[2]! << 16) | (bytes[3]! << 8) | bytes[4]!
 }
 
-/** The selected versions, and those that they reference directly or indirectly. */
+/** Returns the selected versions, and the versions that they reference directly or indirectly. */
 export function withReferences<Version extends Place & { readonly references: readonly Place[] }>(
   all: readonly Version[],
   isSelected: (version: Version) => boolean,

@@ -4,7 +4,10 @@ import { VALUE_DEPTH_MAX } from './limits.ts'
 import { SchemaFault } from './schema-fault.ts'
 import { narrow } from './values.ts'
 
-/** Avro's nulls and empty records take no bytes, so the size of a value does not bound the work. */
+/**
+ * A value may have `FREE_ITEMS` items, plus `ITEMS_PER_BYTE` per byte. The limit is needed because Avro's nulls and empty records take
+ * no bytes, so a value's size does not bound the decoding work.
+ */
 const FREE_ITEMS = 100_000
 const ITEMS_PER_BYTE = 8
 
@@ -12,7 +15,7 @@ const scratch = new DataView(new ArrayBuffer(8))
 
 export class ValueReader {
   position: number
-  /** Of the message that is being read. */
+  /** The end position of the message that is being read. */
   end: number
   readonly #bytes: Uint8Array
   #itemsLeft: number
@@ -25,7 +28,7 @@ export class ValueReader {
     this.#itemsLeft = FREE_ITEMS + ITEMS_PER_BYTE * bytes.length
   }
 
-  /** Unsigned; a bigint only beyond 2^53. */
+  /** Reads an unsigned varint. The result is a bigint only beyond 2^53. */
   varint(): number | bigint {
     let value = 0
     for (let scale = 1; scale < 2 ** 49; scale *= 0x80) {
@@ -52,7 +55,7 @@ export class ValueReader {
     return this.#bytes[this.skip(1)]!
   }
 
-  /** A copy. */
+  /** Returns a copy of the next `size` bytes. */
   raw(size: number | bigint): Uint8Array {
     const start = this.skip(size)
     return new Uint8Array(this.#bytes.subarray(start, this.position))
@@ -79,7 +82,7 @@ export class ValueReader {
     return start
   }
 
-  /** Accounts for the items of a collection or the fields of a record. */
+  /** Counts the items of a collection or the fields of a record against the value's item limit. */
   count(items: number): void {
     this.#itemsLeft -= items
     if (this.#itemsLeft < 0) throw new SchemaFault('', 'the value has far more items than bytes')

@@ -3,11 +3,11 @@ import { utf8Size, writeUtf8 } from '../../bytes/utf8.ts'
 
 const INITIAL_BYTES = 1024
 const VARINT_BYTES_MAX = 10
-/** Twice a smaller magnitude is still exact. */
+/** Below this magnitude, a doubled value is still exact as a JavaScript number. */
 const ZIGZAG_MAX = 2 ** 52
 
 export class ValueWriter {
-  /** Setting it back discards what was written since. */
+  /** The write position. Moving it back discards the bytes after it. */
   position = 0
   #bytes = new Uint8Array(INITIAL_BYTES)
   #view = new DataView(this.#bytes.buffer)
@@ -49,7 +49,7 @@ export class ValueWriter {
     else this.varint((BigInt(value) << 1n) ^ (BigInt(value) >> 63n))
   }
 
-  /** With its size in front, which Avro writes as a zigzag. Half a surrogate pair becomes U+FFFD, as in any UTF-8 encoder. */
+  /** Writes a string with a size prefix, which Avro encodes as a zigzag. A lone surrogate becomes U+FFFD, as in any UTF-8 encoder. */
   text(text: string, isZigzag: boolean): void {
     const size = utf8Size(text)
     this.varint(isZigzag ? 2 * size : size)
@@ -78,7 +78,7 @@ export class ValueWriter {
     this.#view.setBigInt64(position, BigInt(value), true)
   }
 
-  /** Inserts the size of what was written since `start` in front of it. */
+  /** Inserts a size prefix at `start` for the bytes written since that position. */
   prefixSize(start: number): void {
     const size = this.position - start
     let prefixBytes = 1

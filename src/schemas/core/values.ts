@@ -16,7 +16,7 @@ export interface ValueStyle {
 
 export interface IntegerRange {
   readonly min: number
-  /** Excluded; a power of two, so it is exact. */
+  /** The exclusive upper bound. It is a power of two, so a double represents it exactly. */
   readonly end: number
 }
 
@@ -34,7 +34,8 @@ export function mismatch(expected: string, value: unknown): SchemaFault {
 }
 
 /**
- * Whether its properties are its contents. A promise or a `Map` would be stored as if every field were absent.
+ * Whether the value is an object that keeps its data in properties. A promise or a `Map` is not, and would be encoded as if every
+ * field were absent.
  *
  * @param names - The fields, which may be getters. Null for a map, of which only the own properties are written.
  */
@@ -48,14 +49,14 @@ export function isRecord(value: unknown, names: FieldNames | null): value is Jso
   return names?.size === 0 || !(hidesContents(value) || hasOnlyJsonForm(value))
 }
 
-/** Such as a class that shows its private fields only through `toJSON`. */
+/** Whether the object exposes its data only through `toJSON`, like a class with private fields. */
 function hasOnlyJsonForm(value: JsonObject): boolean {
   return (
     typeof value['toJSON'] === 'function' && Object.keys(value).length === 0 && stringifyJson(value) !== '{}'
   )
 }
 
-/** `_total`, behind the getter `total`. */
+/** Whether `key` is the backing field of a getter, such as `_total` for the getter `total`. */
 export function isBackingField(value: JsonObject, key: string, names: FieldNames): boolean {
   const name = key.slice(1)
   return key.startsWith('_') && names.has(name) && name in value && !Object.hasOwn(value, name)
@@ -66,7 +67,7 @@ export function narrow(value: bigint): number | bigint {
   return Number.isSafeInteger(number) ? number : value
 }
 
-/** A number beyond 2^53 is refused: it has lost digits already. */
+/** Whether the value is an exact integer in the range. A `number` beyond 2^53 is rejected, because it has already lost digits. */
 export function isInteger(value: unknown, { min, end }: IntegerRange): value is number | bigint {
   const isExact = typeof value === 'bigint' || (typeof value === 'number' && Number.isSafeInteger(value))
   return isExact && value >= min && value < end
@@ -92,7 +93,7 @@ export function toReal(value: unknown, style: ValueStyle): number {
   throw mismatch('a number', value)
 }
 
-/** Rounds as the type does, but not to infinity. */
+/** Accepts a number that a 32-bit float can hold after rounding, and rejects one that would overflow to infinity. */
 export function toFloat(value: unknown, style: ValueStyle): number {
   const number = toReal(value, style)
   if (Number.isFinite(Math.fround(number)) || !Number.isFinite(number)) return number
@@ -126,7 +127,7 @@ export function fromBytes(bytes: Uint8Array, style: ValueStyle): Uint8Array | st
   return style.isJson ? toBase64(bytes) : bytes
 }
 
-/** An object that contains itself would otherwise overflow the stack. */
+/** Returns the next nesting depth, or throws at the limit. The limit stops a cyclic object from overflowing the stack. */
 export function deeper(depth: number): number {
   if (depth < VALUE_DEPTH_MAX) return depth + 1
   throw new SchemaFault('', `the value is nested more than ${VALUE_DEPTH_MAX} levels deep`)
@@ -146,8 +147,8 @@ export function fromBase64(text: string): Uint8Array | null {
 }
 
 /**
- * `atob` skips white space and spare bits, so it would take many a sentence for base64. Without padding, spare bits must be zero, and
- * spaces within a line must lie between groups of four characters. The URL alphabet loses nothing.
+ * Decodes base64 strictly. `atob` skips white space and spare bits, so it would accept many ordinary sentences. Without padding, spare
+ * bits must be zero, and spaces within a line must lie between groups of four characters. The URL-safe alphabet is also accepted.
  */
 export function fromExactBase64(text: string): Uint8Array | null {
   const standard = text.replaceAll('-', '+').replaceAll('_', '/')

@@ -1,13 +1,13 @@
 /**
- * Rewrites `$dynamicRef` (JSON Schema 2020-12, section 8.2.3.2), which the validator ignores, to `$ref`. That is exact unless the
- * target depends on the path by which a value reaches it.
+ * Rewrites `$dynamicRef` (JSON Schema 2020-12, section 8.2.3.2), which the validator ignores, to `$ref`. The result is equivalent
+ * unless the target depends on the path by which a value reaches it.
  */
 import type { Schema } from '@cfworker/json-schema'
 import { quote, SchemaFault } from '../core/schema-fault.ts'
 
 type Lookup = Record<string, Schema | boolean>
 
-/** A `$dynamicAnchor` is also a plain anchor. @returns The URIs that it adds to `lookup`. */
+/** Registers each `$dynamicAnchor` as a plain anchor too. @returns The URIs added to `lookup`. */
 export function addDynamicAnchors(nodes: Iterable<Schema>, lookup: Lookup): string[] {
   return [...nodes].flatMap((node) => {
     const name: unknown = node['$dynamicAnchor']
@@ -20,7 +20,7 @@ export function addDynamicAnchors(nodes: Iterable<Schema>, lookup: Lookup): stri
 
 /**
  * @param find - Resolves a `$ref`.
- * @returns Why one of them cannot be applied, or null.
+ * @returns A fault if a `$dynamicRef` cannot be rewritten, otherwise null.
  */
 export function applyDynamicReferences(
   root: Schema | boolean,
@@ -54,7 +54,7 @@ export function applyDynamicReferences(
     }
     const [, name = ''] = $ref.split('#')
     if (typeof target === 'object' && target['$dynamicAnchor'] === name && anchors.get(name)!.length > 1) {
-      // The outermost resource that has the anchor wins, and every path starts at the root.
+      // Use the root's anchor: the outermost resource with the anchor wins, and every evaluation path starts at the root.
       target = typeof root === 'object' ? lookup[`${resourceOf(root)}#${name}`] : undefined
       if (typeof target !== 'object' || target['$dynamicAnchor'] !== name) {
         refuse('has several possible targets; declare its $dynamicAnchor in the root schema, or use $ref')

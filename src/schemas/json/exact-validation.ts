@@ -12,7 +12,7 @@ import type { JsonNode, JsonSchema } from './json-schema.ts'
 
 const COMPARED = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'const', 'enum']
 
-/** A subschema with numbers, and those keywords as they were written. */
+/** A subschema that contains numbers, with the exact values of its numeric keywords. */
 interface Constraint {
   readonly node: Schema
   readonly compared: Record<string, unknown>
@@ -20,10 +20,10 @@ interface Constraint {
 }
 
 /**
- * The first reason why a parsed JSON value is invalid, or null.
+ * Returns the first violation in a parsed JSON value, or null.
  *
  * @param node - The subschema to apply. Default: the root.
- * @param quick - Stands for `node` if doubles suffice.
+ * @param quick - Used instead of `node` if validating with doubles is exact.
  */
 export type Validate = (value: unknown, node?: JsonNode, quick?: JsonNode) => SchemaFault | null
 
@@ -31,7 +31,8 @@ export function exactValidator(schema: JsonSchema): Validate {
   const constraints = constraintsOf(schema)
   const own = constraints.flatMap(({ compared, divisor }) => numbersIn([compared, divisor]))
   const hasExactDivisors = constraints.every(({ divisor = 1 }) => fitsDouble(divisor))
-  // Rounding keeps the order of two numbers unless it makes them equal.
+  // The doubles to which the schema's inexact numbers round. Rounding preserves order except for ties, so only values equal to
+  // one of these are ambiguous.
   const blurred = new Set(own.filter((number) => !fitsDouble(number)).map(Number))
   const isSharp = (number: JsonNumber): boolean =>
     hasExactDivisors && fitsDouble(number) && !blurred.has(Number(number))
@@ -41,7 +42,7 @@ export function exactValidator(schema: JsonSchema): Validate {
     if (numbers.every(isSharp)) return rounded()
     const violation = findByRank(schema, node, constraints, value, numbers, rankOf([...own, ...numbers]))
     if (violation === null) return null
-    // Its message would quote ranks.
+    // Prefer the error from validating with doubles, because the message of `violation` would quote ranks instead of numbers.
     const similar = rounded()
     return similar?.place === violation.place
       ? similar
@@ -49,7 +50,7 @@ export function exactValidator(schema: JsonSchema): Validate {
   }
 }
 
-/** A copy of each subschema that has numbers, with all their digits. */
+/** Returns a copy of each subschema that contains numbers, with the exact numbers restored. */
 export function exactSubschemas(schema: JsonSchema): [node: Schema, exact: Schema][] {
   return constraintsOf(schema).map(({ node, compared, divisor }) => [
     node,
@@ -90,7 +91,7 @@ function constraintsOf({ places, written }: JsonSchema): Constraint[] {
   return [...places.keys()].flatMap((node) => {
     const original = written.get(node) ?? {}
     const entries = COMPARED.filter((keyword) => node[keyword] !== undefined).map((keyword) => {
-      // In draft 4, an exclusive bound is a flag on the other one.
+      // In draft 4, `exclusiveMinimum` and `exclusiveMaximum` are boolean flags on `minimum` and `maximum`.
       const isFlag = keyword.startsWith('exclusive') && original[keyword] === true
       return [keyword, original[isFlag ? keyword.slice('exclusive'.length).toLowerCase() : keyword]] as const
     })

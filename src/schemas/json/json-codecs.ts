@@ -1,8 +1,8 @@
 /**
  * JSON Schema for clients. A value is JSON text; it is validated when it is written, and against a reader's schema when it is read.
  *
- * Invariant: a stricter rule applies only to writing. A record is also read if it is valid with its numbers as doubles and without
- * `$dynamicRef`, which is how 0.2.0 and many other producers validate.
+ * Invariant: the stricter validation applies only to writing. A reader also accepts a record if it is valid with its numbers as
+ * doubles and without `$dynamicRef`, which is how 0.2.0 and many other producers validate.
  */
 import { decodeUtf8Anew } from '../../bytes/utf8.ts'
 import { parseJson, stringifyJson } from '../core/exact-json.ts'
@@ -56,7 +56,7 @@ function readerCheck(source: SchemaSource): (value: unknown, text: string) => vo
   }
 }
 
-/** The registry refuses a new schema whose `$dynamicRef` cannot be applied. A stored one works without that keyword. */
+/** Parses a stored schema, and ignores `$dynamicRef` if it cannot be applied. The registry rejects that case only in new schemas. */
 function parseStored(source: SchemaSource): JsonSchema {
   try {
     return parseJsonSchema(source)

@@ -1,8 +1,8 @@
 /**
- * Decides whether a reader's JSON Schema accepts every document that a writer's accepts.
+ * Decides whether a reader's JSON Schema accepts every document that a writer's schema accepts.
  *
- * Invariant: with the `STRICT` policy, no findings means that it does. The converse does not hold: keywords without a rule here,
- * such as `if`, must stay the same.
+ * Invariant: with the `STRICT` policy, an empty result proves compatibility. A finding does not prove incompatibility, because
+ * keywords without a rule here, such as `if`, are reported whenever they change.
  */
 import type { Schema } from '@cfworker/json-schema'
 import { maxOf, minOf, pushAll } from '../../base/arrays.ts'
@@ -29,7 +29,7 @@ import {
 } from './json-schema.ts'
 import type { JsonNode, JsonSchema } from './json-schema.ts'
 
-/** Groups of keywords that the writer must have unchanged, by the type that they apply to. */
+/** Groups of keywords that must be identical in the reader and the writer, with the type that each group applies to. */
 const UNCHANGED: readonly (readonly [type: string | null, keywords: readonly string[]])[] = [
   [null, ['if', 'then', 'else']],
   ['array', ['contains', 'minContains', 'maxContains']],
@@ -39,7 +39,7 @@ const UNCHANGED: readonly (readonly [type: string | null, keywords: readonly str
 ]
 const ANNOTATIONS =
   /^(title|description|default|examples|deprecated|definitions|id|\$(id|schema|comment|defs|anchor|ref))$/
-/** One schema for each type, to consider the types of a writer one at a time. */
+/** A marker schema for each type, which restricts the writer to that type so that its types can be checked one at a time. */
 const ONLY = new Map(TYPES.map((type): [string, Schema] => [type, { only: type }]))
 
 export function compareJsonSchemas(
@@ -56,9 +56,9 @@ class Inclusion {
   readonly #exactCopies: ReadonlyMap<Schema, Schema>
   readonly #isLenient: boolean
   readonly #comparison = new Comparison()
-  /** For each branch of a writer's `anyOf` or `oneOf`, a schema that says that this branch applies. */
+  /** For each `anyOf` or `oneOf` of the writer, one marker schema per branch, which selects that branch. */
   readonly #choices = new Map<readonly JsonNode[], readonly Schema[]>()
-  /** What the schemas of `#choices` stand for. */
+  /** For each marker schema of `#choices`: the list of branches that it selects from, and the branches that it excludes. */
   readonly #chosen = new Map<
     Schema,
     { readonly among: readonly JsonNode[]; readonly excluded: readonly JsonNode[] }
@@ -71,7 +71,7 @@ class Inclusion {
     this.#isLenient = policy === 'LENIENT'
   }
 
-  /** Why `reader` refuses a value that all of `given` accept. */
+  /** Returns the reasons why `reader` may reject a value that every schema in `given` accepts. */
   of(reader: JsonNode, given: readonly JsonNode[], place: string): Finding[] {
     const writer = this.#expand(given)
     if (reader === true || writer === null || writer.some((one) => this.#isSame(reader, one))) return []
@@ -86,7 +86,7 @@ class Inclusion {
         return [{ place, rule: 'NOT_ALLOWED', detail: 'the writer allows it, and the reader does not' }]
       if (types.length > 1) {
         const findings = types.flatMap((type) => this.of(reader, [...writer, ONLY.get(type)!], place))
-        // One line for all missing types.
+        // Remove duplicates, so that all missing types share one finding.
         return findings.filter(
           (one, index) =>
             index === findings.findIndex((other) => other.place === one.place && other.rule === one.rule),
@@ -144,7 +144,7 @@ class Inclusion {
 
   #values(reader: JsonNode, writer: readonly Schema[], values: readonly unknown[], place: string): Finding[] {
     const listed = new Set(typeof reader === 'object' ? this.#exact(reader).enum : [])
-    // Validating against a long list would take quadratic time.
+    // Drop `enum` for values known to be listed, because validating each value against a long list would take quadratic time.
     const unlisted =
       typeof reader === 'object' && reader.enum !== undefined
         ? { ...reader, enum: undefined, __absolute_ref__: reader.__absolute_ref__ }
@@ -230,7 +230,7 @@ class Inclusion {
       else pushAll(findings, found)
     }
 
-    // Names that neither side declares.
+    // Compare the properties that neither side declares by name.
     const patterns = reader.patternProperties ?? {}
     const others: [string | null, JsonNode][] = [...Object.entries(patterns), [null, restOf(reader)]]
     for (const [pattern, node] of others) {
@@ -288,7 +288,7 @@ class Inclusion {
     return excluded.some((other) => this.of(other, [node], '').length === 0)
   }
 
-  /** Looks for conflicting types or constants, also in required properties. */
+  /** Whether no value can match all of `given`. It looks for conflicting types or constants, including those of required properties. */
   #isEmpty(given: readonly JsonNode[], depth: number): boolean {
     this.#comparison.step('')
     const schemas = this.#expand(given)
@@ -308,7 +308,7 @@ class Inclusion {
     )
   }
 
-  /** Whether both are written the same, apart from annotations. */
+  /** Whether two schemas are identical apart from annotations. */
   #isSame(a: JsonNode | undefined, b: JsonNode | undefined): boolean {
     if (typeof a !== 'object' || typeof b !== 'object') return a === b
     const differences = this.#comparison.once(['same', a, b], '', () => {
@@ -338,7 +338,7 @@ class Inclusion {
     )
   }
 
-  /** With everything that `$ref` and `allOf` add. Null if nothing can match. */
+  /** Returns the schemas plus every schema that their `$ref` and `allOf` add. Null if no value can match. */
   #expand(given: readonly JsonNode[]): Schema[] | null {
     const nodes = new Set(given)
     for (const node of nodes)
@@ -378,14 +378,17 @@ class Inclusion {
     return [...(target === undefined ? [] : [target]), ...(schema.allOf ?? [])]
   }
 
-  /** The branch of a choice is in every expansion beside it, and is tested by itself. */
+  /**
+   * Whether a schema accepts a value. A marker of `#choices` always does, because its branch is also in the expanded list and is
+   * tested separately.
+   */
   #accepts(schema: Schema, value: unknown): boolean {
     if (this.#chosen.has(schema)) return true
     checkMatchCost(this.#ownerOf(schema), schema, value)
     return this.#validators.get(this.#ownerOf(schema))!(value, schema) === null
   }
 
-  /** For reading its numbers only: the copy is no part of a document. */
+  /** Returns a copy of the schema with exact numbers. Use it only to read numbers, because the copy belongs to no document. */
   readonly #exact = (schema: Schema): Schema => this.#exactCopies.get(schema) ?? schema
 
   #ofProperty(schema: Schema, name: string): JsonNode[] {
@@ -405,7 +408,10 @@ class Inclusion {
   }
 }
 
-/** Without subschemas for the value itself, `unevaluatedProperties` means `additionalProperties`, and likewise for items. */
+/**
+ * Whether the schema has no subschemas that apply to the value itself. `unevaluatedProperties` then equals
+ * `additionalProperties`, and likewise for items.
+ */
 function isPlain(schema: Schema): boolean {
   return [...IN_PLACE, '$ref', 'contains'].every((keyword) => schema[keyword] === undefined)
 }

@@ -7,7 +7,7 @@ import type { Finding } from '../core/format.ts'
 import { shorten } from '../core/schema-fault.ts'
 import { TYPES } from './json-schema.ts'
 
-/** Here `number` stands for the numbers that are not integers, so that the types are disjoint. */
+/** The types that all schemas allow. Here `number` means only non-integers, so that the types are disjoint. */
 export function typesOf(schemas: readonly Schema[]): string[] {
   return TYPES.filter((name) =>
     schemas.every(({ type = TYPES }) => {
@@ -31,7 +31,7 @@ export function valueText(value: unknown): string {
 
 const SIZES = { string: 'Length', array: 'Items', object: 'Properties' } as const
 
-/** The numbers of `reader` and `writer` may be any `JsonNumber`. */
+/** Compares limits such as `minimum` and `maxLength`. The numbers in `reader` and `writer` may be any `JsonNumber`. */
 export function compareBounds(
   reader: Schema,
   writer: readonly Schema[],
@@ -97,7 +97,7 @@ function decimalOf(value: unknown, sign = 1): Decimal | null {
   return decimal && { ...decimal, sign: sign * decimal.sign }
 }
 
-/** NaN, which fails every comparison, if one is absent. */
+/** Compares two decimals. If either is null, returns NaN, which fails every comparison. */
 function order(a: Decimal | null, b: Decimal | null): number {
   return a === null || b === null ? NaN : compareDecimals(a, b)
 }

@@ -1,4 +1,4 @@
-/** JSON Schema for the registry. */
+/** The registry's rules for JSON Schema. */
 import { stringifyJson } from '../core/exact-json.ts'
 import type { FormatRules } from '../core/format.ts'
 import { compareJsonSchemas } from './json-compatibility.ts'

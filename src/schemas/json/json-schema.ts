@@ -20,7 +20,7 @@ import { estimateSteps, findSlowness } from './slow-pattern.ts'
 export type JsonNode = Schema | boolean
 
 export interface JsonSchema {
-  /** As written, with exact numbers. */
+  /** The document as written, with exact numbers. */
   readonly document: unknown
   readonly root: JsonNode
   /** Subschemas by absolute URI. It has the target of every `$ref`. */
@@ -29,7 +29,7 @@ export interface JsonSchema {
   readonly places: ReadonlyMap<Schema, string>
   /** Each subschema as written, with exact numbers. */
   readonly written: ReadonlyMap<object, JsonObject>
-  /** Why a `$dynamicRef` cannot be applied. Validation ignores that reference. */
+  /** The reason why a `$dynamicRef` cannot be applied, or null. Validation ignores such a reference. */
   readonly dynamicFault: SchemaFault | null
   /** See `SchemaTraits`. */
   readonly novelty: string | null
@@ -37,7 +37,7 @@ export interface JsonSchema {
 
 const BASE = 'https://schemas.invalid/'
 const PATTERN_LENGTH_MAX = 2000
-/** Of one search during a comparison. */
+/** The maximum estimated steps of one pattern match during a compatibility check. */
 const PATTERN_STEPS_MAX = 1e8
 
 export const SINGLE = [
@@ -56,7 +56,7 @@ export const SINGLE = [
 export const LISTS = ['prefixItems', 'allOf', 'anyOf', 'oneOf']
 export const MAPS = ['properties', 'patternProperties', 'dependentSchemas', 'dependencies']
 const DEFINITIONS = ['definitions', '$defs']
-/** These apply to the value itself, not to a part of it. */
+/** The keywords whose subschemas apply to the value itself, not to a property or item of it. */
 export const IN_PLACE = [
   'allOf',
   'anyOf',
@@ -73,7 +73,7 @@ export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array',
 const each = (keywords: readonly string[], schema: Schema): Record<string, Schema> =>
   Object.fromEntries(keywords.map((keyword) => [keyword, schema]))
 const NAMES: Schema = { type: 'array', items: { type: 'string' } }
-/** The keywords of one subschema. */
+/** A meta-schema that validates the keywords of a single subschema. */
 const META: Schema = {
   type: ['object', 'boolean'],
   properties: {
@@ -154,7 +154,7 @@ export function parseJsonSchema(
         `${quote(schema.$ref)} is neither in this schema nor among its references. Schemas are never fetched: register it and add a reference`,
       )
     lookup[schema.__absolute_ref__ ?? schema.$ref] = target
-    // A target below an unknown keyword has not been visited. The loop reaches what is added.
+    // Collect a target that lies under an unknown keyword, and so was not visited. The enclosing loop also visits the added nodes.
     if (typeof target === 'object' && !places.has(target)) {
       const nodes = new Map<Schema, string>()
       collect(target, schema.$ref, nodes)
@@ -177,7 +177,7 @@ export function checkPatterns({ places }: JsonSchema, previous: JsonSchema | nul
   ]
   const inherited = new Set([...(previous?.places.keys() ?? [])].flatMap(patternsOf))
   for (const [schema, place] of places) {
-    // The patterns of references were checked when they were registered.
+    // Skip referenced schemas, whose patterns were checked when they were registered.
     if (!place.startsWith('#')) continue
     for (const source of patternsOf(schema)) {
       if (inherited.has(source)) continue
@@ -231,7 +231,7 @@ export function findViolation(
   value: unknown,
 ): SchemaFault | null {
   const { errors } = validate(value, node, '2020-12', lookup, true)
-  // The errors go from the outermost keyword to the cause.
+  // Pick the first error that is not about a mere container keyword. The errors are ordered from the outermost keyword to the cause.
   const cause =
     errors.find(
       ({ keyword }) => !/^(properties|patternProperties|items|prefixItems|\$ref|allOf|if)$/.test(keyword),
@@ -243,15 +243,15 @@ export function targetOf({ lookup }: JsonSchema, schema: Schema): JsonNode | und
   return schema.$ref === undefined ? undefined : lookup[schema.__absolute_ref__ ?? schema.$ref]
 }
 
-/** The validator knows only doubles. */
+/** Converts all numbers in a value to doubles, which are the only numbers that the validator supports. */
 export function toDoubles(value: unknown): unknown {
   return mapNumbers(value, Number)
 }
 
 /**
- * A copy for the validator, which tests for properties with `in`, so objects must inherit none.
+ * Copies a value and converts its numbers. The copied objects have no prototype, because the validator tests for properties with `in`.
  *
- * @param originals - Gets the original of each object.
+ * @param originals - Receives a mapping from each copied object to its original.
  */
 export function mapNumbers(
   value: unknown,
@@ -287,7 +287,11 @@ function collect(node: JsonNode, place: string, places: Map<Schema, string>): vo
     collect(child, `${place}/${path}`, places)
 }
 
-/** @param isOld - Up to draft 7, the siblings of `$ref` have no effect. */
+/**
+ * Rewrites a subschema to the keywords of draft 2020-12.
+ *
+ * @param isOld - True for drafts up to 7, where the siblings of `$ref` have no effect.
+ */
 function modernize(schema: Schema, place: string, isOld: boolean): Schema {
   if (isOld && schema.$ref !== undefined)
     for (const keyword of Object.keys(schema)) if (keyword !== '$ref') Reflect.deleteProperty(schema, keyword)
@@ -311,7 +315,10 @@ function modernize(schema: Schema, place: string, isOld: boolean): Schema {
   return schema
 }
 
-/** The validator uses the `u` flag, which refuses what other engines allow: needless escapes, and a dash after `\w` in a class. */
+/**
+ * Rewrites a pattern for the `u` flag, which the validator uses. That flag rejects needless escapes, and a dash after `\w` in a class,
+ * both of which other engines allow.
+ */
 function unicodePattern(source: string, place: string): string {
   const rewritten = source.replace(
     /\\(?:([dws])-|(.))/gis,
@@ -331,7 +338,7 @@ function unicodePattern(source: string, place: string): string {
   }
 }
 
-/** A reference's name is the `$ref` as written, whatever `$id` either document has. */
+/** Resolves a `$ref`. A registered reference is matched by the `$ref` as written, regardless of either document's `$id`. */
 function resolve(
   schema: Schema,
   lookup: Record<string, JsonNode>,
@@ -344,7 +351,7 @@ function resolve(
   return lookup[new URL(`#${fragment}`, document.__absolute_uri__).href]
 }
 
-/** Validation would never end if a schema applied itself to the same value. */
+/** Rejects a schema that applies itself to the same value, because validation would never end. */
 function checkFinite(
   parsed: JsonSchema,
   node: JsonNode | undefined,

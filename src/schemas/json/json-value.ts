@@ -25,7 +25,7 @@ export function toJsonValue(schema: JsonSchema, given: unknown, path: Path = [])
   const hasOwnForm =
     typeof given === 'object' && given !== null && 'toJSON' in given && typeof given.toJSON === 'function'
   const value = hasOwnForm ? (given.toJSON as () => unknown).call(given) : given
-  // NaN becomes null, which also says that there is no number.
+  // Reject infinities. NaN is allowed and becomes null, which also means "no number".
   if (value === Infinity || value === -Infinity)
     throw new SchemaFault('', `JSON has no number ${quote(value)}`)
   if (typeof value !== 'object' || value === null || value instanceof ExactNumber) return value
@@ -48,7 +48,10 @@ export function toJsonValue(schema: JsonSchema, given: unknown, path: Path = [])
   return Object.fromEntries(entries.map(([key, item]) => [key, convert(item, key)]))
 }
 
-/** A getter counts if the schema declares it, or if the object shows nothing else. Others are usually derived values. */
+/**
+ * Lists the properties of a class instance. A getter is included if the schema declares it, or if the object has no other properties.
+ * Other getters are skipped, because they usually return derived values.
+ */
 function entriesOfInstance(value: object, nodes: readonly Schema[]): [string, unknown][] {
   if (isPromise(value)) throw mismatch('a plain object or an array', value)
   const entries = new Map<string, unknown>(Object.entries(value))
@@ -71,7 +74,7 @@ function entriesOfInstance(value: object, nodes: readonly Schema[]): [string, un
   return [...entries]
 }
 
-/** Those that may describe the value at this path. */
+/** Returns the subschemas that may apply to the value at `path`. */
 function subschemasAt(schema: JsonSchema, path: Path): Schema[] {
   const expand = (start: readonly (JsonNode | undefined)[]): Schema[] => {
     const nodes = new Set(start)

@@ -1,11 +1,14 @@
-/** The meta-schemas of drafts 4 to 2020-12, which a `$ref` may name without a reference. They have each draft's assertions and definitions. */
+/**
+ * The meta-schemas of drafts 4 to 2020-12, which a `$ref` may use without a registered reference. They contain each draft's
+ * assertions and definitions.
+ */
 
 type Keywords = Record<string, unknown>
 
 const ADDRESS =
   /^https?:\/\/json-schema\.org\/(?:draft-0([467])\/schema|draft\/(2019|2020)-(?:09|12)\/(?:schema|meta\/([a-z-]+)))$/
 
-/** @param address - Without a fragment. @returns Its text, or null. */
+/** @param address - The URL without a fragment. @returns The meta-schema's text, or null. */
 export function findMetaSchema(address: string): string | null {
   const [, old, year, vocabulary] = ADDRESS.exec(address) ?? []
   if ((old ?? year) === undefined) return null

@@ -11,7 +11,7 @@ type Expression =
   | { readonly kind: 'sequence' | 'choice'; readonly parts: readonly Expression[] }
   | { readonly kind: 'repeat'; readonly body: Expression; readonly min: number; readonly max: number }
 
-/** Counts are reduced to this, and a wider range of counts is treated as unbounded. */
+/** Repetition counts are capped at this number, and a wider range of counts is treated as unbounded. */
 const COUNT_MAX = 8
 const STEPS_MAX = 500_000
 
@@ -22,7 +22,7 @@ const EMPTY: Expression = { kind: 'sequence', parts: [] }
 
 class TooComplex extends Error {}
 
-/** @param pattern - Valid with the `u` flag. @returns Why it is refused, or null. */
+/** @param pattern - Must be valid with the `u` flag. @returns The reason to reject the pattern, or null. */
 export function findSlowness(pattern: string): string | null {
   const lookarounds: Expression[] = []
   const root = parse(pattern.match(TOKEN)?.reverse() ?? [], lookarounds)
@@ -47,7 +47,7 @@ export function estimateSteps(pattern: string, length: number): number {
   const lookarounds: Expression[] = []
   const root = parse(pattern.match(TOKEN)?.reverse() ?? [], lookarounds)
   const { loops, paths } = measure({ kind: 'sequence', parts: [root, ...lookarounds] })
-  // The ways to divide the text among the loops. Without an anchor, the start is one more.
+  // Count the ways to divide the text among the loops. An unanchored start acts as one more loop.
   const count = loops + (pattern.startsWith('^') ? 0 : 1)
   let steps = paths
   for (let index = 1; index <= count; index++) steps *= (length + index) / index
@@ -75,7 +75,7 @@ function measure(expression: Expression): { readonly loops: number; readonly pat
     )
 }
 
-/** @param tokens - Reversed; consumed up to the closing parenthesis. */
+/** @param tokens - The tokens in reverse order. They are consumed up to the closing parenthesis. */
 function parse(tokens: string[], lookarounds: Expression[]): Expression {
   const choices: Expression[][] = [[]]
   for (let token = tokens.pop(); token !== undefined && token !== ')'; token = tokens.pop()) {
@@ -115,9 +115,9 @@ interface Fragment {
 
 const NOTHING: Fragment = { first: [], last: [], isOptional: true }
 
-/** Of one unbounded repetition, so every state can reach every other. */
+/** The position automaton of one unbounded repetition. Because it is a loop, every state can reach every other state. */
 class Automaton {
-  /** For each state, the samples that it matches, as bits. */
+  /** For each state, a bit mask of the sample characters that it matches. */
   readonly #accepted: bigint[] = []
   readonly #follow: Set<number>[] = []
   readonly #masks = new Map<string, bigint>()
@@ -132,7 +132,7 @@ class Automaton {
     this.#build(loop)
   }
 
-  /** Whether two runs that part can meet again. */
+  /** Whether two runs on the same text can diverge and then meet in the same state again. */
   isAmbiguous(): boolean {
     if (this.#hasDoubleEdge) return true
     const count = this.#follow.length
@@ -201,7 +201,7 @@ class Automaton {
     let mask = this.#masks.get(source)
     if (mask === undefined) {
       const character = new RegExp(source, 'u')
-      // The lowest bit stands for the characters of a class that no sample matches.
+      // A class that matches no sample gets the lowest bit, which represents all characters outside the samples.
       mask =
         this.#samples.reduce((bits, sample) => (bits << 1n) | (character.test(sample) ? 2n : 0n), 0n) || 1n
       this.#masks.set(source, mask)

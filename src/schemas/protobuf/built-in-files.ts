@@ -42,7 +42,7 @@ const SOURCE = [
   'string edition',
 ] as const
 
-/** By path without `.proto`. The directory is the package. */
+/** The declarations of each file, by its path without `.proto`. The directory determines the package. */
 const FILES: Readonly<Record<string, readonly string[]>> = {
   'google/protobuf/any': [message('Any', 'string type_url', 'bytes value')],
   'google/protobuf/duration': [message('Duration', 'int64 seconds', 'int32 nanos')],
@@ -172,7 +172,7 @@ const FILES: Readonly<Record<string, readonly string[]>> = {
   'confluent/type/decimal': [message('Decimal', 'bytes value', 'uint32 precision', 'int32 scale')],
 }
 
-/** The features of editions that belong to one language: the number of the extension, and the fields of its message. */
+/** The language-specific features of Protobuf editions. Each entry has the extension's name and number, and the body of its message. */
 const FEATURES: Readonly<Record<string, readonly [name: string, number: number, ...body: string[]]>> = {
   cpp: [
     'Cpp',
@@ -227,7 +227,7 @@ export function findFeaturesFile(path: string): string | null {
 }
 
 export function findBuiltInFile(path: string): string | null {
-  // Python's package has the directory confluent/types.
+  // Also accept `confluent/types`, the directory that Confluent's Python package uses.
   const name = /^(.+\/.+)\.proto$/.exec(path.replace('confluent/types/', 'confluent/type/'))?.[1]
   const declarations = name === undefined ? undefined : FILES[name]
   if (declarations === undefined) return findFeaturesFile(path)

@@ -1,6 +1,6 @@
 /** The parts of `google.protobuf.FileDescriptorProto` that the registry keeps, under the names of descriptor.proto. */
 
-/** By name; a custom option's name is in parentheses. */
+/** Option values by name. A custom option's name is in parentheses. */
 export type Options = Record<string, unknown>
 
 interface Element {
@@ -10,7 +10,7 @@ interface Element {
 
 export interface Range {
   start: number
-  /** Excluded in a message, included in an enum. */
+  /** Exclusive in a message, and inclusive in an enum. */
   end: number
 }
 
@@ -24,7 +24,7 @@ export interface FieldDescriptor extends Element {
   label: 'LABEL_OPTIONAL' | 'LABEL_REQUIRED' | 'LABEL_REPEATED'
   /** Such as `TYPE_INT32`. Linking sets it for named types. */
   type?: string
-  /** Linking makes it absolute, as it does `extendee`. */
+  /** Linking makes this name and `extendee` fully qualified. */
   type_name?: string
   extendee?: string
   default_value?: string
@@ -39,9 +39,9 @@ export interface EnumDescriptor extends Element, Reserving {
 
 export interface MessageDescriptor extends Element, Reserving {
   field: FieldDescriptor[]
-  /** The entry type of a `map` field, which the text does not show. Not part of descriptor.proto. */
+  /** True for the entry type of a `map` field, which does not appear in the text. Not part of descriptor.proto. */
   isImplicit?: boolean
-  /** In the order of declaration, with the entries of maps. */
+  /** The nested messages in declaration order, including the entry types of maps. */
   nested_type: MessageDescriptor[]
   enum_type: EnumDescriptor[]
   extension: FieldDescriptor[]
@@ -84,7 +84,7 @@ export function jsonName(name: string): string {
   return name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase())
 }
 
-/** Where a name that is used in `scope` may be declared, the innermost scope first. */
+/** The full names that `name` may refer to when it is used in `scope`, from the innermost scope outward. */
 export function candidates(name: string, scope: string): string[] {
   if (name.startsWith('.')) return [name.slice(1)]
   const parts = scope === '' ? [] : scope.split('.')

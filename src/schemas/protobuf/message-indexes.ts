@@ -17,7 +17,7 @@ type Numbering = (level: Level) => Level
 const IN_TEXT: Numbering = (level) => level.filter(({ isImplicit }) => !isImplicit)
 const IN_DESCRIPTOR: Numbering = (level) => level
 const WITHOUT_MAPS: Numbering = (level) => level.filter(({ isMapEntry }) => !isMapEntry)
-/** A field's tag is at least this, so a smaller first byte is a count. */
+/** The smallest possible field tag. A smaller first byte must therefore be the count of a path. */
 const TAG_MIN = 8
 
 export function pathsOf(
@@ -32,7 +32,7 @@ export function pathsOf(
   )
 }
 
-/** Whether some message has another index in the text than in the descriptor. */
+/** Whether some message has a different index in the text than in the descriptor. */
 export function hasTwoNumberings(messages: Level): boolean {
   const first = messages.findIndex(({ isImplicit }) => isImplicit)
   return (
@@ -42,9 +42,9 @@ export function hasTwoNumberings(messages: Level): boolean {
 }
 
 /**
- * `@kafkajs/confluent-schema-registry` writes no path, and means the first message.
+ * Reads the path at the start of a record. `@kafkajs/confluent-schema-registry` writes no path, which means the first message.
  *
- * @returns The message by the schema's numbering, then those that other serializers would mean. Not empty.
+ * @returns The candidate messages: first by the schema's own numbering, then by the numberings of other serializers. Never empty.
  */
 export function readPath(
   input: ValueReader,
@@ -55,7 +55,7 @@ export function readPath(
   const start = input.position
   const count = firstByte !== undefined && firstByte % 2 === 0 ? Number(input.zigzag()) : 0
   const path: number[] = []
-  // Without a path these bytes are any value, so a failure to read a varint is no error.
+  // If the record may have no path, read single bytes. They could be arbitrary data, and an invalid varint must not cause an error.
   while (path.length < count && input.position < input.end)
     path.push(firstByte! < TAG_MIN ? Number(input.zigzag()) : input.byte() / 2)
   let found = count === 0 ? messages.slice(0, 1) : path.length < count ? [] : follow(messages, path, source)

@@ -39,7 +39,7 @@ export function compareProto(readerFile: ProtoSchema, writerFile: ProtoSchema): 
     return comparison.once([reader, writer], reader.name, () => {
       const findings: Finding[] = []
       const oneofs = new Set([...reader.fields.values()].map(({ oneof }) => oneof))
-      /** For each oneof of the reader, a field of the writer that is in it. */
+      /** For each oneof of the reader, one of the writer's fields that belongs to it. */
       const members = new Map<string, ProtoField>()
       for (const number of new Set([...writer.fields.keys(), ...reader.fields.keys()])) {
         const [read, written] = [reader.fields.get(number), writer.fields.get(number)]

@@ -8,7 +8,10 @@ import { isPackable } from './proto-types.ts'
 import type { FieldType, ProtoField, ProtoMessage } from './proto-types.ts'
 import { fromTimestamp, TIMESTAMP, WIRE, wireTypeOf } from './proto-values.ts'
 
-/** The fields that have been read. A message that occurs twice is merged, so nested ones stay in this form until the end. */
+/**
+ * The raw fields that have been read. Nested messages stay in this form until the end, because a message that occurs twice must
+ * be merged.
+ */
 type Fields = Map<ProtoField, unknown>
 
 const UNKNOWN_GROUP: ProtoMessage = {
@@ -21,7 +24,7 @@ const UNKNOWN_GROUP: ProtoMessage = {
 }
 
 export interface ReadStyle extends ValueStyle {
-  /** Leaves out the absent scalars of proto3, instead of giving them their zero. */
+  /** Omits absent proto3 scalars, instead of filling in their zero values. */
   readonly omitsZeros?: boolean
 }
 
@@ -169,7 +172,7 @@ function skip(input: ValueReader, wireType: number): void {
 
 function toObject(input: ValueReader, type: ProtoMessage, fields: Fields, style: ReadStyle): unknown {
   const object: Record<string, unknown> = {}
-  // An empty message takes two bytes, however many zeros it stands for.
+  // Count the fields against the item limit, because a two-byte empty message can expand to any number of zero values.
   input.count(type.fields.size / 16)
   for (const field of type.fields.values()) {
     const convert = (value: unknown): unknown =>

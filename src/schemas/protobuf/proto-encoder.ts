@@ -63,7 +63,7 @@ export function writeMessage(
       present.set(field, item)
     else if (type.isMapEntry) throw mismatch('a value for the key', item)
   }
-  // Getters, and other properties that `Object.entries` does not list.
+  // Also read getters and other properties that `Object.entries` does not list.
   if (present.size < type.fields.size)
     for (const [name, field] of type.names) {
       const item = present.has(field) ? null : (readField(value, name) ?? null)
@@ -129,7 +129,7 @@ function writeRepeated(
   if (field.isPacked) writer.prefixSize(start)
 }
 
-/** "1" and "01" are one key, and readers keep only the last of its values. */
+/** Rejects integer map keys that are equal, such as "1" and "01", because readers would keep only the last value. */
 function checkIntegerKeys(map: object): void {
   const keys = new Set<string>()
   for (const key of Object.keys(map)) {

@@ -1,6 +1,7 @@
 /**
- * Parses `.proto` text into a descriptor, with `protobufjs`. Its own conversion to descriptors loses imports and the order of nested
- * types, so this one starts from its reflection objects. None of them is asked for a codec, so no code is generated.
+ * Parses `.proto` text into a descriptor, with `protobufjs`. The library's own conversion to descriptors loses imports and the
+ * order of nested types, so this module converts its reflection objects instead. It never requests a codec, so no code is
+ * generated.
  */
 import protobuf from 'protobufjs'
 import type { Enum, Field, NamespaceBase, ReflectionObject, Service, Type } from 'protobufjs'
@@ -17,7 +18,7 @@ import type {
   Range,
 } from './descriptor.ts'
 
-/** What `protobufjs` does not report. Keys are names relative to the package. */
+/** Details of the text that `protobufjs` does not report. The maps' keys are names relative to the package. */
 interface Details {
   syntax: string
   readonly publicImports: Set<string>
@@ -61,7 +62,10 @@ export function parseProto(text: string, isFormer = false): FileDescriptor {
   }
 }
 
-/** `protobufjs` reads the integers of options as doubles. As strings they keep their digits, and linking knows their type. */
+/**
+ * Puts quotes around long integers in options, because `protobufjs` would read them as doubles and lose digits. Linking restores
+ * their type.
+ */
 function quoteLongIntegers(text: string): string {
   if (!/\d{16}|0x[\da-f]{14}/i.test(text)) return text
   return text.replace(
@@ -115,7 +119,7 @@ function toMessage(type: Type, path: string, details: Details): MessageDescripto
     .filter((one) => one instanceof protobuf.Type)
     .map((one) => ({ key: one.name, message: toMessage(one, `${path}.${one.name}`, details) }))
   for (const field of type.fieldsArray) {
-    // The copy of an extension in the extended message.
+    // Skip the copy of an extension field that `protobufjs` adds to the extended message.
     if (field.declaringField !== null) continue
     const converted = toField(field, `${path}.`, details)
     if (field.partOf !== null) converted.oneof_index = oneofIndexes.get(field.partOf)!
@@ -170,7 +174,7 @@ function toField(
     json_name: customName,
     ...options
   } = optionsOf(field.parsedOptions).options ?? {}
-  // Until a field is resolved, only one from JSON has `protoName`.
+  // Fall back to `name`, because an unresolved field has `protoName` only if it was loaded from JSON.
   const name = field.protoName || field.name
   const sibling = field.parent?.get(field.type)
   const isGroup = sibling instanceof protobuf.Type && 'group' in sibling && sibling.group === true
@@ -200,7 +204,7 @@ function typeOf(name: string): Pick<FieldDescriptor, 'type' | 'type_name'> {
     : { type_name: name }
 }
 
-/** A descriptor has the default of `bytes` escaped, and that of `string` as it is. */
+/** Formats a default as a descriptor stores it: escaped for `bytes`, and unchanged for `string`. */
 function defaultText(value: unknown, type: string): string {
   if (typeof value !== 'string') return String(value).replace('Infinity', 'inf').replace('NaN', 'nan')
   return type === 'bytes'
@@ -248,7 +252,7 @@ function reservations(
   }
 }
 
-/** An option that is set several times is a message with several fields, or a list. */
+/** Merges parsed options. An option that is set several times becomes a message with several fields, or a list. */
 function optionsOf(parsed: readonly Options[] | null | undefined): { options?: Options } {
   const merge = (a: Options, b: Options): Options => {
     for (const [key, value] of Object.entries(b)) {
@@ -266,7 +270,7 @@ function optionsOf(parsed: readonly Options[] | null | undefined): { options?: O
   return (parsed ?? []).length === 0 ? {} : { options: parsed!.reduce(merge, {}) }
 }
 
-/** @param text - Has been parsed. */
+/** Extracts the `Details` from the tokens. @param text - Text that has already been parsed successfully. */
 function scan(text: string): Details {
   const details: Details = {
     syntax: 'proto2',
@@ -275,7 +279,7 @@ function scan(text: string): Details {
     defaults: new Map(),
   }
   const tokenizer = protobuf.tokenize(text, false)
-  /** For each open brace, the path of the message that it is in, with a dot. */
+  /** For each open brace, the path of the enclosing message, with a trailing dot. */
   const scopes = ['']
   let statement: string[] = []
   let bracketDepth = 0
@@ -285,7 +289,7 @@ function scan(text: string): Details {
       tokenizer.next()
       continue
     }
-    // `protobufjs` would drop the declaration without a word.
+    // Reject `__proto__`, because `protobufjs` would silently drop the declaration.
     if (token === '__proto__')
       throw new SchemaFault(`line ${tokenizer.line}`, 'the name __proto__ is not supported')
     bracketDepth += token === '[' ? 1 : token === ']' ? -1 : 0

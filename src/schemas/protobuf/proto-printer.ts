@@ -1,7 +1,8 @@
 /**
  * Prints a linked descriptor as `.proto` text, with absolute type names.
  *
- * Invariant: messages keep their indexes, because records name their message by them. The entries of maps count as nested messages.
+ * Invariant: messages keep their indexes, because records identify their message by index. The entry types of maps count as
+ * nested messages.
  */
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { isList, isObject } from '../core/exact-json.ts'
@@ -28,7 +29,7 @@ export function printProto(
 ): string {
   const scope = file.package ?? ''
 
-  /** `name = value` or, within a message, `name: value`, once for each value. */
+  /** Prints `name = value`, or `name: value` within a message, once for each value. */
   function assignments(values: Options, type: ProtoMessage | undefined, separator: string): string[] {
     const lines = Object.entries(values).map(([key, value]) => {
       const field = type && findOption(type, key, scope)
@@ -40,7 +41,7 @@ export function printProto(
         : isList(value)
           ? value
           : [value]
-      // A descriptor lacks the zeros of proto3.
+      // Omit proto3 zero values, because a descriptor does not contain them.
       const isZero = (item: unknown): boolean =>
         item === '' ||
         item === 0 ||
@@ -101,7 +102,7 @@ export function printProto(
     const fields = normalizes ? message.field.toSorted((a, b) => a.number - b.number) : message.field
     const inlined = new Set(fields.map((one) => inlineType(one, message)))
     const nested = message.nested_type.toReversed()
-    /** The nested messages up to the next one that a field declares. */
+    /** Prints the nested messages that precede the next map entry or group, which its field declares inline. */
     const nextMessages = (): string[] => {
       const lines: string[][] = []
       for (let next = nested.pop(); next !== undefined && !inlined.has(next); next = nested.pop())
@@ -190,7 +191,7 @@ export function printProto(
   return sections.flatMap((lines) => (lines.length === 0 ? [] : `${lines.join('\n')}\n`)).join('\n')
 }
 
-/** The value that a descriptor holds for what the text gives an option. */
+/** Converts an option's value from its form in the text to the form that a descriptor holds. */
 export function optionValue(value: unknown, { type }: ProtoField): unknown {
   if (type.kind === 'enum') {
     const number = type.enumeration.numbers.get(value) ?? value
@@ -204,14 +205,14 @@ export function optionValue(value: unknown, { type }: ProtoField): unknown {
   return type.kind === 'float' && typeof number === 'number' ? shortestFloat(Math.fround(number)) : number
 }
 
-/** The name of a custom option may be relative to the file's package. */
+/** Finds an option's field. The name of a custom option may be relative to the file's package. */
 export function findOption(type: ProtoMessage, key: string, scope: string): ProtoField | undefined {
   const custom = /^[([](.*)[)\]]$/.exec(key)?.[1]
   if (custom === undefined) return type.names.get(key)
   return candidates(custom, scope).flatMap((name) => type.names.get(`(${name})`) ?? [])[0]
 }
 
-/** A search for each of a message's map fields would take quadratic time. */
+/** A cache of each message's nested types by name. A linear search for each map field would take quadratic time. */
 const nestedByName = new WeakMap<MessageDescriptor, ReadonlyMap<string, MessageDescriptor>>()
 
 /** The map entry or group that the field's own declaration defines. */

@@ -1,4 +1,7 @@
-/** Protobuf for the registry. Text keeps its comments, but they do not count for its identity: a descriptor has none. */
+/**
+ * The registry's rules for Protobuf. Stored text keeps its comments, but they do not affect a schema's identity, because a
+ * descriptor has none.
+ */
 import type { FormatRules } from '../core/format.ts'
 import { SchemaFault } from '../core/schema-fault.ts'
 import { hasTwoNumberings } from './message-indexes.ts'
@@ -16,7 +19,7 @@ export const protoRules: FormatRules<ProtoSchema> = {
   print: (schema, normalizes) => (normalizes ? printProto(schema, true) : schema.text),
   identify: printProto,
   identifyFormerly(schema, source) {
-    // Only custom options and defaults were read otherwise.
+    // The former rules differ only for custom options and defaults.
     if (!/[(]|default/.test(schema.text)) return null
     const former = parseProtoSchema(source, true)
     return (normalizes) => printProto(former, normalizes, true)

@@ -1,4 +1,4 @@
-/** A Protobuf schema with its imports, from `.proto` text or a FileDescriptorProto in base64, and back to the latter. */
+/** Parses a Protobuf schema and its imports from `.proto` text or a base64 FileDescriptorProto, and serializes it as such a descriptor. */
 import { isList, isObject } from '../core/exact-json.ts'
 import { inImport, quote, SchemaFault } from '../core/schema-fault.ts'
 import type { SchemaSource } from '../core/schema-types.ts'
@@ -15,19 +15,19 @@ import { ProtoTypes } from './proto-types.ts'
 import type { ProtoMessage } from './proto-types.ts'
 
 export interface ProtoSchema {
-  /** As given, or printed from the descriptor. */
+  /** The `.proto` text as given, or as printed from the descriptor. */
   readonly text: string
   readonly file: FileDescriptor
   /**
-   * It came as a descriptor with a field that has no `json_name`. Python's serializer sends such descriptors, and gives the entries of
-   * maps an index. That of JavaScript gives them none, and its library fills in every `json_name`.
+   * True if the schema arrived as a descriptor in which some field lacks `json_name`. That identifies Python's serializer, which counts
+   * map entry types in message indexes. JavaScript's serializer does not count them, and always fills in `json_name`.
    */
   readonly countsMapEntries?: boolean
   /** The top-level messages of the file. */
   readonly messages: readonly ProtoMessage[]
-  /** Those of the file and its imports. */
+  /** The types of the file and its imports. */
   readonly types: ProtoTypes
-  /** A built-in file of features is among its imports. */
+  /** Whether the schema imports a built-in file of edition features. */
   readonly importsFeatures: boolean
   /** The types of descriptor.proto, with the custom options of the file and its imports. */
   readonly descriptorTypes: ProtoTypes
@@ -42,7 +42,8 @@ let plainTypes: ProtoTypes | undefined
 export function parseProtoSchema(source: SchemaSource, isFormer = false): ProtoSchema {
   const bytes = descriptorBytes(source.text)
   if (bytes === null) return { text: source.text, ...link(parseProto(source.text, isFormer), source) }
-  // Custom options can be decoded only after the imports are known. Parsing the printed text applies the parser's checks.
+  // Decode twice, because custom options can be decoded only once the imports are known. Then parse the printed text, to apply
+  // the parser's checks.
   const { descriptorTypes } = link(decodeFile(bytes, builtInTypes()), source)
   const file = decodeFile(bytes, descriptorTypes, isFormer)
   const countsMapEntries = file.message_type.some(lacksJsonName)
@@ -50,7 +51,7 @@ export function parseProtoSchema(source: SchemaSource, isFormer = false): ProtoS
   return { text, countsMapEntries, ...link(parseProto(text, isFormer), source) }
 }
 
-/** Options that no imported file defines are left out. */
+/** Encodes the schema as a base64 FileDescriptorProto. Options that no imported file defines are omitted. */
 export function serializeProto({ file, descriptorTypes }: ProtoSchema): string {
   const type = descriptorTypes.messages.get(FILE_TYPE)!
   const writer = new ValueWriter()
@@ -58,7 +59,7 @@ export function serializeProto({ file, descriptorTypes }: ProtoSchema): string {
   return toBase64(writer.toBytes())
 }
 
-/** Every `.proto` text that declares something has a character that base64 lacks. */
+/** Decodes the text if it is base64, and otherwise returns null. Any `.proto` text that declares something has a character outside base64. */
 function descriptorBytes(text: string): Uint8Array | null {
   return /^[\w+/]+=*$/.test(text.trim()) ? fromBase64(text) : null
 }
@@ -128,7 +129,7 @@ function builtInTypes(): ProtoTypes {
   return plainTypes
 }
 
-/** Gives options the names and shapes that their types declare: the text does not say which are lists. */
+/** Converts options to the names and shapes that their types declare, because the text does not show which options are lists. */
 function withKnownOptions(value: unknown, type: ProtoMessage, scope: string): unknown {
   if (!isObject(value)) return value
   const entries = Object.entries(value).flatMap(([key, item]) => {

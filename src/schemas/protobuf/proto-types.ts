@@ -14,17 +14,17 @@ import type {
 export interface ProtoEnum {
   readonly name: string
   readonly numbers: ReadonlyMap<unknown, number>
-  /** Of aliases, the first. */
+  /** The symbol for each number. If several symbols share a number, the first is used. */
   readonly symbols: ReadonlyMap<number, string>
 }
 
 export interface ProtoMessage {
-  /** With its package. */
+  /** The full name, including the package. */
   readonly name: string
   readonly isMapEntry: boolean
   /** See `MessageDescriptor`. */
   readonly isImplicit: boolean
-  /** By number. They include extensions, whose names are in parentheses. */
+  /** The fields by number. They include extensions, whose names are in parentheses. */
   readonly fields: Map<number, ProtoField>
   /** By name and by JSON name. */
   readonly names: Map<string, ProtoField>
@@ -45,7 +45,7 @@ export interface ProtoField {
   readonly isPacked: boolean
   /** If false, an absent value reads as zero, and zero is not written. */
   readonly hasPresence: boolean
-  /** Null also for the oneof that stands for proto3's `optional`. */
+  /** The name of the field's oneof, or null. It is also null for the synthetic oneof of a proto3 `optional` field. */
   readonly oneof: string | null
 }
 

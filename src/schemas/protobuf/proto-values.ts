@@ -1,4 +1,4 @@
-/** Wire types, and the one well-known type that JSON shows in a form of its own. */
+/** Protobuf's wire types, and the conversion of `Timestamp`, the only well-known type that is printed in a special JSON form. */
 import type { JsonObject } from '../core/exact-json.ts'
 import { mismatch, toEpochMs } from '../core/values.ts'
 import type { FieldType } from './proto-types.ts'
@@ -6,7 +6,7 @@ import type { FieldType } from './proto-types.ts'
 export const WIRE = { VARINT: 0, FIXED64: 1, SIZED: 2, GROUP_START: 3, GROUP_END: 4, FIXED32: 5 } as const
 
 export const TIMESTAMP = 'google.protobuf.Timestamp'
-/** The years 1 to 9999. */
+/** The valid range of a timestamp's seconds: the years 1 to 9999. */
 const SECONDS = { min: -62_135_596_800, max: 253_402_300_799 }
 
 export function wireTypeOf({ kind }: FieldType): number {
@@ -30,7 +30,7 @@ export function wireTypeOf({ kind }: FieldType): number {
   }
 }
 
-/** RFC 3339, or the message itself if it is out of range. */
+/** Formats a timestamp as RFC 3339, or returns the message unchanged if it is out of range. */
 export function fromTimestamp(message: JsonObject): unknown {
   const [seconds, nanos] = [Number(message['seconds']), Number(message['nanos'])]
   if (!(seconds >= SECONDS.min && seconds <= SECONDS.max && nanos >= 0 && nanos < 1e9)) return message
@@ -50,7 +50,7 @@ export function toTimestamp(text: string): JsonObject {
   const [, time, fraction = '', zone] =
     /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(text) ?? []
   const ms = time === undefined ? NaN : Date.parse(time + zone!)
-  // `Date.parse` takes February 30 for a day in March.
+  // Check by a round trip that the date exists, because `Date.parse` turns February 30 into a day in March.
   if (Number.isNaN(ms) || !new Date(`${time!}Z`).toISOString().startsWith(time!))
     throw mismatch('a time such as 2026-01-31T12:00:00Z', text)
   return { seconds: ms / 1000, nanos: Number(fraction.padEnd(9, '0')) }

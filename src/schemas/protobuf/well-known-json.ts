@@ -1,6 +1,7 @@
 /**
- * Reads the well-known types in the forms of Protobuf's JSON mapping (ProtoJSON). Their fields are accepted too, since that is how
- * they are printed: a `Struct`, `Value` or `ListValue` that has exactly the shape of its message counts as that.
+ * Reads the well-known types in the forms of Protobuf's JSON mapping (ProtoJSON). Their plain message form is accepted too,
+ * because they are printed in that form. So a `Struct`, `Value` or `ListValue` with exactly the fields of its message is read as
+ * that message.
  */
 import { isList, isObject } from '../core/exact-json.ts'
 import type { JsonObject } from '../core/exact-json.ts'
@@ -14,12 +15,12 @@ export type Pack = (name: string, value: unknown) => Uint8Array | null
 
 const PACKAGE = 'google.protobuf.'
 const WRAPPER = /^(Double|Float|U?Int(32|64)|Bool|String|Bytes)Value$/
-/** In an `Any`, these are under the key `value`. */
+/** The types with a special JSON form. Inside an `Any`, that form is stored under the key `value`. */
 const OWN_FORMS = ['Any', 'Duration', 'FieldMask', 'ListValue', 'Struct', 'Timestamp', 'Value']
 /** 10,000 years. */
 const DURATION_SECONDS_MAX = 315_576_000_000
 
-/** @returns The fields of the message; `value` itself unless it is in a form of its own. */
+/** @returns The message's fields if `value` is in a special JSON form, and otherwise `value` itself. */
 export function fromWellKnown({ name: fullName }: ProtoMessage, value: unknown, pack: Pack): unknown {
   if (!fullName.startsWith(PACKAGE)) return value
   const name = fullName.slice(PACKAGE.length)
@@ -32,7 +33,7 @@ export function fromWellKnown({ name: fullName }: ProtoMessage, value: unknown, 
   return name === 'Any' && isObject(value) && '@type' in value ? toAny(value, pack) : value
 }
 
-/** For other types, null means that the field is absent. */
+/** Whether JSON null is a value of this type. For other types, null means that the field is absent. */
 export function holdsNull(type: FieldType): boolean {
   if (type.kind === 'enum') return type.enumeration.name === `${PACKAGE}NullValue`
   return 'message' in type && type.message.name === `${PACKAGE}Value`

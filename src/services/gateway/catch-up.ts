@@ -45,9 +45,9 @@ export class CatchUp {
     // looks only once at each position, and then reads the log itself. The reason is that the other read may not return
     // the records that this stream needs.
     let waitedAt: Position | null = null
-    // Start in a later microtask, so that the feed can finish publishing its current chunk of records. A full stream
-    // can fall behind at the start of that chunk, before the feed has advanced its own position. The two positions are
-    // equal at that moment. The loop would wrongly mark the stream as live, and the client would miss the chunk.
+    // Start in a later microtask, so that the feed can finish publishing its current chunk of records. A stream that cannot
+    // accept more data can fall behind at the start of that chunk, before the feed has advanced its own position. The two
+    // positions are equal at that moment. The loop would wrongly mark the stream as live, and the client would miss the chunk.
     await Promise.resolve()
     while (!stream.isEnded && !feed.isClosed) {
       const nowMs = clock.monotonicMs()

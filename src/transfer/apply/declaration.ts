@@ -1,4 +1,4 @@
-/** What a file for `millrace apply` declares, and the steps that bring a cluster there. */
+/** Types for what a `millrace apply` file declares, and for the steps that make a cluster match the file. */
 import type { QueueSettingsChange } from '../../client/queue-settings.ts'
 import type { Acl } from '../state/acl-patterns.ts'
 import type { Quota } from '../state/quota-requests.ts'
@@ -18,7 +18,7 @@ export interface DeclaredTopic extends Declared {
   readonly configs: ReadonlyMap<string, Declared & { readonly value: string | null }>
 }
 
-/** Its topic is among the declared topics. */
+/** A declared queue. The queue's topic is always among the declared topics. */
 export interface DeclaredQueue extends Declared {
   readonly name: string
   readonly topic: string
@@ -38,7 +38,7 @@ export interface DeclaredQuota extends Declared {
   readonly quota: Quota
 }
 
-/** Null: the file does not have that list, and has no say in its kind. */
+/** The contents of the file. A null list is absent from the file, so resources of that kind are left unchanged. */
 export interface Declaration {
   readonly topics: readonly DeclaredTopic[]
   readonly queues: readonly DeclaredQueue[]
@@ -50,7 +50,7 @@ export interface Declaration {
 export interface ApplyOptions {
   /** Removes the users, ACLs, quotas and topic configs that the file does not declare. */
   readonly prune: boolean
-  /** Who is logged in with a password. Pruning keeps this user and its ACLs. */
+  /** The user who is logged in with a password, if any. Pruning keeps this user and its ACLs. */
   readonly username: string | null
 }
 
@@ -80,9 +80,9 @@ export class DeclarationError extends Error {
 }
 
 /**
- * Gives an error of the cluster its place in the file.
+ * Awaits a request, and rethrows its error with the position in the file that caused it.
  *
- * @param fields - Closer places, by the name that the error's message would mention.
+ * @param fields - More specific positions, keyed by a name that the error message may mention.
  */
 export async function located<T>(
   { path }: Declared,

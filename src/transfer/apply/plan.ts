@@ -16,8 +16,8 @@ export async function planSteps(
   const userSteps = users === null ? [] : await planUsers(client, users, options)
   const aclSteps = acls === null ? [] : await planAcls(client, acls, options)
   const isOwn = ({ differences }: Step): boolean => differences[0]?.name === options.username
-  // Quotas are applied before users, so that no login exists without its limits. ACLs and this user's own
-  // password come last, because they can remove its right to continue.
+  // Quotas are applied before users, so that no login exists without its limits. ACLs and the current user's password come last,
+  // because they can remove the permissions that the remaining steps need.
   return [
     ...topicSteps,
     ...quotaSteps,

@@ -17,7 +17,7 @@ export const QUEUE_SETTING_TYPES: ReadonlyMap<string, string> = new Map(
 export interface QueueTopicPlan {
   readonly declared: DeclaredTopic
   readonly steps: readonly Step[]
-  /** The queues that the topic already keeps jobs for. */
+  /** The queues that the topic's `retention.share.groups` already lists, so that retention keeps their unfinished jobs. */
   readonly adoptedBy: readonly string[]
 }
 
@@ -30,7 +30,7 @@ export async function planQueue(
 ): Promise<Step[]> {
   const { name, topic, settings, path } = declared
   const { replicationFactor, configs } = topicPlan.declared
-  // The topic's step has set them. They are repeated so that no default of `createQueue` replaces a declared value.
+  // The topic's step has already set these configs. They are passed again so that no default of `createQueue` replaces a declared value.
   const topicConfigs = Object.fromEntries(
     Array.from(configs).flatMap(([key, { value }]) => (value === null ? [] : [[key, value]])),
   )
@@ -49,7 +49,7 @@ export async function planQueue(
         .admin()
         .createTopics([{ name: deadLetterTopic, partitions: 1, replicationFactor }], { validateOnly: true }),
     )
-  // `createQueue` warns too, but runs neither in a dry run nor for an unchanged queue.
+  // Log the warnings about dead letters here. `createQueue` logs them too, but is not called in a dry run or for an unchanged queue.
   const { cluster } = requestsOf(client)
   const former = changes.find(({ setting }) => setting === 'deadLetterTopic')?.from ?? ''
   if (deadLetterTopic === '' && former !== '') warnOfDropping(cluster, name, former)
@@ -80,12 +80,13 @@ export async function planQueue(
     })
   for (const extra of extraTopicsOf(name, settings).filter((one) => !willExist(one)))
     differences.push({ action: 'create', kind: 'topic', name: extra, detail: `for queue ${name}` })
-  // New partitions need a position, and the dead letters follow their topic into the bucket.
+  // Run `createQueue` even if only the topic changes: new partitions need a start position, and the dead-letter topic inherits
+  // the topic's tiering configs.
   if (differences.length + topicPlan.steps.length === 0) return []
   return [{ differences, run: () => client.admin().createQueue(name, queue) }]
 }
 
-/** Storing a new queue's positions needs a right that no validation asks for. */
+/** Checks for READ on the group. Storing a new queue's positions needs that permission, and no validation request checks it. */
 async function checkMayRead(client: Client, name: string): Promise<void> {
   const [mayRead] = await client
     .admin()
@@ -94,7 +95,7 @@ async function checkMayRead(client: Client, name: string): Promise<void> {
     throw new ClientError('GROUP_AUTHORIZATION_FAILED', `creating queue ${name} needs READ on its group`)
 }
 
-/** `createQueue` would give the queue a second topic. */
+/** Rejects a declared topic that differs from the existing queue's topic, because `createQueue` would give the queue a second topic. */
 async function checkTopic(client: Client, { name, topic, path }: DeclaredQueue): Promise<void> {
   const [described] = await located({ path }, client.admin().describeQueues([name]))
   const topics = new Set(described!.partitions.map((partition) => partition.topic))
@@ -105,7 +106,10 @@ async function checkTopic(client: Client, { name, topic, path }: DeclaredQueue):
     )
 }
 
-/** An error names a setting, or the group config that stores it. */
+/**
+ * Maps each setting's name, and the name of the group config that stores it, to its position in the file. An error may mention
+ * either name.
+ */
 function* namesOfSettings({
   settings,
   path,

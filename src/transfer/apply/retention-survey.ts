@@ -1,6 +1,6 @@
 /**
- * Finds the changes that shorten the retention in force in a cluster. One broker cannot tell: a default comes from its own settings
- * file, and records expire only when two machines agree (docs/development/retention-design.md).
+ * Finds the config changes that shorten a topic's effective retention. All brokers are queried, because each takes its defaults from
+ * its own settings file, and records expire only when two machines agree (docs/development/retention-design.md).
  */
 import { configEntry, RESOURCE_TYPES } from '../../client/admin/admin-answers.ts'
 import type { AdminRequests } from '../../client/admin/admin-requests.ts'
@@ -8,7 +8,7 @@ import type { ConfigEntry } from '../../client/admin/admin-types.ts'
 import { ClientError } from '../../client/client-error.ts'
 import { RETENTION_CONFIGS, shortensRetention } from './retention.ts'
 
-/** A broker that takes longer is not asked again, so that it delays a file only once. */
+/** The timeout for a broker's response. A broker that times out is not queried again, so it delays the run only once. */
 const RESPONSE_MS = 5000
 const MACHINES_TO_AGREE = 2
 
@@ -56,7 +56,8 @@ export class RetentionSurvey {
 
   async #survey(topic: string, keys: readonly string[]): Promise<Report[]> {
     const nodes = [...this.#requests.cluster.nodes]
-    // The processes of one machine share its settings file. If the cluster has one machine, its brokers confirm each other.
+    // Brokers on one host share a settings file, so they count as one machine. If the whole cluster is on one host, each broker
+    // counts separately.
     const hasOneHost = new Set(nodes.map(([, { host }]) => host)).size === 1
     const answers = await Promise.all(
       nodes.map(async ([id, { host }]) => {
@@ -86,7 +87,7 @@ export class RetentionSurvey {
       return new Map(results[0].configs.map(configEntry).map((entry) => [entry.name, entry]))
     } catch (error) {
       if (!(error instanceof ClientError) && !aborter.signal.aborted) throw error
-      // A file must also apply while a broker is down.
+      // Skip the broker, because `millrace apply` must also work while a broker is down.
       this.#unresponsiveIds.add(id)
       return null
     } finally {
@@ -95,7 +96,10 @@ export class RetentionSurvey {
   }
 }
 
-/** A change is safe if two machines report that it deletes nothing more. A restored default must also not be shorter on two. */
+/**
+ * Decides whether a change shortens retention. The change is safe if at least two machines report that it does not.
+ * A reset to the default is also unsafe if the default is shorter on two machines.
+ */
 function judge(reports: readonly Report[], key: string, value: string | null): ConfigStep {
   const steps = reports.map(({ machine, entries }) => {
     const entry = entries.get(key)
@@ -109,7 +113,7 @@ function judge(reports: readonly Report[], key: string, value: string | null): C
   const shortening = steps.filter(({ isShortening }) => isShortening)
   const isSafe = machinesOf(safe) >= needed && (value !== null || machinesOf(shortening) < MACHINES_TO_AGREE)
   const agreeing = isSafe ? safe : shortening
-  // Shows values that two brokers report, if there are any.
+  // For display, prefer old and new values on which two brokers agree.
   const shared = agreeing.find((one) =>
     agreeing.some((other) => other !== one && other.from === one.from && other.to === one.to),
   )

@@ -1,6 +1,6 @@
-/** Which changes of a topic's configs let it delete records that it keeps today. Pure. */
+/** Decides whether a config change lets a topic delete records that it currently keeps. Pure. */
 
-/** A negative value is no limit. */
+/** The numeric retention configs. A negative value means no limit. */
 const LIMITS = ['retention.ms', 'retention.bytes', 'delete.retention.ms', 'min.compaction.lag.ms']
 export const RETENTION_CONFIGS: readonly string[] = [
   ...LIMITS,
@@ -9,7 +9,7 @@ export const RETENTION_CONFIGS: readonly string[] = [
   'remote.storage.enable',
 ]
 
-/** @param from - The value in force, as is `to`. */
+/** @param from - The effective value before the change. `to` is the effective value after it. */
 export function shortensRetention(name: string, from: string, to: string): boolean {
   const limitOf = (text: string): number => (Number(text) < 0 ? Infinity : Number(text))
   const hasMore = (one: string, other: string): boolean =>

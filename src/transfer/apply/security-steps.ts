@@ -31,7 +31,7 @@ export async function planUsers(
 ): Promise<Step[]> {
   const place = { path: ['users'] }
   const admin = client.admin()
-  // This also checks the right to change users.
+  // This call also checks that the current user may change users.
   const configured = await located(place, readProtectedNames(client, {}, {}, 'Cannot list the users'))
   const stored = groupBy(await located(place, userKind.list(client, {})), ({ name }) => name)
   const steps: Step[] = []
@@ -91,7 +91,10 @@ export async function planQuotas(
   return steps
 }
 
-/** At no moment is anything allowed that neither the old nor the new ACLs allow, and what both allow stays allowed. */
+/**
+ * Plans the ACL changes in a safe order. While they are applied, nothing is allowed that both the old and the new ACLs forbid,
+ * and everything that both allow stays allowed.
+ */
 export async function planAcls(
   client: Client,
   acls: readonly DeclaredAcl[],
@@ -100,7 +103,7 @@ export async function planAcls(
   const place = { path: ['acls'] }
   const admin = client.admin()
   for (const { acl, path } of acls) checkLength(path, acl.principal, acl.resourceName, acl.host)
-  // Unlike the kind's listing, this fails in a cluster without an authorizer, which could store none.
+  // Unlike `aclKind.list`, `describeAcls` fails if the cluster has no authorizer. Such a cluster could not store the declared ACLs.
   const listing = acls.length === 0 ? aclKind.list(client, {}) : admin.describeAcls()
   const stored = byId(await located(place, listing), keyOf)
   const declared = byId(
@@ -129,8 +132,8 @@ export async function planAcls(
       differences: missing.map((acl) => differenceOf('create', acl)),
       run: () => aclKind.write(client, missing, {}),
     })
-  // Grants go before the denials that limit them. Those on the cluster go last, because they can end this
-  // user's right to continue.
+  // Remove ALLOW entries before the DENY entries that limit them. Remove ACLs on the cluster resource last, because the current
+  // user may need them for the remaining steps.
   const rankOf = ({ resourceType, permission }: Acl): number =>
     2 * Number(resourceType === 'CLUSTER') + Number(permission === 'DENY')
   surplus.sort((a, b) => rankOf(a) - rankOf(b))

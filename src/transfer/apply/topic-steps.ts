@@ -1,4 +1,4 @@
-/** Compares declared topics and queues with a cluster, and has the cluster validate each change. Never deletes one. */
+/** Compares declared topics and queues with a cluster, and has the cluster validate each change. Never deletes a topic or queue. */
 import { pushAll, replaceRange } from '../../base/arrays.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { ConfigEntry, NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
@@ -34,19 +34,19 @@ const RETAINING_GROUPS = 'retention.share.groups'
 const POLICY = 'cleanup.policy'
 const WINDOW = 'deduplication.window.ms'
 
-/** What a topic is to the declared queues. */
+/** How the declared queues use a topic. */
 interface Role {
-  /** Those whose jobs it holds. */
+  /** The queues whose jobs the topic holds. */
   readonly queues: readonly string[]
   readonly holdsDeadLetters: boolean
-  /** What `createQueue` would set on it. */
+  /** The configs that `createQueue` would set on the topic. */
   readonly defaults: Readonly<Record<string, string | number>>
 }
 
 interface TopicPlan extends QueueTopicPlan {
   /** Null if the topic exists. */
   readonly creation: NewTopic | null
-  /** The `cleanup.policy` that it has after the steps. */
+  /** The topic's `cleanup.policy` after the steps have run. */
   readonly policy: string | undefined
 }
 
@@ -97,7 +97,10 @@ function deadLetterTopicOf({ name, settings }: DeclaredQueue): string {
   return settings.deadLetterTopic ?? ownDeadLetterTopic(name)
 }
 
-/** A mirror would undo a change of its copy, and stops at partitions that the source lacks. */
+/**
+ * Rejects changes to a topic that a mirror writes. The mirror would undo a config change, and would stop if the topic had
+ * partitions that the source lacks.
+ */
 async function checkNoCopyChanges(
   client: Client,
   plans: readonly TopicPlan[],
@@ -135,7 +138,7 @@ function roleOf(topic: string, declared: readonly DeclaredQueue[]): Role {
   return { queues, holdsDeadLetters, defaults }
 }
 
-/** For a queue's topics, the default that null restores is that of `createQueue`. */
+/** Replaces null values with the defaults of `createQueue`, which apply to a queue's topics instead of the cluster's defaults. */
 function withDefaultsForNull(topic: DeclaredTopic, { defaults }: Role): DeclaredTopic {
   const configs = Array.from(topic.configs, ([key, config]) =>
     config.value === null && Object.hasOwn(defaults, key)
@@ -145,7 +148,10 @@ function withDefaultsForNull(topic: DeclaredTopic, { defaults }: Role): Declared
   return { ...topic, configs: new Map(configs) }
 }
 
-/** Retention would delete the unfinished jobs of a queue that the list omits. An empty list is a deliberate choice. */
+/**
+ * Rejects a `retention.share.groups` list that omits one of the topic's queues, because retention would delete that queue's
+ * unfinished jobs. An empty list is accepted as deliberate.
+ */
 function checkRetainingGroups({ name, configs }: DeclaredTopic, { queues }: Role): void {
   const config = configs.get(RETAINING_GROUPS)
   const listed = wordsOf(config?.value ?? '')
@@ -214,7 +220,7 @@ async function planChanges(
   )
   const entries = new Map(described!.configs.map((entry) => [entry.name, entry]))
   const adoptedBy = wordsOf(entries.get(RETAINING_GROUPS)?.value ?? '')
-  // The configs that `createQueue` sets belong to the queue, also if an application created it.
+  // Never prune the configs that `createQueue` sets, even if the queue was created by an application and is not in the file.
   const kept = [
     ...(adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []),
     ...(holdsDeadLetters ? [...Object.keys(DEAD_LETTER_CONFIGS), ...TIERING_CONFIGS] : []),
@@ -237,7 +243,7 @@ async function planChanges(
       shortensRetentionAt: isShortening ? path : undefined,
     }
   })
-  // A queue adopts its topic later, which the topic's configs must allow.
+  // `createQueue` later adds each new queue to `retention.share.groups`, so validate that change together with the declared configs.
   const newQueues = queues.filter((queue) => !adoptedBy.includes(queue))
   const adoption = newQueues.length > 0 ? { [RETAINING_GROUPS]: [...adoptedBy, ...newQueues].join() } : {}
   if (changed.length + newQueues.length > 0)
@@ -250,12 +256,12 @@ async function planChanges(
     changed.length === 0
       ? []
       : [{ differences, run: () => admin.alterConfigs([{ type: 'topic', name, set }]) }]
-  // Partitions can be added only while the window of IDs is off.
+  // Partitions can be added only while deduplication is off. So add them after a change that turns it off, and before any other change.
   const endsWindow = WINDOW in set && Number(set[WINDOW]) === 0
   const growth = await planPartitions(client, declared, found, endsWindow)
   if (endsWindow) pushAll(steps, growth)
   else replaceRange(steps, 0, 0, growth)
-  // A declared list is not added to.
+  // If the file declares `retention.share.groups`, the list is final: no queue is added to it.
   return {
     declared,
     steps,
@@ -265,7 +271,7 @@ async function planChanges(
   }
 }
 
-/** Whether the topic itself has that value, in any spelling. For null: whether it has none. */
+/** Whether the topic's own override equals `value` after parsing. For a null `value`: whether the topic has no override. */
 function hasValue(entry: ConfigEntry | undefined, value: string | null): boolean {
   if (entry === undefined) return false
   if (entry.source !== 'topic' || value === null) return entry.source !== 'topic' && value === null
@@ -281,7 +287,7 @@ async function checkReplicationFactor(
 ): Promise<void> {
   const { name, path, replicationFactor = found.replicationFactor } = declared
   if (replicationFactor === found.replicationFactor) return
-  // A partition that is being moved has its old and its new replicas.
+  // Accept the difference during a reassignment, when a partition lists both its old and its new replicas.
   const moves = await located(
     declared,
     client.admin().listPartitionReassignments([{ topic: name, partition: 0 }]),

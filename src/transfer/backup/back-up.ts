@@ -1,4 +1,4 @@
-/** Saves one consistent cut of a running cluster to a directory. */
+/** Backs up a running cluster to a directory, at one consistent cut (a set of end offsets that splits no transaction). */
 import { maxOf } from '../../base/arrays.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { CutRange } from '../../client/backup/take-cut.ts'
@@ -18,9 +18,9 @@ import type { Manifest, SavedPartition, SavedTopic } from './manifest.ts'
 import { saveSections } from './section-steps.ts'
 import type { SavedSection, SectionOptions } from './section-steps.ts'
 
-/** Longer than a broker restart usually takes. */
+/** The default timeout, which is longer than a broker restart usually takes. */
 const TIMEOUT_MS = 120_000
-/** A backup starts over when it loses its cut. */
+/** The maximum number of attempts. A backup starts over after a `CutLost` error. */
 const ATTEMPTS_MAX = 3
 
 export interface BackupOptions extends SectionOptions {
@@ -92,7 +92,7 @@ async function backUpOnce(
     await writer.finish({ format: FORMAT, version, ...snapshot, topics, sections: values })
     return { topics, groups: snapshot.groups, sections }
   } catch (error) {
-    // The first failure is the one to report. A restore rejects whatever is left.
+    // Ignore a failed cleanup and report the original error. A restore rejects any files that remain.
     await directory.discard().catch(() => undefined)
     if (!signal.aborted) throw withDirectory(error, directory)
     throw new TransferError(
@@ -104,7 +104,7 @@ async function backUpOnce(
   }
 }
 
-/** A system error, such as ENOSPC, does not say what was being written. */
+/** Adds the directory's path to a system error, such as ENOSPC, whose message does not say what was being written. */
 function withDirectory(error: unknown, directory: BackupDirectory): unknown {
   if (!(error instanceof Error && 'syscall' in error)) return error
   return new TransferError(
@@ -160,7 +160,7 @@ async function saveTopics(
           throw withAdvice(error, file.range)
         }),
     )
-  // Compacted partitions first, so that their cleaners wait only briefly.
+  // Copy the compacted partitions first, so that their compaction is paused only briefly.
   await saveAll(true)
   await lease.confirm(signal)
   await lease.release()

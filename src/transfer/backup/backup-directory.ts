@@ -1,4 +1,4 @@
-/** The port for the files of one backup. The command has the adapter for a real disk, with native gzip and SHA-256. */
+/** The interface to the files of one backup. The CLI implements it for a real disk, with native gzip and SHA-256. */
 
 export type Chunks = AsyncIterable<Buffer> | readonly Buffer[]
 
@@ -16,12 +16,12 @@ export interface BackupDirectory {
   /** Removes what `create` and `write` have created, and nothing else. */
   discard(): Promise<void>
   gzip(chunks: Chunks): AsyncIterable<Buffer>
-  /** Damage is an error whose code starts with `Z_`. */
+  /** Decompresses a stream. Corrupt input causes an error whose code starts with `Z_`. */
   gunzip(chunks: Chunks): AsyncIterable<Buffer>
   sha256(): { update(chunk: Buffer): unknown; digest(encoding: 'hex'): string }
 }
 
-/** Passes chunks on, and shows each to `observe` first. */
+/** Yields the chunks unchanged, and calls `observe` with each one first. */
 export async function* observed(chunks: Chunks, observe: (chunk: Buffer) => unknown): AsyncGenerator<Buffer> {
   for await (const chunk of chunks) {
     observe(chunk)

@@ -92,7 +92,7 @@ async function readSmallFile(directory: BackupDirectory, name: string): Promise<
   return Buffer.concat(chunks)
 }
 
-/** Rejects pipes and devices, which could block or never end. */
+/** Returns the size of a regular file. Rejects pipes and devices, because reading them could block or never end. */
 async function sizeOf(directory: BackupDirectory, name: string): Promise<number> {
   const size = await directory.stat(name)
   if (size === null) throw damagedBackup(directory.path, `${name} is missing`)

@@ -10,7 +10,7 @@ import { checksumList, CHECKSUMS_FILE, MANIFEST_FILE } from './checksums.ts'
 import { formatManifest, MANIFEST_BYTES_MAX } from './manifest.ts'
 import type { Manifest } from './manifest.ts'
 
-/** The root of an empty volume has these on Linux, macOS or Windows. */
+/** Entries that Linux, macOS or Windows creates in the root of an empty volume. A directory with only these counts as empty. */
 const VOLUME_ENTRIES: ReadonlySet<string> = new Set([
   'lost+found',
   '.fseventsd',

@@ -9,7 +9,7 @@ import { encodedSize, MalformedRecords, splitFrames } from './record-codec.ts'
 import type { SavedRecord } from './record-codec.ts'
 
 const HEADER_BYTES = 61
-/** The base offset and the length, which counts what follows it. */
+/** The size of a batch's base offset and length fields. The length counts the bytes after this prefix. */
 const PREFIX_BYTES = 12
 const ATTRIBUTES_POSITION = 21
 const LAST_OFFSET_DELTA_POSITION = 23
@@ -20,7 +20,7 @@ const CHUNK_BYTES = 2 ** 19
 export interface SavedChunk {
   /** Not empty. */
   readonly records: readonly SavedRecord[]
-  /** The batches that hold them. Null in format 1. */
+  /** The batches that hold the records. Null in format 1. */
   readonly batches: readonly Buffer[] | null
 }
 
@@ -32,7 +32,7 @@ export function endOffsetOf(batch: Buffer): number {
   return baseOffsetOf(batch) + batch.readInt32BE(LAST_OFFSET_DELTA_POSITION) + 1
 }
 
-/** Decodes a stream in chunks of any size. @throws {MalformedRecords} */
+/** Decodes a stream of batches, whose input chunks may have any size. @throws {MalformedRecords} */
 export async function* decodeBatches(
   stream: AsyncIterable<Buffer>,
   endOffset: number,

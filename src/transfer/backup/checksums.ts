@@ -9,7 +9,7 @@ export function checksumLine(sha256: string, name: string): string {
   return `${sha256}  ${name}\n`
 }
 
-/** The manifest comes first. */
+/** Returns the contents of `SHA256SUMS`, with the manifest's line first. */
 export function checksumList(manifestSha256: string, { topics }: Manifest): string {
   const lines = topics.flatMap(({ partitions }, topicIndex) =>
     partitions.flatMap(({ sha256 }, partition) =>

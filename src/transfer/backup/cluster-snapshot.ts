@@ -1,4 +1,4 @@
-/** Fixes the offset range of each partition and the position of each group, and reads the configs that go with them. */
+/** Determines what a backup saves: each partition's offset range, each group's position, and their configs. */
 import { groupBy } from '../../base/group-by.ts'
 import type { AdminOptions, ConfigDescription, TopicDescription } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
@@ -17,7 +17,7 @@ import { isInternalTopic } from './manifest.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { listStableRanges } from './stable-ranges.ts'
 
-/** Longer than a failover takes. A partition without a leader after that waits for an operator. */
+/** How long to wait for a partition leader. It exceeds a failover, so a partition that still has no leader needs an operator. */
 const LEADER_WAIT_MS = 30_000
 
 export interface TopicSnapshot extends Omit<SavedTopic, 'partitions'> {
@@ -34,14 +34,14 @@ export interface SnapshotOptions {
   readonly groups: boolean
   /** Leave out the positions that are unavailable, instead of failing. */
   readonly allowPartial?: boolean
-  /** As the user gave it. It then also bounds the wait for a group coordinator. */
+  /** The `--timeout` option, if the user passed it. It then also limits the wait for a group coordinator. */
   readonly timeout?: number
   readonly timeoutMs: number
   readonly signal: AbortSignal
 }
 
 export interface SnapshotPoint {
-  /** Null if the cluster cannot take one. */
+  /** Null if the cluster does not support consistent cuts. */
   readonly cut: Cut<unknown> | null
   readonly timestampMs: number
   readonly ranges: readonly CutRange[]
@@ -73,7 +73,7 @@ export async function choosePoint(
       (await selectTopics(client, options.topic, limits)).map(({ name }) => name),
     positions: (limits: AdminOptions) => read('consumer', limits),
   }
-  // Queues take no part in transactions, so their positions need not be read while commits are held.
+  // Read the queue positions before the cut. Queues take no part in transactions, so this need not happen while the cut blocks commits.
   const queues = await read('share', call)
   const cut = await backups.takeCut(sources, call).catch((error: unknown) => {
     if (codeOf(error) !== 'OFFSET_NOT_AVAILABLE') throw error
@@ -108,7 +108,7 @@ export async function snapshotCluster(
   const rangesByTopic = groupBy(point.ranges, ({ topic }) => topic)
   const names = options.topic === undefined ? [...rangesByTopic.keys()].sort() : [...new Set(options.topic)]
   const omissions = findOmissions(point, new Set(names))
-  // Only a queue's state can be missing here. Its partition has had a leader since, so another attempt may read it.
+  // At this point only a queue's state can be missing. Its partition has a leader again, so another attempt may succeed.
   if (omissions.length > 0 && options.allowPartial !== true) throw new CutLost(omissions[0])
   for (const omission of omissions) await reporter.note(`The backup is partial: ${omission}`)
   const positions = point.positions.flatMap(({ groups }) => groups)
@@ -120,7 +120,7 @@ export async function snapshotCluster(
     await reporter.note('Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster')
   const topics = described.map(({ name, topicId, partitions }, index) => ({
     name,
-    // A reassignment in progress lists both old and new replicas.
+    // Use the smallest replica count, because a partition that is being reassigned lists both old and new replicas.
     replicationFactor: partitions.reduce((least, { replicas }) => Math.min(least, replicas.length), Infinity),
     configs: configsFrom(configs[index]!, 'topic'),
     inheritedConfigs: sourceConfigsOf(configs[index]!.configs).inherited,
@@ -149,7 +149,7 @@ function findOmissions({ positions }: SnapshotPoint, topics: ReadonlySet<string>
   return [...new Set(positions.flatMap(({ gap }) => gap?.message ?? [])), ...ofQueues]
 }
 
-/** A topic that was recreated during the backup may have supplied records of its successor. */
+/** Fails if a topic was deleted or recreated during the backup, because the saved records could then come from the new topic. */
 export async function checkSameTopics(
   client: Client,
   { topics }: ClusterSnapshot,
@@ -166,7 +166,7 @@ export async function checkSameTopics(
   )
 }
 
-/** A topic that is compacted now, and was not at the cut; or null. */
+/** Returns a topic that has become compacted since the cut, or null. */
 export async function findNewlyCompacted(
   client: Client,
   { topics }: ClusterSnapshot,

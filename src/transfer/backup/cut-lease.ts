@@ -1,16 +1,16 @@
-/** Keeps compaction away from a cut while its compacted partitions are copied. */
+/** Renews the pins that stop compaction from removing records of a backup's cut while the compacted partitions are copied. */
 import { pause } from '../../client/backoff.ts'
 import type { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Cut } from '../../client/backup/take-cut.ts'
 import type { Cancel, Clock } from '../../env/clock.ts'
 
-/** A sixth of the lease. */
+/** The renewal interval: a sixth of the lease duration. */
 const RENEWAL_MS = 10_000
-/** A leader that is merely slow gets several chances to confirm its pins. */
+/** The number of attempts to confirm the pins, so that a slow leader does not fail the backup. */
 const CHECKS_MAX = 3
 const CHECK_PAUSE_MS = 500
 
-/** Compaction may have removed a value of the cut. Only a new cut helps. */
+/** Thrown if compaction may have removed a record that belongs to the cut. The backup must start over with a new cut. */
 export class CutLost extends Error {}
 
 export class CutLease {
@@ -24,14 +24,14 @@ export class CutLease {
     this.#cut = cut?.ranges.some(({ isPinned }) => isPinned) === true ? cut : null
     this.#clock = clock
     const renew = (): void => {
-      // A lost pin stays lost, so `confirm` reports it.
+      // Ignore a failed renewal. A lost pin cannot be regained, so `confirm` will report it.
       if (this.#cut !== null) backups.renewCut(this.#cut).catch(() => undefined)
       this.#cancelRenewal = clock.after(RENEWAL_MS, renew)
     }
     this.#cancelRenewal = clock.after(RENEWAL_MS, renew)
   }
 
-  /** Call when the pinned ranges were read. @throws {CutLost} */
+  /** Checks that every pin is still held. Call it after reading the pinned ranges. @throws {CutLost} */
   async confirm(signal: AbortSignal): Promise<void> {
     const cut = this.#cut
     if (cut === null) return

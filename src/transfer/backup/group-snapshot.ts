@@ -10,7 +10,10 @@ import type { GroupPositions } from '../state/positions.ts'
 import { codeOf } from '../transfer-error.ts'
 import type { SavedGroup } from './manifest.ts'
 
-/** The groups with a position in the saved partitions, and those that have configs and no position at all yet. */
+/**
+ * Returns the groups to save, with their configs: groups with a position in a saved partition, and groups that have configs but
+ * no position yet.
+ */
 export async function withConfigs(
   reporter: Reporter,
   client: Client,

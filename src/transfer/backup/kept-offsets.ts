@@ -12,19 +12,19 @@ import type { TopicPlan } from './restore-plan.ts'
 import { isSendableTimestamp } from './verification.ts'
 
 const FEATURE_LEVEL = 3
-/** Longer than a broker restart usually takes. */
+/** The request timeout, which is longer than a broker restart usually takes. */
 const TIMEOUT_MS = 120_000
-/** Records of format 1 per request. Each may need a batch of its own. */
+/** The maximum number of format 1 records per request. Each record may need a batch of its own. */
 const RECORDS_MAX = 10_000
 
 interface WriteOptions {
   readonly progress: Progress
-  /** For format 1, which has no batches. */
+  /** The codec for records of format 1, which are not saved as batches. */
   readonly compression: CodecName | 'none'
   readonly signal: AbortSignal
 }
 
-/** Writes nothing. @throws {TransferError} */
+/** Checks that the backup can be restored at its original offsets. Writes nothing. @throws {TransferError} */
 export async function checkKeptOffsets(
   client: Client,
   { version }: Manifest,

@@ -12,11 +12,11 @@ import type { GroupPositions } from '../state/positions.ts'
 import { TransferError } from '../transfer-error.ts'
 
 export const FORMAT = 'millrace-backup'
-/** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
+/** The newest supported format. Raise it for any change that an older restore must not ignore, because unknown fields are ignored. */
 export const FORMAT_VERSION = 5
-/** Enough for a million partitions and group positions. */
+/** The size limit of a manifest, which is enough for a million partitions and group positions. */
 export const MANIFEST_BYTES_MAX = 2 ** 28
-/** What a backup is written as unless its contents need more, so that release 0.2.0 can restore it. */
+/** The format that a backup uses unless its contents need a newer one. Release 0.2.0 can restore this format. */
 export const BASE_FORMAT_VERSION = 2
 
 export interface Manifest {
@@ -25,15 +25,15 @@ export interface Manifest {
   readonly clusterId: string
   /** When the end offsets were read, in ms since the Unix epoch. */
   readonly createdAtMs: number
-  /** Whether every transaction is whole, and no compacted key was lost to a later value. */
+  /** Whether the backup is a consistent cut: no transaction is split, and compaction removed no saved key in favor of a later value. */
   readonly isExact: boolean
   /** Dynamic cluster-wide defaults. */
   readonly clusterConfigs: Configs
   readonly topics: readonly SavedTopic[]
   readonly groups: readonly SavedGroup[]
-  /** What a partial backup lacks, as clauses for a person. Earlier releases ignore it. */
+  /** Human-readable descriptions of what a partial backup lacks. Earlier releases ignore this field. */
   readonly omissions?: readonly string[]
-  /** By name. Each section validates its own value. */
+  /** The saved sections, by name. Each section validates its own value. */
   readonly sections: Readonly<Record<string, unknown>>
 }
 
@@ -42,7 +42,10 @@ export interface SavedTopic {
   readonly replicationFactor: number
   /** The topic's own overrides. */
   readonly configs: Configs
-  /** The values that it inherits and that a copy keeps. Empty in backups of earlier releases, which also lack `topicId` and `leaderEpoch`. */
+  /**
+   * The defaults that the topic inherits from its cluster and that a copy must preserve. Empty in backups of earlier releases, which also
+   * lack `topicId` and `leaderEpoch`.
+   */
   readonly inheritedConfigs: Configs
   readonly topicId?: string | undefined
   readonly partitions: readonly SavedPartition[]
@@ -54,7 +57,7 @@ export interface SavedPartition {
   readonly endOffset: number
   readonly leaderEpoch?: number | undefined
   readonly recordCount: number
-  /** Offsets of the range that the broker deleted before the backup reached them. */
+  /** The number of offsets in the range that the broker deleted before the backup read them. */
   readonly missedCount: number
   readonly fileBytes: number
   readonly sha256: string | null
@@ -69,7 +72,7 @@ const TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
 const CONFIG_NAME = /^[\w.-]+$/
 const TOPIC_ID = /^[\w-]{21}[AQgw]$/
 const SHA_256 = /^[0-9a-f]{64}$/
-/** A restore that wrote to these would bypass the coordinators. */
+/** Topics that a restore must never write, because that would bypass the coordinators. */
 const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   '__cluster_metadata',
   '__consumer_offsets',
@@ -81,7 +84,7 @@ export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name)
 }
 
-/** Whether a restore of release 0.3.0 would lose something without a word: an inherited config, or which jobs are finished. */
+/** Whether release 0.3.0 would silently lose something when it restores the backup: an inherited config, or which jobs are finished. */
 export function needsFormat4({ topics, groups }: Pick<Manifest, 'topics' | 'groups'>): boolean {
   const builtIn = effectiveConfigs([])
   return (
@@ -94,7 +97,10 @@ export function needsFormat4({ topics, groups }: Pick<Manifest, 'topics' | 'grou
   )
 }
 
-/** Whether a restore of release 0.4.0 would run cancelled jobs, or moved ones too early. Only a cluster at level 6 has such state. */
+/**
+ * Whether release 0.4.0 would, after a restore, run cancelled jobs or run rescheduled jobs too early. Only a cluster at feature
+ * level 6 has such state.
+ */
 export function needsFormat5({ groups }: Pick<Manifest, 'groups'>): boolean {
   return groups.some(({ offsets }) =>
     offsets.some(
@@ -106,7 +112,7 @@ export function needsFormat5({ groups }: Pick<Manifest, 'groups'>): boolean {
 }
 
 export function formatManifest(manifest: Manifest): string {
-  // `this` has the value from before its `toJSON`.
+  // Encodes bytes as base64. It reads `this[key]`, because `value` has already been converted by `toJSON`.
   function replace(this: Readonly<Record<string, unknown>>, key: string, value: unknown): unknown {
     const bytes = this[key]
     if (!(bytes instanceof Uint8Array)) return value

@@ -14,12 +14,12 @@ export type SavedRecord = RecordView
 
 const LENGTH_BYTES = 4
 const FIXED_BYTES = 8 + 8 + 3 * LENGTH_BYTES
-/** No batch holds more. It bounds the memory that a forged size can claim. */
+/** The size limit of a record, which no batch can exceed. It bounds the memory allocated for a forged size field. */
 const RECORD_BYTES_MAX = 2 ** 29
 
 export class MalformedRecords extends Error {}
 
-/** Bytes of the encoded record, which is more than it takes in a batch. */
+/** The size of the record in format 1, which is larger than its size in a batch. */
 export function encodedSize({ key, value, headers }: SavedRecord): number {
   let size = LENGTH_BYTES + FIXED_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
   for (const header of headers)
@@ -126,7 +126,7 @@ function decodeRecord(buffer: Buffer, start: number, end: number): SavedRecord {
 
 function writeInt64(buffer: Buffer, value: number, position: number): number {
   const high = Math.floor(value / 2 ** 32)
-  // The client rounds the largest 64-bit timestamps up to 2^63.
+  // Clamp the high word, because the client rounds the largest 64-bit timestamps up to 2^63.
   buffer.writeInt32BE(Math.min(high, 2 ** 31 - 1), position)
   return buffer.writeUInt32BE(value - high * 2 ** 32, position + 4)
 }

@@ -1,4 +1,4 @@
-/** Restores from the cluster's bucket, with advice for an operator. */
+/** Restores from the cluster's bucket, and adds advice for the operator to errors and results. */
 import { restoreWithSchemas } from '../../client/admin/admin-bucket-schemas.ts'
 import type { BucketRestoreOptions, BucketRestoreResult } from '../../client/admin/admin-bucket.ts'
 import type { Client } from '../../client/client.ts'

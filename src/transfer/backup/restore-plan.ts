@@ -56,11 +56,11 @@ export interface PlanOptions {
 }
 
 export interface TopicPlan extends VerifiedTopic {
-  /** In the target cluster. */
+  /** The topic's name in the target cluster. */
   readonly name: string
   readonly replicationFactor: number
   readonly configs: Configs
-  /** The retention limits that stay lifted. */
+  /** The configs that disable retention limits. They remain set after the restore. */
   readonly lifted: Configs
   readonly exists: boolean
   /** By partition: the end offset that an earlier attempt has reached. */
@@ -71,7 +71,7 @@ export interface RestorePlan {
   /** Omits topics that an earlier attempt has finished. */
   readonly topics: readonly TopicPlan[]
   readonly groups: readonly SavedGroup[]
-  /** How the result differs from the original. A dry run has the same. */
+  /** Notes on how the restored data differs from the original. A dry run produces the same notes. */
   readonly notes: readonly string[]
 }
 
@@ -170,7 +170,7 @@ export async function planRestore(
   const groups = (options.groups ? backup.groups : [])
     .map(({ offsets, ...group }) => ({
       ...group,
-      // A restore beside the original topics must not reconfigure the groups that read them.
+      // A restore under a prefix must not reconfigure the groups, which still read the original topics.
       configs: prefix === '' ? group.configs : {},
       offsets: offsets
         .map((position) => ({ ...position, topic: prefix + position.topic }))
@@ -188,12 +188,15 @@ export async function planRestore(
   }
 }
 
-/** A backup of an earlier release shows only what the topic inherited from cluster-wide configs. */
+/** Returns the defaults that the topic inherited in the source cluster. Backups of earlier releases record only the cluster-wide configs. */
 function inheritedBy({ inheritedConfigs }: SavedTopic, { clusterConfigs }: Manifest): Configs {
   return { ...clusterDefaults(new Map(Object.entries(clusterConfigs))), ...inheritedConfigs }
 }
 
-/** Notes on the queues whose delivery state the backup lacks, or the cluster may not store. */
+/**
+ * Returns a note for each queue that may repeat finished jobs, because the backup lacks its delivery state or the cluster cannot
+ * store that state.
+ */
 async function describeRepeats(
   client: Client,
   topics: readonly TopicPlan[],
@@ -249,7 +252,10 @@ async function lacksBucket(
   )
 }
 
-/** Nothing ties a group without positions to the restored topics, so it must neither block the restore nor replace configs. */
+/**
+ * Plans the groups that have configs but no positions. Nothing ties such a group to the restored topics, so it must neither block
+ * the restore nor overwrite existing configs.
+ */
 async function planUnstartedGroups(
   reporter: Reporter,
   client: Client,
@@ -352,7 +358,7 @@ async function findRestoredEnds(
   return isLoading ? ranges.map(({ endOffset }) => endOffset) : null
 }
 
-/** Whether the partition's last record is the one that a restore up to its end offset writes last. */
+/** Whether the partition's last record equals the record that a restore of this backup would have written at that offset. */
 async function endsLikeBackup(
   client: Client,
   range: PartitionRange,
@@ -374,7 +380,7 @@ async function endsLikeBackup(
   const startOffset = Math.max(range.startOffset, expected?.offset ?? 0)
   const options = { signal, timeoutMs: READ_TIMEOUT_MS }
   const [end] = await client.admin().listOffsets([{ topic, partition, at: 'latest' }], options)
-  // Every record counts, committed or not.
+  // Read every record of the tail, committed or not.
   const tail = {
     ...range,
     topicId: '',
@@ -390,7 +396,7 @@ async function endsLikeBackup(
     if (found.length > 1) return false
   }
   if (expected === undefined || expected.offset < startOffset) return found.length === 0
-  // Release 0.4.0 restored dead letters without the mark.
+  // Accept the record with or without the header that `markStaleReference` adds, because release 0.4.0 restored dead letters without it.
   const marked = { ...expected, headers: markStaleReference(expected, reader.manifest.topics) }
   return (
     found.length === 1 &&

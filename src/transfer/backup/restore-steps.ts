@@ -1,6 +1,6 @@
 /**
  * Carries out a restore: creates topics, writes records, commits group positions, and applies the topics' own configs last.
- * Every step can be repeated, and a topic with its own configs is finished. `--resume` relies on both.
+ * Every step can be repeated, and a topic that has its own configs is completely restored. `--resume` relies on both.
  */
 import type { ConfigChange } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
@@ -65,7 +65,7 @@ export async function runRestore(
         : writePartition(producer, reader, topic, partition, progress, aborted),
     )
   } finally {
-    // After a failure, closing would wait for records that no longer matter.
+    // Abort instead of closing. After a failure, `close` would wait for records that no longer matter.
     await producer.abort()
   }
   await continueEpochs(reporter, client, topics, options, signal)
@@ -78,7 +78,10 @@ export async function runRestore(
   if (topics.length > 0) await admin.alterConfigs(topics.map(finalConfigs), { signal })
 }
 
-/** Running consumers can continue only on a topic that keeps its name and its offsets. */
+/**
+ * Carries over the source's leader epochs, so that running consumers can continue. This applies only to topics that keep their
+ * name and offsets.
+ */
 export async function continueEpochs(
   reporter: Reporter,
   client: Client,
@@ -126,7 +129,8 @@ async function writePartition(
       { signal },
     )
     for (const { baseOffset, count } of ranges.toSorted((a, b) => a.baseOffset - b.baseOffset)) {
-      // Group positions were computed for a partition that holds nothing else.
+      // Fail if the offsets are not consecutive, because the group positions were computed for a partition with only the restored
+      // records.
       if (baseOffset >= 0 && baseOffset !== nextOffset) {
         throw new TransferError(
           'failed',

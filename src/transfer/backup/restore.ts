@@ -53,7 +53,7 @@ export async function restore(
   options: RestoreOptions,
   signal: AbortSignal,
 ): Promise<RestoreOutcome> {
-  // A wrong address or password should not show only after a long verification.
+  // Connect first, so that a wrong address or password is reported before the long verification.
   await client.connect({ signal })
   if (options.keepOffsets === true) await checkKeptOffsets(client, reader.manifest, selected, options, signal)
   const saved = await readSections(reporter, reader, options)
@@ -99,7 +99,7 @@ export async function restore(
   }
 }
 
-/** What the writes of a restore need, and no validation has tried. */
+/** Checks the permissions that the restore's writes need and that no validation request has covered. */
 async function checkPermissions(
   client: Client,
   { topics, groups }: RestorePlan,
@@ -143,7 +143,7 @@ async function checkPermissions(
   }
 }
 
-/** They affect every topic of the target cluster, so they are applied only on request. */
+/** Restores the cluster-wide configs, but only with `--cluster-configs`, because they affect every topic of the target cluster. */
 async function restoreClusterConfigs(
   reporter: Reporter,
   client: Client,

@@ -6,7 +6,7 @@ import type { VerifiedTopic } from './verification.ts'
 
 type ConfiguredTopic = VerifiedTopic & { readonly configs: Configs }
 
-/** The producer's default batch size, and more than a batch header with the framing of a codec. */
+/** The producer's default batch size. It also exceeds the size of a batch header plus a codec's framing. */
 const BATCH_BYTES = 1_000_000
 
 const USES = new Map(TOPIC_CONFIGS.map(({ name, use }) => [name, use]))
@@ -23,7 +23,10 @@ export function withoutTiering(configs: Configs): Configs {
   )
 }
 
-/** With these, the broker neither rejects, restamps nor deletes a restored record. They also mark an unfinished restore. */
+/**
+ * The temporary configs under which the broker neither rejects nor deletes a restored record, nor changes its timestamp.
+ * Their presence also marks an unfinished restore.
+ */
 export function loadingConfigs({ recordBytesMax, configs }: ConfiguredTopic): Configs {
   const declared = [...USES].flatMap(([key, { whileRestoring: rule }]): [string, string][] => {
     if (typeof rule === 'string') return []
@@ -34,7 +37,7 @@ export function loadingConfigs({ recordBytesMax, configs }: ConfiguredTopic): Co
     ...Object.fromEntries(declared),
     ...liftedLocalLimit(configs, 'retention.ms'),
     ...liftedLocalLimit(configs, 'retention.bytes'),
-    // A codec can expand incompressible data by a sixth.
+    // Double the size, because a codec can expand incompressible data by a sixth.
     'max.message.bytes': String(2 * Math.max(recordBytesMax, BATCH_BYTES)),
   }
 }

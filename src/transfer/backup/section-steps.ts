@@ -44,7 +44,7 @@ export async function saveSections(
   return sections
 }
 
-/** The valid sections of a manifest that are not skipped. */
+/** Parses the manifest's sections, except for skipped and unknown ones. */
 export async function readSections(
   reporter: Reporter,
   { directory, manifest }: BackupReader,
@@ -66,7 +66,7 @@ export async function readSections(
   }
 }
 
-/** Writes nothing. @returns The sections to restore. */
+/** Checks the sections against the target cluster, and writes nothing. @returns The sections to restore. */
 export async function planSections(
   reporter: Reporter,
   client: Client,
@@ -100,7 +100,7 @@ export async function planSections(
   return planned
 }
 
-/** @param isSecurity - Which of them. */
+/** @param isSecurity - True restores only the security sections, and false only the other sections. */
 export async function restoreSections(
   client: Client,
   sections: readonly SavedSection[],

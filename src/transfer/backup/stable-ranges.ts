@@ -1,6 +1,6 @@
 /**
- * The ranges of a backup from a cluster that cannot take a cut. Each ends at the high watermark, once every transaction below
- * it has ended. So everything that was committed before the backup began is included.
+ * Finds the offset ranges to back up if the cluster does not support consistent cuts. Each range ends at the high watermark, and is
+ * returned once every transaction below that offset has ended. So it includes everything committed before the backup began.
  */
 import type { TopicDescription } from '../../client/admin/admin-types.ts'
 import { pause } from '../../client/backoff.ts'
@@ -37,7 +37,7 @@ export async function listStableRanges(
     partitions.map(({ topic, partition }) => ({ topic, partition })),
     options,
   )
-  // Later than the end offsets, so no record below them has a later epoch.
+  // Read the leader epochs after the end offsets, so that no record in a range has a later epoch.
   const epochs = await listEnds(partitions, 'read_uncommitted')
   const ranges = found.map((range, index) => {
     // Retention can pass the end offset between the two lookups.
@@ -69,7 +69,7 @@ async function stillOpen(
   options: Limits,
 ): Promise<TransferError> {
   const admin = client.admin()
-  // The lookups only improve the message, and a limited user may be denied them.
+  // Ignore errors: these lookups only improve the message, and the user may lack permission for them.
   const producers = await admin.describeProducers([{ topic, partition }], options).catch(() => [])
   const open = producers.find(
     ({ transactionStartOffset }) => (transactionStartOffset ?? Infinity) < endOffset,

@@ -1,6 +1,6 @@
 /**
- * Dead letters from before 0.5.0 that refer to their original by offset alone. A restore that renumbers the original's partition marks
- * them, so that a redrive does not send the record that has the offset now. Newer ones have a checksum.
+ * Marks dead letters from before 0.5.0, which refer to their original record by offset alone (newer ones also have a checksum).
+ * If a restore renumbers the original's partition, the mark stops a redrive from sending whichever record now has that offset.
  */
 import { decodeUtf8 } from '../../bytes/utf8.ts'
 import type { RecordHeader } from '../../records/batch-builder.ts'

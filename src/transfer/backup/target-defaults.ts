@@ -6,9 +6,9 @@ import type { Configs } from '../../metadata/copied-configs.ts'
 import { requestsOf } from '../cluster-queries.ts'
 
 /**
- * @param topic - One that the restore may create or, if it `exists`, describe.
+ * @param topic - A topic that the user may create or, if it `exists`, describe.
  * @param clusterConfigs - The cluster-wide configs that the restore will set.
- * @returns Empty if the cluster does not tell; the checks of the topic then report why.
+ * @returns Empty if the cluster does not report the defaults. The later checks of the topic report the cause.
  */
 export async function readTargetDefaults(
   client: Client,

@@ -12,14 +12,14 @@ import { total } from './manifest.ts'
 import type { SavedGroup, SavedTopic } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
 
-/** The header of a batch, and a filler for a gap before it. */
+/** The size of a batch header, plus a filler batch for an offset gap before the batch. */
 const BATCH_OVERHEAD_BYTES = 122
 
 export interface VerifiedTopic {
   readonly saved: SavedTopic
-  /** Of the largest record or batch. */
+  /** The size of the largest record or batch. */
   readonly recordBytesMax: number
-  /** Of the largest partition, uncompressed. */
+  /** The uncompressed size of the largest partition. */
   readonly partitionBytesMax: number
   /** Infinity if no record has a timestamp. */
   readonly oldestTimestampMs: number
@@ -31,13 +31,13 @@ export interface VerifiedBackup {
   readonly topics: readonly VerifiedTopic[]
   /** Positions in the selected topics, as offsets of the restored partitions. Includes the groups that only have configs. */
   readonly groups: readonly SavedGroup[]
-  /** Those of the saved schema IDs that a record starts with. */
+  /** The saved schema IDs that appear at the start of a record. */
   readonly usedSchemaIds: ReadonlySet<number>
 }
 
 type Statistics = { -readonly [K in keyof VerifiedTopic]: VerifiedTopic[K] }
 
-/** The producer's range; -1 is no timestamp. */
+/** Whether the producer accepts the timestamp. -1 means no timestamp. */
 export function isSendableTimestamp(timestampMs: number): boolean {
   return timestampMs >= -1 && timestampMs < Number.MAX_SAFE_INTEGER
 }

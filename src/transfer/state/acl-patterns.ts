@@ -6,7 +6,7 @@ type Pattern = Pick<Acl, 'resourceType' | 'resourceName' | 'patternType'>
 
 export const EVERYONE = 'User:*'
 
-/** Whether every resource of `inner` is one of `outer`. */
+/** Whether every resource that `inner` matches is also matched by `outer`. */
 export function covers(outer: Pattern, inner: Pattern): boolean {
   if (outer.resourceType !== inner.resourceType) return false
   if (outer.resourceType === 'CLUSTER') return true

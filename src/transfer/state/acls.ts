@@ -1,4 +1,7 @@
-/** Copies ACLs. No grant applies before the denials that limit it, and no change takes a permission from the mirror itself. */
+/**
+ * Copies ACLs. An ALLOW entry is never written before the DENY entries that limit it, and no change removes a permission from the
+ * mirror's own user.
+ */
 import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
@@ -32,7 +35,7 @@ const OPERATIONS = [
   ] as const),
   ...(['ALTER_CONFIGS', 'IDEMPOTENT_WRITE', 'CREATE_TOKENS', 'DESCRIBE_TOKENS', 'TWO_PHASE_COMMIT'] as const),
 ]
-/** The mirror uses no others. */
+/** The resource types that the mirror itself needs access to. */
 const USED_TYPES: readonly string[] = ['TOPIC', 'GROUP', 'CLUSTER']
 
 export const aclKind: FollowedKind<Acl, readonly Acl[]> = {
@@ -42,7 +45,8 @@ export const aclKind: FollowedKind<Acl, readonly Acl[]> = {
   digestOf: () => '',
   subjectOf,
   async write(client, acls, options) {
-    // An ACL on the cluster can end this user's right to add more. No grant may apply before the denials that limit it.
+    // Write ACLs on the cluster resource last, because they can remove this user's permission to add more. Write DENY before ALLOW,
+    // so that no grant is ever in effect without its limits.
     const [onCluster, others] = [true, false].map((isOnCluster) =>
       acls
         .filter(({ resourceType }) => (resourceType === 'CLUSTER') === isOnCluster)
@@ -101,7 +105,10 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
   })
 }
 
-/** The ACLs of a switched topic are the target's. Of the other ACLs that its applications may need, the source can only add grants. */
+/**
+ * Whether the target keeps its own version of an ACL because of a switch. The ACLs of a switched topic are no longer mirrored.
+ * For other ACLs that the topic's applications may need, only new grants are mirrored.
+ */
 function isUpToTarget({ from, to }: Change<Acl>, switched: Switched): boolean | Promise<boolean> {
   const acl = (to ?? from)!
   const isCovered = switched.isCoveredBy(acl)
@@ -138,7 +145,7 @@ function subjectOf({
   patternType,
   host,
 }: Acl): string {
-  // Readers of the mirror's status may be denied that key.
+  // Hide the name of a key-store key, because readers of the mirror's status may not be allowed to see it.
   const isKey = resourceName.startsWith(KEY_RESOURCE_PREFIX) && resourceName !== KEY_RESOURCE_PREFIX
   const resource = `${patternType === 'PREFIXED' ? 'prefix ' : ''}${JSON.stringify(isKey ? `${KEY_RESOURCE_PREFIX}…` : resourceName)}`
   return `ACL ${permission} ${principal} ${operation} on ${resourceType} ${resource}${host === '*' ? '' : ` from ${host}`}`
@@ -155,7 +162,8 @@ async function screen(
   const { superUsers, isOpenWithoutAcls } = await readAuthorizer(round.target, {
     signal: round.signal,
   }).catch(openIfDenied)
-  // A note, like that on the denial, or it would stop the switch of the other topics.
+  // Withhold changes that depend on a DENY entry that is not copied. Report them as notes, like that entry, because an error would
+  // block the switch of the other topics.
   const limited = withhold(
     changes,
     left.flatMap(({ to }) => (to?.permission === 'DENY' ? to : [])),
@@ -171,7 +179,7 @@ async function screen(
     [self, EVERYONE].includes(principal) &&
     ['*', clientHost].includes(host) &&
     USED_TYPES.includes(resourceType)
-  // They are never removed, so they can be relied on.
+  // The mirror's own grants. The mirror never removes them, so the checks below can rely on them.
   const own = existing.filter((acl) => acl.principal === self && acl.permission === 'ALLOW' && applies(acl))
   const isGranted = (acl: Acl, operation: Acl['operation']): boolean =>
     own.some((grant) => ['ALL', operation].includes(grant.operation) && covers(grant, acl))
@@ -183,7 +191,7 @@ async function screen(
     else if (
       to === null
         ? takesAway && !isGranted(acl, acl.operation)
-        : // The first ACL on a resource ends its being open to everyone.
+        : // The first ACL on a resource ends its open access for all users.
           takesAway || (isOpenWithoutAcls && USED_TYPES.includes(acl.resourceType) && !isGranted(acl, 'ALL'))
     ) {
       refusals.set(id, locksOut(acl, self))
@@ -206,7 +214,7 @@ function locksOut(acl: Acl, self: string): MirrorFinding {
   }
 }
 
-/** The changes that would allow what one of the missing `denials` forbids. */
+/** Rejects the changes that would allow something that one of `denials`, which the target lacks, forbids. */
 function withhold(changes: readonly Change<Acl>[], denials: readonly Acl[]): Refusals {
   const refusals: Refusals = new Map()
   for (const change of changes.filter(widens)) {

@@ -14,13 +14,16 @@ export interface StateOptions extends FollowOptions {
   readonly accept?: readonly string[] | undefined
 }
 
-/** The round of all state, and that of a cut. */
+/** The limit on queued rounds: one regular round over all state, and one round for a consistent cut. */
 const ROUNDS_MAX = 2
 
 /** What `--skip` accepts. */
 export const STATE_NAMES: readonly string[] = FOLLOWED_KINDS.map(({ name }) => name)
 
-/** New copiers compare everything in their first round; later rounds may skip what shows no sign of change. */
+/**
+ * Creates a copier for each kind that is not skipped. Its first round compares everything; later rounds may skip state that
+ * appears unchanged.
+ */
 export function stateCopiers(options: StateOptions): KindCopier[] {
   return FOLLOWED_KINDS.filter(({ name }) => !options.skip.includes(name)).map((kind) =>
     toCopier(kind, options),
@@ -30,7 +33,7 @@ export function stateCopiers(options: StateOptions): KindCopier[] {
 function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCopier {
   const { accept = [] } = options
   const follower = mirror.open(options)
-  // Two rounds at once would overwrite each other's ledger.
+  // Run rounds one at a time, because concurrent rounds would overwrite each other's ledger.
   const rounds = new SerialQueue(ROUNDS_MAX)
   const inherited = new Set<string>()
   const explain = (error: unknown): MirrorFinding[] => {
@@ -60,7 +63,8 @@ function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCo
       const once = (): Promise<MirrorFinding[]> =>
         follower.run(round, (items) => compare(round, items, accept), false).catch(explain)
       const findings = await once()
-      // The active instance may have replaced a value between the reads of the target and of the ledger.
+      // Compare again after a conflict. The active mirror instance may have replaced a value between the reads of the target and
+      // the ledger.
       return findings.some(({ code }) => code === 'state-conflict') ? once() : findings
     },
     beforeOpening: async (round: OpeningRound) => follower.beforeOpening?.(round),

@@ -1,12 +1,13 @@
 /**
- * Makes the target's items of one kind follow the source's, by comparing both with the ledger.
+ * Synchronizes the target's items of one kind (such as ACLs) with the source's. It compares both sides with the ledger, which
+ * records the values that the mirror has copied (ledger.ts).
  *
  * Invariants:
  * - An item is overwritten or removed only if its value on the target is in the ledger: the mirror wrote it, or it was once equal
  *   on both sides. The exception is an item whose kind can tell which value is the newer one.
- * - The ledger has a value before the target does, so a crash in between cannot turn a copy into the target's own item.
+ * - A value is written to the ledger before the target, so that after a crash a copy is never mistaken for the target's own item.
  * - An item is removed only if a second request to the source confirms that it is gone.
- * - Only the source that the ledger came from is followed, and only in what no switched topic depends on.
+ * - Changes are copied only from the source cluster that the ledger records, and only if no switched topic depends on the item.
  */
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { ClientError } from '../../client/client-error.ts'
@@ -21,61 +22,61 @@ import { Switched } from './switched.ts'
 
 export interface Change<Item> {
   readonly id: string
-  /** On the target. */
+  /** The item on the target, or null if it is absent. */
   readonly from: Item | null
-  /** On the source. */
+  /** The item on the source, or null if it is absent. */
   readonly to: Item | null
 }
 
 /** The changes that were not applied, by ID. */
 export type Refusals = Map<string, MirrorFinding>
 
-/** Both sides' items of one kind, as read in one round. */
+/** The source's and the target's items of one kind, as read in one round. */
 export interface Items<Item> {
-  /** Names the ledger. */
+  /** The name of the ledger section for these items. */
   readonly section: string
   readonly source: ReadonlyMap<string, Item>
   readonly target: ReadonlyMap<string, Item>
-  /** Items that could not be read on one side are left out of both. */
+  /** True if some items could not be read on one side. Those items are omitted from both maps. */
   readonly isPartial?: boolean
-  /** An empty `source` is known to be the result of deletions. */
+  /** True if an empty `source` is known to result from deletions, not from data loss. */
   readonly isEmptyTrusted?: boolean
-  /** They are not kept by the source cluster, so its founding proves nothing. */
+  /** True if the items are stored outside the source cluster, so that the cluster's founding ID proves nothing about them. */
   readonly isOutsideSource?: boolean
   isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
-  /** Such as `user "alice"`. */
+  /** Describes the item in a finding, such as `user "alice"`. */
   subjectOf(item: Item): string
   digestOf(item: Item): string
-  /** What counts as one removal, if that is several items. */
+  /** Groups several items into one unit, so that they count as a single removal. */
   unitOf?(item: Item): string
-  /** For items whose digest does not cover their state. */
+  /** Whether the target's item is up to date. Only needed if the digest does not cover an item's whole state. */
   isCurrent?(from: Item, to: Item | null): boolean
-  /** Whose value stays if the target's is not the mirror's. Null: that is a conflict. */
+  /** Decides which side's value wins if the mirror did not write the target's value. Null reports a conflict. */
   findWinner?(change: Change<Item>): 'source' | 'target' | null
   /**
-   * Holds back differences, before they are checked for conflicts.
+   * Rejects the changes that must not be applied. It runs before the check for conflicts.
    *
-   * @param isCopied - Whether the target's item is the mirror's.
-   * @param left - The other differences, which are up to the target.
+   * @param isCopied - Whether the mirror wrote the target's item.
+   * @param left - The other differences, which are not mirrored because a switched topic depends on them.
    */
   screen?(
     changes: readonly Change<Item>[],
     isCopied: (id: string) => boolean,
     left: readonly Change<Item>[],
   ): Promise<Refusals>
-  /** Asks the source again. @returns Those that are gone. */
+  /** Queries the source again before a removal. @returns The IDs that the source still lacks. */
   confirmGone(ids: readonly string[]): Promise<readonly string[]>
   apply(changes: readonly Change<Item>[]): Promise<Refusals>
 }
 
-/** `follow` for a round that copies, `compare` for one that writes nothing. */
+/** Either `follow`, for a round that copies, or `compare`, for a round that writes nothing. */
 export type Reconcile = <Item>(items: Items<Item>) => Promise<MirrorFinding[]>
 
 const CHANGES_AT_ONCE = 32
-/** Of one section in one round. The rest is counted. */
+/** The maximum number of findings listed for one section in one round. Further findings are only counted. */
 const FINDINGS_MAX = 100
 
-/** @param inherited - The sections whose opposite ledger this process has looked for. */
+/** @param inherited - The sections for which this process has already looked for a ledger of the reverse mirror. */
 export async function follow<Item>(
   round: Round,
   items: Items<Item>,
@@ -119,7 +120,7 @@ export async function follow<Item>(
   const failures = changes.length === 0 ? new Map<string, MirrorFinding>() : await items.apply(changes)
   for (const { id, to } of changes.filter((change) => !failures.has(change.id)))
     if (to !== null) ledger.set(id, digestsOf(to))
-    // An item that is only marked as deleted is still the mirror's.
+    // Forget the removed item, unless its kind only marks items as deleted. Such an item still belongs to the mirror.
     else if (items.isCurrent === undefined) ledger.delete(id)
   await ledger.save()
   const findings = new Set([...(hold === null ? [] : [hold]), ...refusals.values(), ...failures.values()])
@@ -145,7 +146,7 @@ export async function compare<Item>(
   const leftIds = new Set(left.map(({ id }) => id))
   const screened = await (followed.length === 0 ? null : items.screen?.(followed, isCopied, left))?.catch(
     (error: unknown) => {
-      // A user who may only read then sees what the mirror leaves out on purpose as a difference.
+      // Skip the screening for a read-only user. Items that the mirror omits on purpose are then reported as differences.
       if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return null
       throw error
     },
@@ -185,7 +186,7 @@ export async function compare<Item>(
   return bounded(items.section, hold === null ? findings : [hold, ...findings])
 }
 
-/** The function returns null for a conflict. */
+/** Returns a function that decides which side's value wins a change. That function returns null for a conflict. */
 function winnersOf<Item>(
   items: Items<Item>,
   isCopied: (id: string) => boolean,
@@ -206,20 +207,25 @@ async function readEvidence<Item>(
   const isSuccessor = inherits && (await ledger.inherit(current))
   const hasFounding = round.isSourceMillrace && items.isOutsideSource !== true
   const founding = hasFounding ? await readFounding(round.source, round.signal) : null
-  // A source that has copied the target since continues its history. If it replaces another one, that copy may be incomplete.
+  // A source that has since mirrored the target is accepted as its successor. If that source replaces a different one, its copy may
+  // be incomplete, so its identity counts as unknown.
   const isFirstOrSame = (ledger.source ?? founding) === founding
   const known = !isSuccessor || founding === null ? ledger.source : isFirstOrSame ? founding : undefined
   return { section: items.section, founding, accepted, known }
 }
 
-/** Without the items that only the target ever had. */
+/**
+ * Splits the differences into changes to copy (`followed`) and changes that a switch leaves to the target (`left`). Ignores items
+ * that only the target ever had.
+ */
 async function splitDifferences<Item>(
   round: Round,
   items: Items<Item>,
   ledger: Ledger,
 ): Promise<Record<'followed' | 'left', Change<Item>[]>> {
   const differing = differences(items).filter(({ id, to }) => to !== null || ledger.has(id))
-  // Read after the source's items, so a cleanup that follows a switch is never seen without the switch.
+  // List the switched topics after the source's items were read, so that deletions made after a switch are never seen without
+  // that switch.
   const topics = differing.length === 0 ? [] : ((await round.listSwitched?.()) ?? [])
   if (topics.length === 0) return { followed: differing, left: [] }
   const switched = new Switched(round, topics)
@@ -250,7 +256,7 @@ function leftToTarget<Item>(items: Items<Item>, { from, to }: Change<Item>): Mir
   return notCopied(subject, message, 'If the change is meant for the target too, make it there')
 }
 
-/** Applies changes one by one, so that a refused one stops no other. Other failures end the round. */
+/** Applies each change separately, so that a rejected change does not block the others. Any other failure ends the round. */
 export async function applyEach<Item>(
   items: Pick<Items<Item>, 'subjectOf'>,
   changes: readonly Change<Item>[],

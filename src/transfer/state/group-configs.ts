@@ -108,7 +108,7 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
       return ids.filter((id) => !present.has(id) && !again.denied.includes(copies.get(id)!.groupId))
     },
     async apply(changes) {
-      // Together first, because some configs are valid only in combination.
+      // Try each group's configs in one request first, because some configs are valid only in combination.
       const rest = await mapConcurrently([...groupBy(changes, groupOf).values()], REQUESTS_AT_ONCE, (some) =>
         alter(some).then(
           () => [],

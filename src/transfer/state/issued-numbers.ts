@@ -1,34 +1,34 @@
 /**
- * Where the target continues a series of numbers, such as lock tokens, that the source may still be issuing. Each copy stores that
- * point under `__mirror/issued/MIRROR/SECTION`, in decimal, so that a failover has it without the source.
+ * Chooses the number at which the target continues a series, such as lock tokens, that the source may still be issuing. Each copy stores
+ * this continuation point under `__mirror/issued/MIRROR/SECTION`, in decimal, so that a failover can read it without the source.
  *
- * The point is a multiple of the series' step, and more than a step beyond the source's number. It therefore seldom changes, and
- * opening topics one by one skips one range, not one for each.
+ * The point is a multiple of the series' step, and more than one step above the source's number. It therefore seldom changes, and
+ * opening topics one by one skips only one range of numbers in total.
  */
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import type { Round } from './round.ts'
 
 export interface Series {
   readonly section: string
-  /** The most that the source may issue after the last copy. */
+  /** The maximum count of numbers that the source may issue after the last copy. */
   readonly step: number
   readonly max: number
 }
 
 type Target = Pick<Round, 'mirror' | 'target' | 'signal'>
 
-/** @returns Null if no copy has stored one. */
+/** @returns The stored continuation point, or null if there is none. */
 export async function findContinuation(round: Target, series: Series): Promise<number | null> {
   const entry = await round.target.keys().get(keyOf(round, series), { signal: round.signal })
   const stored = Number(new TextDecoder().decode(entry?.value))
   return Number.isSafeInteger(stored) && stored > 0 && stored <= series.max ? stored : null
 }
 
-/** It never falls. @param issued - The source's highest number. */
+/** Stores the continuation point, which never decreases. @param issued - The source's highest number. */
 export async function storeContinuation(round: Target, series: Series, issued: number): Promise<number> {
   const { step, max } = series
   const stored = (await findContinuation(round, series)) ?? 0
-  // Near the end of the series, the two clusters share what is left.
+  // Near the end of the series, split the remaining numbers between the two clusters.
   const wanted = Math.min((Math.floor(issued / step) + 2) * step, Math.ceil((issued + max) / 2))
   if (wanted > stored)
     await round.target.keys().put(keyOf(round, series), String(wanted), { signal: round.signal })
@@ -36,8 +36,8 @@ export async function storeContinuation(round: Target, series: Series, issued: n
 }
 
 /**
- * For a failover before the first copy. If the source once took over from the target, it continued within two steps of the
- * target's own number.
+ * Estimates the continuation point for a failover before the first copy. If the source once took over from the target, it
+ * continued within two steps of the target's own number.
  */
 export function guessContinuation(round: Target, series: Series, ownNumber: number): Promise<number> {
   return storeContinuation(round, series, Math.min(series.max, ownNumber + 2 * series.step))

@@ -26,16 +26,19 @@ interface SavedKey {
 
 interface SavedKeys {
   readonly revision: number
-  /** Tells the cluster from one that was rebuilt under its ID. Absent below feature level 4, and before 0.5.0. */
+  /**
+   * The cluster's founding ID (see `readFounding`), which distinguishes it from a cluster rebuilt with the same cluster ID. Absent below
+   * feature level 4, and before 0.5.0.
+   */
   readonly founding?: string
   readonly keys: readonly SavedKey[]
 }
 
 const REVISION_MAX = 2 ** 52 - REVISION_MARGIN
-/** Puts that share a commit. */
+/** The number of concurrent puts, which the broker can commit together. */
 const PUTS_AT_ONCE = 256
 const CONFLICTS_NAMED_MAX = 10
-/** They describe mirrored topics, which restore as ordinary ones. */
+/** Keys with these prefixes are not saved. They describe mirrored topics, which are restored as ordinary topics. */
 const UNSAVED_PREFIXES = ['status/', 'switched/'].map((part) => MIRROR_KEY_PREFIX + part)
 
 export const keySection: BackupRules<SavedKeys> = {
@@ -82,16 +85,18 @@ export const keySection: BackupRules<SavedKeys> = {
     )
   },
 
-  // The revision does not tell, because locks and leases raise it too.
+  // Whether the store has keys of its own. The revision alone cannot show that, because locks and leases raise it too.
   async isUsed(client, saved, { isResumed, sourceClusterId }, options) {
     if (!(await hasKeyStore(client, options))) return false
     const { revision, entries } = await client.keys().list('', callOptions(options))
-    // A restore raises the revision, and then each of its keys adds one. Deleting one of them afterwards takes another write.
+    // Count the writes since an interrupted restore raised the revision. Each restored key adds one, and so does a later deletion
+    // of a key.
     const writeCount = revision - saved.revision - REVISION_MARGIN
     if (isResumed && writeCount >= 0 && writeCount <= Math.max(entries.length, saved.keys.length))
       return false
     if (entries.some((entry) => isPermanent(entry) && parseScheduleKey(entry.key) === null)) return true
-    // An empty store may have deleted the saved keys if it has continued another one, or is the one that was saved.
+    // An empty store counts as used if it continues another store or is the store that was saved, because it may have deleted the
+    // saved keys.
     if (revision >= REVISION_MARGIN) return true
     if (revision === 0 || revision < saved.revision) return false
     if (saved.founding !== undefined) return saved.founding === (await readFounding(client, options.signal))
@@ -115,7 +120,7 @@ export const keySection: BackupRules<SavedKeys> = {
   async restore(client, saved, options) {
     const keys = client.keys()
     const call = callOptions(options)
-    // The original cluster has issued more tokens since the backup.
+    // Raise the revision by a margin, because the original cluster may have issued more tokens since the backup.
     await keys.raiseRevision(saved.revision + REVISION_MARGIN, call)
     await writeKeys(
       client,
@@ -125,7 +130,11 @@ export const keySection: BackupRules<SavedKeys> = {
   },
 }
 
-/** @returns Whether all keys have the given values now. A key that is not `replaced` any more, or exists without it, is kept. */
+/**
+ * Writes each key unless it already exists or, with `replaced`, has changed since that entry was read.
+ *
+ * @returns Whether all keys now have the given values.
+ */
 export async function writeKeys(
   client: Client,
   entries: readonly Pick<KeyEntry<Buffer>, 'key' | 'value'>[],

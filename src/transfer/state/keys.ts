@@ -1,7 +1,9 @@
 /**
- * The permanent keys of a Millrace cluster. Leases, locks and keys with a TTL belong to running processes, and are counted.
+ * Copies the permanent keys of a Millrace cluster. Leases, locks and keys with a TTL belong to running processes, so they are
+ * only counted.
  *
- * Invariant: no finding or error of a copy has the name of a key, because readers of the status and the log may be denied it.
+ * Invariant: no finding or error of a copy contains the name of a key, because readers of the status and the log may not be
+ * allowed to see it.
  */
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
@@ -29,9 +31,9 @@ import type { FollowedKind, Follower } from './state-kind.ts'
 type Entry = KeyEntry<Buffer>
 
 const REVISIONS: Series = { section: 'keys', step: REVISION_MARGIN, max: 2 ** 52 }
-/** They share a commit. */
+/** The number of concurrent calls, which the broker can commit together. */
 const CALLS_AT_ONCE = 64
-/** What an unchanged store may cost in each round, on average. */
+/** The average number of bytes per round that may be read from an unchanged store. */
 const BYTES_PER_ROUND = 64 * 1024
 const ENTRY_BYTES = 50
 
@@ -52,7 +54,7 @@ export const keyKind: FollowedKind<Entry> = {
         .compareAndSet([{ key, revision }], [{ key, delete: true }], { signal })
       return result.succeeded || result.current === null
     },
-    // Only a schedule ties its key to a topic.
+    // A switch affects only the keys of schedules, because no other key belongs to a topic.
     isUpToTarget(change, switched) {
       const schedule = parseScheduleKey(change.id)
       if (schedule === null || !switched.hasTopic(schedule.topic)) return false
@@ -106,7 +108,7 @@ const DENIED: MirrorFinding = {
   remedy: `Grant it READ on the topic prefix ${KEY_RESOURCE_PREFIX} and DESCRIBE on ${KEYS_TOPIC} there, or pass --skip keys`,
 }
 
-/** @returns Null if the cluster has no key store yet. Reading it would create one. */
+/** @returns Null if the cluster has no key store yet. This is checked first, because a read would create the store. */
 async function findRevision(client: Client, signal: AbortSignal): Promise<number | null> {
   if (!(await hasKeyStore(client, { signal }))) return null
   return (await client.keys().list(`${MIRROR_KEY_PREFIX}none/`, { signal })).revision
@@ -126,7 +128,7 @@ async function pass(
     revision === null ? [] : round.source.keys().listLocks('', { signal }),
   ])
   const source = byId(originals.filter(isPermanent), ({ key }) => key)
-  // A comparison reports only to its caller, who has read the keys.
+  // Hide key names in a copy's findings. A comparison may show them, because it reports only to its caller, who has read the keys.
   const subjectOf = (entry: Entry): string =>
     isCopy
       ? `the key of revision ${entry.revision} on the ${source.get(entry.key) === entry ? 'source' : 'target'}`
@@ -140,11 +142,12 @@ async function pass(
     ),
     subjectOf,
     findWinner,
-    // A store that has lost its contents starts at 0, or at a multiple of the margin.
+    // Trust an empty store only if it has seen writes. A store that lost its contents starts at revision 0 or at a multiple of
+    // the margin.
     isEmptyTrusted: revision !== null && revision % REVISION_MARGIN > 0,
     async confirmGone(keys) {
       if (revision === null) return []
-      // A listing leaves out the keys that the user may not read, whereas a get reports the denial.
+      // Use `get` for each key: it reports a denied key as an error, whereas a listing silently omits it.
       const gone = await mapConcurrently(keys, CALLS_AT_ONCE, (key) =>
         round.source
           .keys()
@@ -189,7 +192,10 @@ async function pass(
   }
 }
 
-/** A schedule's time only grows, so the later one is right whichever cluster wrote it. Whether it exists is up to the source. */
+/**
+ * Resolves a conflict on a schedule's key. A schedule's time only increases, so the later time wins, whichever cluster wrote it.
+ * The source decides whether the schedule exists.
+ */
 function findWinner({ id, from, to }: Change<Entry>): 'source' | 'target' | null {
   if (parseScheduleKey(id) === null) return null
   if (to === null || textOf(from) === SCHEDULE_REMOVED || timeOf(to) > timeOf(from)) return 'source'
@@ -210,7 +216,7 @@ async function listAll(client: Client, signal?: AbortSignal): Promise<Entry[]> {
   return entries.filter(({ key }) => !key.startsWith(MIRROR_KEY_PREFIX))
 }
 
-/** The client's errors name their key. */
+/** Rethrows a client error with a message that omits the key's name. */
 function throwWithoutName(error: unknown): never {
   if (codeOf(error) !== '') (error as Error).message = `Cannot copy a key: ${codeOf(error)}`
   throw error

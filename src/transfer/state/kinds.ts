@@ -1,4 +1,4 @@
-/** The kinds of state that a copy has besides topics. */
+/** The kinds of state, other than topics, that backups and mirrors copy. */
 import {
   CONSUMER_OFFSETS_TOPIC,
   KEYS_TOPIC,
@@ -15,16 +15,19 @@ import { schemaKind } from './schemas.ts'
 import type { BackupRules, FollowedKind, StateKind } from './state-kind.ts'
 import { userKind } from './users.ts'
 
-/** A service with a topic does not compile without an entry. A restore point has these topics themselves. */
+/**
+ * The kinds of state stored in each internal topic. The type forces every internal topic to have an entry. A restore point contains
+ * these topics directly.
+ */
 const OF_SERVICES: Readonly<Record<InternalTopicName, readonly StateKind[]>> = {
   [CONSUMER_OFFSETS_TOPIC]: [offsetKind, queueKind],
-  // A copy has whole transactions only.
+  // Nothing to copy, because a copy contains only completed transactions.
   [TRANSACTION_STATE_TOPIC]: [],
   [KEYS_TOPIC]: [keyKind],
   [SCHEMAS_TOPIC]: [schemaKind],
 }
 
-/** In the order of a restore: ACLs after users and quotas, because they can end its right to add those. */
+/** All kinds, in restore order. ACLs come after users and quotas, because they can remove the permission to add users and quotas. */
 export const KINDS: readonly StateKind[] = [
   userKind,
   quotaKind,
@@ -33,7 +36,10 @@ export const KINDS: readonly StateKind[] = [
   ...Object.values(OF_SERVICES).flat(),
 ]
 
-/** In the order of a mirror: records need schemas, and a login must not arrive before its limits. */
+/**
+ * The kinds that a mirror follows, in copy order. Schemas come first because records need them, and users come after their ACLs
+ * and quotas.
+ */
 export const FOLLOWED_KINDS: readonly FollowedKind[] = [
   ...new Set<StateKind>([schemaKind, groupConfigKind, aclKind, quotaKind, ...KINDS]),
 ].filter((kind): kind is FollowedKind => typeof kind.mirror !== 'string')

@@ -1,9 +1,12 @@
-/** Lets rounds skip an expensive comparison while a cheap sign of change stays the same. */
+/** Lets rounds skip an expensive comparison while a cheap change indicator (the "sign") keeps the same value. */
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 
-/** Five minutes, at a round every ten seconds. What the sign misses is found then. */
+/**
+ * The maximum number of consecutive skips: five minutes at one round per ten seconds. The next comparison finds changes that the
+ * indicator missed.
+ */
 const SKIPS_MAX = 30
-/** So that an operator soon sees the effect of a remedy. */
+/** The smaller limit on skips after an error finding, so that an operator soon sees the effect of a fix. */
 const SKIPS_AFTER_ERROR_MAX = 2
 
 export class LastPass {
@@ -11,14 +14,17 @@ export class LastPass {
   #findings: readonly MirrorFinding[] = []
   #skipsLeft = 0
 
-  /** @param sign - Read before the comparison; null if there is none. @returns Null if the comparison is due. */
+  /**
+   * @param sign - The change indicator, read before the comparison; null if there is none.
+   * @returns The previous findings, or null if the comparison must run.
+   */
   skip(sign: string | null): MirrorFinding[] | null {
     if (sign !== null && sign === this.#sign && this.#skipsLeft-- > 0) return [...this.#findings]
     this.#sign = null
     return null
   }
 
-  /** @param skipCount - How many rounds the comparison is worth. */
+  /** @param skipCount - The number of rounds that may skip the comparison. */
   store(sign: string | null, findings: readonly MirrorFinding[], skipCount: number): void {
     const hasError = findings.some(({ severity }) => severity === 'error')
     this.#sign = sign

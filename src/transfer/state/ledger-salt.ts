@@ -1,4 +1,4 @@
-/** The secret that keeps the readers of a ledger from confirming a guessed key name. One for each cluster; it never changes. */
+/** The secret salt that stops readers of a ledger from confirming a guessed key name. Each cluster has one salt, which never changes. */
 import { MIRROR_SALT_KEY } from '../../base/mirror-keys.ts'
 import type { Client } from '../../client/client.ts'
 import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'
@@ -15,7 +15,10 @@ export async function findSalt(client: Client, signal: AbortSignal): Promise<str
   }
 }
 
-/** @returns Null while a broker of 0.3.0 might show it to everyone. */
+/**
+ * Reads the salt, and creates it if necessary. @returns Null while the cluster may have a 0.3.0 broker, which would show the salt
+ * to every user.
+ */
 export async function ensureSalt(client: Client, signal: AbortSignal): Promise<string | null> {
   const stored = await readSalt(client, signal)
   if (stored !== null) return stored

@@ -1,12 +1,13 @@
 /**
- * What a mirror has copied, kept in the target's key store. It is the evidence that allows an item to be overwritten or removed.
+ * The ledger records which values a mirror has copied, in the target's key store. The mirror overwrites or removes an item only
+ * if the ledger lists its value.
  *
  * Under `__mirror/copied/SOURCE-CLUSTER-ID/SECTION/MIRROR/`:
  *   XX         JSON: for each item whose name's digest starts with XX, the digests of the values that the mirror has written
  *   inherited  the digest of the opposite direction's ledger that was merged into this one
- *   source     the founding of the source that the items came from; or `doubted` while a mass removal is held (source-doubts.ts)
+ *   source     the founding ID of the source that the items came from; or `doubted` while a mass removal is held (source-doubts.ts)
  *
- * From feature level 5, the digests of keys and ACLs are hashed again with a secret salt, and end in `s`. Older ones are converted.
+ * From feature level 5, the digests of keys and ACLs are hashed again with a secret salt, and end in `s`. Older digests are converted.
  *
  * A value that cannot be parsed counts as empty, so damage never causes a deletion.
  */
@@ -19,14 +20,14 @@ import { codeOf } from '../transfer-error.ts'
 import { ensureSalt, findSalt } from './ledger-salt.ts'
 import type { Round } from './round.ts'
 
-/** 256 keys of at most 256 KiB hold about a million items. */
+/** The number of hex digits that select a ledger key. 256 keys of at most 256 KiB hold about a million items. */
 const BUCKET_DIGITS = 2
 const BUCKET_BYTES_MAX = 256 * 1024
 const DIGEST_DIGITS = 20
 const INHERITED = 'inherited'
 const SOURCE = 'source'
 const PUTS_AT_ONCE = 32
-/** Their items have the names of keys. */
+/** The sections whose digests are salted, because their items contain the names of keys. */
 const SALTED_SECTIONS = ['keys', 'acls']
 const SALTED = /^[0-9a-f]{20}s$/
 
@@ -39,12 +40,12 @@ export function digestOf(value: string | Uint8Array): string {
 }
 
 export class Ledger {
-  /** Stored by `save`. */
+  /** The founding ID of the source that the items came from, or `doubted`. `save` stores it. */
   source: string | undefined
   readonly #round: Round
   readonly #section: string
   readonly #prefix: string
-  /** By the last part of the key. */
+  /** The ledger's stored values, by the last part of their key. */
   readonly #stored: Map<string, string>
   readonly #entries: Entries
   readonly #salt: string | null
@@ -83,21 +84,23 @@ export class Ledger {
     return new Ledger(round, section, prefix, entries, salt)
   }
 
-  /** Without the salt, no item counts as copied. */
+  /** True if the entries are salted but the salt is unavailable. No item then counts as copied. */
   get lacksSalt(): boolean {
     return this.#salt === null && hasSalt(this.#entries)
   }
 
-  /** A digest that may be shown to anyone. */
+  /** Returns a salted digest of `text`, which is safe to show to any user. */
   conceal(text: string): string {
     return salted(digestOf(text), this.#salt)
   }
 
   /**
-   * Adds what the source once copied from the target. A returned primary then follows what changed while it was away. Each state
-   * of that ledger is merged once, so an item that an operator adds to the target again stays.
+   * Merges the reverse mirror's ledger, which lists what the source once copied from the target. A former primary that returns can then
+   * receive the changes that it missed. Each version of that ledger is merged once, so an item that an operator re-adds to the
+   * target is kept.
    *
-   * @param current - The IDs and digests of the target's items. The other ledger has another salt, so it can only be asked about them.
+   * @param current - The IDs and digests of the target's items. The reverse ledger has a different salt, so it can only be probed
+   * for known items.
    * @returns Whether the source has copied from the target since the last call.
    */
   async inherit(current: () => Iterable<readonly [string, string]>): Promise<boolean> {
@@ -108,7 +111,7 @@ export class Ledger {
       .keys()
       .list(prefixOf(clusterId, this.#section), { signal })
       .catch((error: unknown) => {
-        // Without this evidence, differences are reported as conflicts.
+        // Continue without the reverse ledger if it may not be read. Differences are then reported as conflicts.
         if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return { entries: [] }
         throw error
       })
@@ -177,7 +180,7 @@ export class Ledger {
     const names = [...new Set([...buckets.keys(), ...this.#stored.keys()])].filter(
       (one) => one !== INHERITED && one !== SOURCE,
     )
-    // The salt moves entries to other keys. They are added there first, so that a crash loses none.
+    // Salting moves entries to different keys. Add them to the new keys first, so that a crash loses no entry.
     for (const [name, entries] of this.#isConverting ? buckets : []) {
       const stored = parseEntries([{ key: name, value: Buffer.from(this.#stored.get(name) ?? '') }])
       const text = JSON.stringify({ ...Object.fromEntries(stored), ...entries })
@@ -223,7 +226,7 @@ function parseEntries(keys: readonly Pick<KeyEntry<Buffer>, 'key' | 'value'>[]):
       for (const [name, values] of Object.entries(JSON.parse(new TextDecoder().decode(value)) as object))
         if (Array.isArray(values)) add(entries, name, values.map(String))
     } catch {
-      // Items that are equal on both sides are entered again.
+      // Treat an unparsable value as empty. The next round re-enters the items that are equal on source and target.
     }
   }
   return entries

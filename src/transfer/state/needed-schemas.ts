@@ -1,4 +1,7 @@
-/** Restored records name their schemas by ID, so they need them also in a cluster that has a registry of its own. */
+/**
+ * Finds the schemas that restored records need. Records refer to schemas by ID, so those schemas must be restored even into a cluster
+ * that already uses its registry.
+ */
 import type { AdminOptions, ValidatingOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
 import { missingVersions } from '../../client/schemas/missing-versions.ts'
@@ -8,9 +11,9 @@ import type { Version } from './schema-versions.ts'
 import { schemaKind } from './schemas.ts'
 
 /**
- * Writes nothing.
+ * Checks that the needed schemas can be imported. Writes nothing.
  *
- * @returns The versions to write. @throws {TransferError} If the cluster has another schema in the place of one.
+ * @returns The versions to write. @throws {TransferError} If the cluster has a different schema under a needed ID or version.
  */
 export async function planNeededSchemas(
   client: Client,
@@ -28,7 +31,7 @@ export async function planNeededSchemas(
   }
 }
 
-/** @param error - Of the trial import. */
+/** Adds advice to an error with which the registry rejected the trial import. */
 export function explainRefusal(error: unknown): unknown {
   if (!isRefusal(error)) return error
   return new TransferError(

@@ -1,4 +1,4 @@
-/** Who the mirror is on the target, so that it copies nothing that would lock it out or throttle it. */
+/** Finds the mirror's own identity on the target, so that the mirror copies nothing that would lock it out or throttle it. */
 import type { Client } from '../../client/client.ts'
 import type { LeaseDescription } from '../../client/keys/key-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
@@ -9,7 +9,10 @@ export type Identity = Pick<LeaseDescription, 'user' | 'clientId' | 'clientHost'
 
 const known = new WeakMap<Client, Identity>()
 
-/** A lease records its holder as the broker sees it, whether it logged in by password, token or certificate. */
+/**
+ * Takes a temporary lease to learn the identity. A lease records its holder as the broker sees it, whether it logged in by
+ * password, token or certificate.
+ */
 export async function ownIdentity({ target, signal }: Round): Promise<Identity> {
   const found = known.get(target)
   if (found !== undefined) return found

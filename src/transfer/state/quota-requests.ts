@@ -11,7 +11,7 @@ const RATES = {
   consumerByteRate: 'consumer_byte_rate',
   requestPercentage: 'request_percentage',
 } as const
-/** From feature level 5 on. */
+/** The limits that are supported from feature level 5. */
 const LATER_RATES = {
   controllerMutationRate: 'controller_mutation_rate',
   connectionCreationRate: 'connection_creation_rate',
@@ -19,7 +19,7 @@ const LATER_RATES = {
 
 export const LIMIT_FIELDS = entriesOf({ ...RATES, ...LATER_RATES }).map(([field]) => field)
 
-/** As a backup has it. A null name is the default entity, and a null or missing limit is not set. */
+/** A quota in the form that a backup stores. A null name means the default entity, and a null or missing limit is not set. */
 export type Quota = Readonly<
   Partial<
     Record<keyof typeof ENTITIES, string | null | undefined> &
@@ -46,7 +46,7 @@ export async function listQuotas(client: Client, options: AdminOptions): Promise
   })
 }
 
-/** Sets the limits of `quota`, and removes the others of `replaced`. */
+/** Sets the limits of `quota`, and removes the limits that only `replaced` has. */
 export async function writeQuota(
   client: Client,
   quota: Quota,
@@ -85,7 +85,7 @@ export function parseQuota(value: unknown, at: string): Quota {
   }
 }
 
-/** Without later limits, it is the text that ledgers of release 0.3.0 have digested. */
+/** Serializes the limits for a digest. For a quota without `LATER_RATES`, the text equals what release 0.3.0 hashed into its ledgers. */
 export function limitsOf(quota: Quota): string {
   const later = entriesOf(LATER_RATES).flatMap(([field]) =>
     typeof quota[field] === 'number' ? `${field}=${quota[field]}` : [],
@@ -93,7 +93,7 @@ export function limitsOf(quota: Quota): string {
   return [...entriesOf(RATES).map(([field]) => quota[field]), ...later].join()
 }
 
-/** Such as `producerByteRate=1024`. */
+/** Formats the limits, such as `producerByteRate=1024`. */
 export function describeLimits(quota: Quota): string {
   return LIMIT_FIELDS.flatMap((field) =>
     typeof quota[field] === 'number' ? `${field}=${quota[field]}` : [],

@@ -1,4 +1,7 @@
-/** Copies client quotas. Before one that would apply to the mirror, it gives its own user and client ID a quota that never limits. */
+/**
+ * Copies client quotas. Before it copies a quota that would apply to the mirror, it gives the mirror's user and client ID an
+ * unlimited quota.
+ */
 import { VersionLevel } from '../../metadata/features.ts'
 import type { AdminOptions, ValidatingOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
@@ -77,7 +80,7 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
     quotaKind.list(round.target, { signal }),
   ])
   const { storable, cut } = await fitTo(round.target, originals, { signal })
-  // A mirror's exemption belongs to its own cluster.
+  // Do not copy the unlimited quota that a mirror gave itself, because it applies only to its own cluster.
   const isFollowed = (quota: Quota): boolean => !isMirrorExemption(quota)
   const items = itemsOf(quotaKind, round, storable.filter(isFollowed), copies.filter(isFollowed))
   const findings = await reconcile<Quota>({
@@ -99,7 +102,7 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
         quota.ip === undefined &&
         (quota.user ?? user) === user &&
         (quota.clientId ?? clientId) === clientId
-      // A removal can uncover a stricter default.
+      // Exempt the mirror before any change that applies to it. Removals count too, because they can expose a stricter default quota.
       if (changes.some(({ from, to }) => applies(to ?? from)) && !items.target.has(idOf({ user, clientId })))
         await writeQuota(round.target, { user, clientId, ...UNLIMITED }, { signal })
       return items.apply(changes)

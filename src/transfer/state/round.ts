@@ -1,4 +1,4 @@
-/** One round of a mirror over the state besides topics. */
+/** One round of a mirror: a pass that copies or compares the state other than topics. */
 import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 
@@ -11,15 +11,18 @@ export interface Round {
   readonly signal: AbortSignal
   /** Reads the topics that this mirror has switched to the target. Default: none. */
   readonly listSwitched?: () => Promise<readonly string[]>
-  /** Their readers wait for this round, so it does only what the records need, and fails if it cannot. */
+  /**
+   * The topics of the consistent cut that this round serves, if any. Their readers wait for the round, so it copies only what their
+   * records need, and fails if it cannot.
+   */
   readonly cutTopics?: ReadonlySet<string>
 }
 
-/** It keeps nothing in memory that the next instance would need. */
+/** Copies one kind of state. It keeps nothing in memory that another mirror instance would need in order to take over. */
 export interface KindCopier {
   /** The name that `--skip` accepts. */
   readonly name: string
-  /** Records cannot be read without this state. */
+  /** True if this state must be copied before the records, which cannot be read without it. */
   readonly precedesRecords?: boolean | undefined
   /**
    * Brings the target up to date. Repeating it is harmless.
@@ -32,7 +35,7 @@ export interface KindCopier {
   /**
    * Called before a switch or a failover opens topics. Afterwards the target issues no number that the source may have issued.
    *
-   * @param round - Without a source in a failover. Then the source may have issued numbers since the last copy.
+   * @param round - Its `source` is null in a failover. The source may then have issued numbers since the last copy.
    */
   beforeOpening(round: OpeningRound): Promise<void>
 }

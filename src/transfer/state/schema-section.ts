@@ -44,7 +44,7 @@ export const schemaSection: BackupRules<SchemaExport> = {
     }
   },
 
-  // A release that reads only format 2 would restore these schemas without a word about the fields that it drops.
+  // Use format 3 for schemas with fields that a format 2 release would silently drop during a restore.
   formatOf: ({ versions }) =>
     versions.some(
       (one) =>
@@ -93,7 +93,7 @@ function isUnused({ highestId, settings }: SchemaExport): boolean {
   )
 }
 
-/** Of a version, a subject's settings, or the registry's. */
+/** A key that identifies a schema version, a subject's settings, or the registry's settings. */
 function identityOf(item: object): string {
   return JSON.stringify(item, ['subject', 'version', 'id', 'isDeleted', 'settings', ...Object.keys(SETTINGS)])
 }

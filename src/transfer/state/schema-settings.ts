@@ -1,4 +1,7 @@
-/** The settings of a registry and its subjects as items to follow. A config and a mode are separate items, as they are written. */
+/**
+ * Presents the settings of a registry and its subjects as items to mirror. Config and mode are separate items, because they are
+ * written separately.
+ */
 import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-types.ts'
 import { applyEach, byId } from './follow.ts'
 import type { Change, Items, Refusals } from './follow.ts'
@@ -6,13 +9,13 @@ import { digestOf } from './ledger.ts'
 import type { RegistryPair } from './schema-versions.ts'
 
 interface Setting {
-  /** Null: the registry. */
+  /** Null for the settings of the whole registry. */
   readonly subject: string | null
   readonly part: 'config' | 'mode'
   readonly settings: SchemaSettings
 }
 
-/** A registry with these has no settings of its own. */
+/** The default settings. A registry with these values counts as unconfigured. */
 const DEFAULTS = new Set(['{"compatibility":"BACKWARD"}', '{"mode":"READWRITE"}'])
 
 export function settingItems({
@@ -26,7 +29,8 @@ export function settingItems({
   const { signal } = round
   const copies = round.target.schemas()
   const copied = new Set(copy.subjects.map(({ subject }) => subject))
-  // The settings of a subject without versions on the target would not be listed again. A context's name ends in a colon.
+  // Skip subjects that have no versions on the target, because the target would not list their settings. Contexts, whose names
+  // end in a colon, are included.
   const isFollowed = (subject: string | null): boolean =>
     subject === null || (!unread.has(subject) && (copied.has(subject) || /^:\.[^:]*:$/.test(subject)))
   const list = ({ settings, subjects }: SchemaExport): Map<string, Setting> =>
@@ -42,7 +46,7 @@ export function settingItems({
     const dropsSome = Object.keys(from?.settings ?? {}).some((name) => !(name in (to?.settings ?? {})))
     if (dropsSome) await copies.removeSettings(subject, part, { signal })
     if (to === null) return
-    // An import may configure a read-only subject.
+    // Write the settings through an import, which may configure even a read-only subject.
     const own = {
       settings: subject === null ? to.settings : {},
       subjects: subject === null ? [] : [{ subject, settings: to.settings }],
@@ -72,7 +76,7 @@ export function settingItems({
       return gone
     },
     async apply(changes): Promise<Refusals> {
-      // A read-only mode refuses the removal of a config.
+      // Set read-only modes last, because a read-only subject rejects the removal of its config.
       const rank = ({ from, to }: Change<Setting>): number =>
         (to ?? from)!.part === 'config' ? 1 : to?.settings.mode?.startsWith('READONLY') === true ? 2 : 0
       return applyEach(
@@ -88,7 +92,7 @@ export function settingItems({
 function partsOf({ subject, settings: { mode, ...config } }: Omit<Setting, 'part'>): Setting[] {
   const parts: Setting[] = [
     { subject, part: 'config', settings: config },
-    // IMPORT is a state of a migration, not a setting to carry over.
+    // Do not copy the mode IMPORT, which is a temporary state during a migration.
     { subject, part: 'mode', settings: mode === 'IMPORT' ? {} : { mode } },
   ]
   return parts.filter(

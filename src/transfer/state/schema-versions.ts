@@ -1,6 +1,6 @@
 /**
- * The versions of a registry as items to follow. A version that the source has deleted, even permanently, is only soft-deleted on
- * the target, because mirrored records may still have its ID.
+ * Presents the versions of a registry as items to mirror. A version that the source has deleted, even permanently, is only
+ * soft-deleted on the target, because mirrored records may still have its ID.
  */
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
@@ -15,19 +15,19 @@ import type { FollowedKind } from './state-kind.ts'
 
 export interface RegistryPair {
   readonly round: Round
-  /** The source's. */
+  /** The source's registry. */
   readonly registry: SchemaRegistry
   readonly contents: SchemaExport
   /** The subjects that could not be read on the source. */
   readonly unread: ReadonlySet<string>
   /** The target's contents. */
   readonly copy: SchemaExport
-  /** Ends the names of the ledgers. */
+  /** The suffix for the names of the ledger sections. */
   readonly suffix: string
 }
 
 export type Version = SchemaExport['versions'][number] & {
-  /** On the target: the source has another schema with this ID. */
+  /** Set on a target's version if the source has a different schema with the same ID. */
   readonly isOther?: boolean
 }
 
@@ -63,8 +63,7 @@ export async function versionItems(kind: FollowedKind<Version>, pair: RegistryPa
       return refusals
     },
     async confirmGone(ids) {
-      // A listing leaves out the versions that the user may not read, whereas a request for the version
-      // reports the denial.
+      // Request each version: that reports a denied version as an error, whereas a listing silently omits it.
       const gone = await mapConcurrently(ids, REQUESTS_AT_ONCE, (id) => {
         const { subject, version } = target.get(id)!
         return findOrNull(registry.getVersion(subject, version, { deleted: true, signal })).then(
@@ -83,7 +82,7 @@ export async function versionItems(kind: FollowedKind<Version>, pair: RegistryPa
 
 export function findOrNull<T>(call: Promise<T>): Promise<T | null> {
   return call.catch((error: unknown) => {
-    // A bare 404 may come from a proxy.
+    // Accept only the registry's own not-found codes, because a plain 404 may come from a proxy.
     if (error instanceof SchemaRegistryError && error.status === 404 && error.errorCode !== 404) return null
     throw error
   })
@@ -103,7 +102,10 @@ function toImport({ contents }: RegistryPair, versions: readonly Version[]): Sch
   }
 }
 
-/** Two registries may print one schema differently, so the target decides. */
+/**
+ * Finds the versions whose ID is equal on both sides but whose schema differs. Two registries may print one schema differently,
+ * so a trial import on the target decides.
+ */
 async function findOtherTexts(
   pair: RegistryPair,
   source: ReadonlyMap<string, Version>,
@@ -128,8 +130,8 @@ async function findOtherTexts(
 }
 
 /**
- * A version number is used again after a permanent deletion, and the old version must then go. A registry that was rebuilt
- * looks alike, but it issues low IDs again.
+ * Whether the source's version may replace the target's. The source reuses a version number after a permanent deletion, and the old
+ * version must then be removed. A rebuilt registry also reuses version numbers, but is recognized by its lower IDs.
  */
 async function mayOverwrite({ registry, round }: RegistryPair, from: Version, to: Version): Promise<boolean> {
   if (from.id === to.id) return from.isOther !== true && to.isDeleted
@@ -145,7 +147,7 @@ async function apply(
 ): Promise<Refusals> {
   const { signal } = pair.round
   const registry = pair.round.target.schemas()
-  // A schema has a higher ID than those that it references, and must go before them.
+  // Delete in descending ID order. A schema has a higher ID than the schemas that it references, and must be deleted before them.
   const deletions = changes.filter(({ from }) => from !== null).sort((a, b) => b.from!.id - a.from!.id)
   const remove = async ({ from, to }: Change<Version>): Promise<void> => {
     const { subject, version, id, isDeleted } = from!
@@ -157,7 +159,7 @@ async function apply(
     ({ id, from, to }) => to !== null && to.id !== from?.id && !refusals.has(id),
   )
   if (additions.length === 0) return refusals
-  // With their references, the import writes none whose references are other schemas here.
+  // Include the referenced versions, so that the import skips any version whose references resolve to different schemas on the target.
   const subjects = new Set(additions.map(({ to }) => to!.subject))
   const versions = withReferences(pair.contents.versions, ({ subject }) => subjects.has(subject))
   const reports = await registry.importSubjects(toImport(pair, versions), {

@@ -1,4 +1,7 @@
-/** Copies a schema registry with its IDs, versions and settings: that of a Millrace source, or a Confluent-compatible one. */
+/**
+ * Copies a schema registry with its IDs, versions and settings. The source is a Millrace cluster's registry or a
+ * Confluent-compatible one.
+ */
 import { findTopicOfSubject } from '../../base/subject-names.ts'
 import { ClientError } from '../../client/client-error.ts'
 import type { Client } from '../../client/client.ts'
@@ -24,10 +27,10 @@ import type { RegistryPair, Version } from './schema-versions.ts'
 import type { FollowedKind, Follower, FollowOptions } from './state-kind.ts'
 
 const IDS: Series = { section: 'schemas', step: 100_000, max: 2 ** 31 - 1 }
-/** What an unchanged registry without a log to watch may cost in each round, on average. */
+/** The average number of requests per round for an unchanged registry that has no topic to watch for changes. */
 const REQUESTS_PER_ROUND = 50
 const REQUESTS_PER_SUBJECT = 4
-/** The other parts wait meanwhile. */
+/** The timeout for creating the registry. It is short, because the copying of other state waits meanwhile. */
 const CREATION_TIMEOUT_MS = 5000
 
 export const schemaKind: FollowedKind<Version, SchemaExport> = {
@@ -52,7 +55,7 @@ export const schemaKind: FollowedKind<Version, SchemaExport> = {
 function openFollower({ registry: remote }: FollowOptions): Follower {
   const last = new LastPass()
   let highestId = 0
-  /** The subjects with a version that the last copy could not bring. */
+  /** The subjects with a version that the last copy failed to transfer. */
   let incomplete: readonly string[] = []
   const open = (source: Client): SchemaRegistry => source.schemas(remote ?? undefined)
   return {
@@ -85,7 +88,7 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
       if (round.cutTopics !== undefined && failure !== undefined) throw failure
       highestId = contents.highestId
       if (isCopy) await storeContinuation(round, IDS, highestId)
-      // What was copied from one registry says nothing about another.
+      // Keep separate ledger sections for each external registry, because what was copied from one registry proves nothing about another.
       const suffix =
         remote === null ? '' : `@${digestOf(remote.url.replace(/\/\/[^/]*@/, '//').replace(/\/+$/, ''))}`
       const from = { round, registry, contents, unread: new Set(unread.keys()), suffix }
@@ -107,7 +110,7 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
       const { source, target, signal } = round
       const isCopied = remote !== null || round.isSourceMillrace
       let id = await findContinuation(round, IDS)
-      // Another registry tells its highest ID only through an export, which the last copy has made.
+      // An external registry reveals its highest ID only through a full export, so prefer the value that the last copy stored.
       if (source !== null && isCopied && (remote === null || id === null))
         id = await storeContinuation(round, IDS, await readHighestId(open(source), remote === null, signal))
       if (isCopied)
@@ -118,7 +121,10 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
   }
 }
 
-/** A subject that is named after no topic may describe the records of any. */
+/**
+ * Fails a cut's round if a subject that its topics may need is incomplete. A subject that is not named after a topic may be
+ * needed by any topic.
+ */
 function checkCut({ cutTopics }: Round, incomplete: readonly string[]): void {
   if (cutTopics === undefined) return
   const needed = incomplete.filter((subject) => {
@@ -132,7 +138,10 @@ function checkCut({ cutTopics }: Round, incomplete: readonly string[]): void {
     )
 }
 
-/** A failover writes to the target's registry, whose topic cannot be created while a broker is down. A reserved ID can still be imported. */
+/**
+ * Creates the target's registry topic in advance by reserving ID 1. A failover writes to that topic, which cannot be created while a
+ * broker is down. A schema can still be imported under the reserved ID.
+ */
 async function createRegistry({ target, signal }: Round): Promise<void> {
   await target
     .schemas()
@@ -170,11 +179,15 @@ async function pass(
   return { findings: [...findings, ...(await reconcile(settingItems(after)))], incomplete }
 }
 
-/** Every change of a Millrace registry is a record in its topic. @returns Null if that topic is missing or hidden. */
+/**
+ * Reads the end offsets of both registries' topics as a change indicator: every change of a Millrace registry appends a record.
+ *
+ * @returns Null if either topic is missing or hidden from this user.
+ */
 async function readLogEnds({ source, target, signal }: Round): Promise<string | null> {
   const ends = [source, target].map(async (client) => {
     try {
-      // The client would wait seconds for a missing topic, while a switch has the source read-only.
+      // Check that the topic exists first. The client would wait seconds for a missing topic, while a switch keeps the source read-only.
       const topics = await client.admin().listTopics({ signal, includeInternal: true })
       if (!topics.some(({ name }) => name === SCHEMAS_TOPIC)) return null
       const [end] = await client
@@ -190,7 +203,10 @@ async function readLogEnds({ source, target, signal }: Round): Promise<string | 
   return found.includes(null) ? null : found.join()
 }
 
-/** Sees new subjects and the next ID. Deletions, settings and IDs after a gap wait for the next comparison. */
+/**
+ * Computes a change indicator for an external registry from its subjects and the next schema ID. Deletions, settings and IDs after a
+ * gap are noticed only by the next full comparison.
+ */
 async function probe(
   registry: SchemaRegistry,
   highestId: number,
@@ -230,7 +246,8 @@ async function readHighestId(
   isMillrace: boolean,
   signal: AbortSignal,
 ): Promise<number> {
-  // No subject has this prefix. A subject that cannot be read is a finding of the copy.
+  // For Millrace, use a prefix that matches no subject, so that only the highest ID is exported. Ignore unreadable subjects,
+  // which the copy reports.
   const options = { signal, onError: () => undefined, prefix: isMillrace ? '\0' : '' }
   try {
     return (await registry.export(options)).highestId

@@ -1,8 +1,8 @@
 /**
- * Decides whether a source that lacks copied items has removed them, or has lost them. Pure.
+ * Decides whether items that are missing on the source were deleted on purpose or lost. Pure.
  *
- * A source with the ledger's founding is the same cluster. Without that proof, a mass removal raises a doubt that is stored: a cluster
- * that has restarted empty fills up again, and the same removals would soon look like a few.
+ * A source whose founding ID matches the ledger's is the same cluster. Without that proof, a mass removal is held and `doubted` is stored
+ * in the ledger. It must be stored, because a cluster that restarted empty fills up again, and the same removals would soon look minor.
  */
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { digestOf } from './ledger.ts'
@@ -13,22 +13,22 @@ export interface SourceEvidence {
   readonly section: string
   /** The ledger's `source`. */
   readonly known: string | undefined
-  /** Read after the source's items, so that they are not those of a later cluster. */
+  /** The source's founding ID. It is read after the source's items, so the items cannot come from a later cluster than the ID. */
   readonly founding: string | null
   readonly accepted: readonly string[]
 }
 
 export interface Removals {
   readonly ids: readonly string[]
-  /** With it, an operator accepts exactly these. */
+  /** The token that an operator passes to `--accept` to allow exactly these removals. */
   readonly token: string
-  /** Here and in `copiedCount`, a user with two credentials counts once. */
+  /** The number of removals. Here and in `copiedCount`, a user with two credentials counts once. */
   readonly count: number
   readonly copiedCount: number
   readonly isSourceEmpty: boolean
 }
 
-/** @returns Why nothing may be copied; or null. */
+/** @returns An error finding if the source is a different cluster than the ledger records, so that nothing may be copied. Otherwise null. */
 export function findOtherSource({
   section,
   known,
@@ -47,13 +47,13 @@ export function findOtherSource({
   }
 }
 
-/** @returns Why nothing may be removed or overwritten, or null; and the ledger's next `source`. */
+/** @returns `hold`, a finding that blocks removals and overwrites (or null), and the next value of the ledger's `source`. */
 export function judgeRemovals(
   { section, known, founding, accepted }: SourceEvidence,
   { token, count, copiedCount, isSourceEmpty }: Removals,
 ): { readonly hold: MirrorFinding | null; readonly source: string | undefined } {
   const isProven = founding === known
-  // A new cluster has no founding for its first moments.
+  // A source that has lost its founding ID may be a new cluster, which has none just after its first start.
   const hasLostFounding = founding === null && known !== undefined && known !== DOUBTED
   const isMass = count > 1 && (isSourceEmpty || (!isProven && 2 * count > copiedCount))
   if (count === 0 || !(isMass || hasLostFounding || known === DOUBTED) || accepted.includes(token))

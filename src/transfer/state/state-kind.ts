@@ -1,4 +1,4 @@
-/** What every kind of state besides topics must declare in order to be copied. kinds.ts lists the kinds. */
+/** The interface that each kind of state other than topics implements for backups and mirrors. kinds.ts lists the kinds. */
 import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
@@ -13,18 +13,24 @@ import type { Switched } from './switched.ts'
 export interface StateKind<Item = unknown, Saved = unknown> {
   /** The key in a backup's manifest, the name of a mirror's ledger, and the name that `--skip` accepts. */
   readonly name: string
-  /** Creates nothing. Empty if the cluster does not have this kind. */
+  /** Lists the items, and creates nothing in the cluster. Empty if the cluster does not have this kind. */
   list(client: Client, options: AdminOptions): Promise<readonly Item[]>
   /** Ledgers store IDs and digests, so neither may change between releases. */
   idOf(item: Item): string
-  /** Equal for an item and its copy. */
+  /** A digest of the item's value, which is equal for an item and its copy. */
   digestOf(item: Item): string
-  /** Such as `user "alice"`. */
+  /** Describes the item in a message, such as `user "alice"`. */
   subjectOf(item: Item): string
-  /** @param replaced - What the only item overwrites. @returns False if the cluster's item has changed meanwhile, and was kept. */
+  /**
+   * @param replaced - The existing item to overwrite, if `items` has a single item.
+   * @returns False if the cluster's item changed concurrently and was therefore not overwritten.
+   */
   write(client: Client, items: readonly Item[], options: AdminOptions, replaced?: Item): Promise<unknown>
   readonly backup: BackupRules<Saved> | 'with its group'
-  /** Positions are valid only up to the copied records, so the mirror of the records writes and removes them. */
+  /**
+   * `'with the records'` is for positions. They are valid only up to the copied records, so the code that mirrors records writes
+   * and removes them.
+   */
   readonly mirror: MirrorRules<Item> | 'with the records'
 }
 
@@ -38,41 +44,41 @@ export interface CopyOptions {
 }
 
 export interface FollowOptions extends CopyOptions {
-  /** Null: the registry of a Millrace source, and none beside another. */
+  /** The external registry to copy. If null, a Millrace source's own registry is copied, and no registry for any other source. */
   readonly registry: SchemaRegistryOptions | null
 }
 
-/** A mirror follows changes and removals, as far as its ledger allows. */
+/** How a mirror copies changes and removals of this kind. It overwrites or removes only items that its ledger lists. */
 export interface MirrorRules<Item> {
   /** Completes "Grant the mirror's user …". */
   readonly permissions: string
-  /** @returns As `write`. */
+  /** @returns False if the item changed concurrently and was kept, as for `write`. */
   remove(client: Client, item: Item, options: AdminOptions): Promise<unknown>
-  /** Whether the source has no say in this change, because topics were switched to the target. */
+  /** Whether this change must not be mirrored, because topics that depend on the item were switched to the target. */
   isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
-  /** Called once for each instance or command. */
+  /** Creates the follower. Called once for each mirror instance or command. */
   open(options: FollowOptions): Follower
 }
 
 export interface Follower {
   run(round: Round, reconcile: Reconcile, isCopy: boolean): Promise<MirrorFinding[]>
   beforeOpening?(round: OpeningRound): Promise<void>
-  /** Records cannot be read without this state. */
+  /** True if this state must be copied before the records, which cannot be read without it. */
   readonly precedesRecords?: boolean
 }
 
 export interface RestoreRun {
-  /** What an interrupted restore of the same backup has written is not the cluster's own. */
+  /** True for `--resume`. State that an interrupted restore of the same backup wrote then does not count as the cluster's own. */
   readonly isResumed: boolean
   /** The ID of the cluster that was backed up. */
   readonly sourceClusterId: string
 }
 
-/** A backup has the kind as one JSON value under `sections`, and a restore adds what is missing. */
+/** How a backup saves and restores this kind. It is saved as one JSON value under `sections`, and a restore adds the missing items. */
 export interface BackupRules<Saved = unknown> {
-  /** What `restore` needs, and `check` does not try. */
+  /** The permissions that `restore` needs and that `check` does not test. */
   permissionsFor?(saved: Saved): PermissionQuery[]
-  /** Restored only with `--security`, and last: it could lock out or throttle the restore itself. */
+  /** A security section is restored last and only with `--security`, because it could lock out or throttle the restore itself. */
   readonly isSecurity?: boolean
   /**
    * Called after the cut is fixed, so the result covers every saved record.
@@ -80,7 +86,7 @@ export interface BackupRules<Saved = unknown> {
    * @returns Null if the cluster has nothing of this kind, or does not support it.
    */
   save(client: Client, options: AdminOptions): Promise<Saved | null>
-  /** A backup is untrusted input. @throws {InvalidField} */
+  /** Validates the saved value, because a backup is untrusted input. @throws {InvalidField} */
   parse(value: unknown, at: string): Saved
   /** The version of the backup format that `saved` needs, if it is a later one than 2. */
   formatOf?(saved: Saved): number
@@ -90,13 +96,13 @@ export interface BackupRules<Saved = unknown> {
   check(client: Client, saved: Saved, options: AdminOptions): Promise<void>
   /** Whether the cluster has state of its own that `restore` could change. The section then needs `--include`. */
   isUsed?(client: Client, saved: Saved, run: RestoreRun, options: AdminOptions): Promise<boolean>
-  /** Notes on what `restore` will leave as it is in the cluster. */
+  /** Returns notes on the existing items that `restore` will leave unchanged. */
   findConflicts?(client: Client, saved: Saved, options: AdminOptions, copy: CopyOptions): Promise<string[]>
   /** Called before records are written. Repeating it is harmless. */
   restore(client: Client, saved: Saved, options: AdminOptions, copy: CopyOptions): Promise<void>
 }
 
-/** For a kind that needs no more than its declaration. Other kinds replace single members. */
+/** Builds the default `Items` from a kind's declaration. Kinds with special needs override single members. */
 export function itemsOf<Item>(
   kind: FollowedKind<Item>,
   round: Round,
@@ -150,7 +156,7 @@ export function nullIfEmpty<Item>(items: readonly Item[]): readonly Item[] | nul
   return items.length === 0 ? null : items
 }
 
-/** Handles the error of a cluster that does not have a feature. */
+/** Returns an empty list if the error means that the cluster lacks the feature. Rethrows other errors. */
 export function emptyIfAbsent(error: unknown): never[] {
   if (['SECURITY_DISABLED', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error))) return []
   throw error

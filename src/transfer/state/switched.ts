@@ -32,7 +32,10 @@ export class Switched {
     return [...this.#topics].some((topic) => (isOnSubject ? `${topic}-` : topic).startsWith(name))
   }
 
-  /** A subject that is named after no topic may describe the records of any. */
+  /**
+   * Whether a change to the subject is left to the target because of a switch. A subject that is not named after a topic may be used
+   * by any topic, so its removals are left to the target.
+   */
   decidesOnSubject(subject: string, isRemoval: boolean): boolean {
     const topic = findTopicOfSubject(subject.replace(/^:[^:]*:/, ''))
     return topic === null ? isRemoval : this.#topics.has(topic)

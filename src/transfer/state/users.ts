@@ -1,7 +1,7 @@
 /**
- * SCRAM credentials. Kafka does not export them, so its users are only listed.
+ * Copies SCRAM credentials. Kafka cannot export them, so the users of a Kafka source are only listed.
  *
- * Invariant: a copy gives no password to a name that the target's settings give rights or a login to, unless the operator asks.
+ * Invariant: unless the operator requests it, no password is copied for a user to whom the target's settings grant rights or a login.
  */
 import { pushAll } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -29,14 +29,14 @@ import type { CopyOptions, FollowedKind } from './state-kind.ts'
 
 const KEY_BYTES: Readonly<Record<ScramMechanism, number>> = { 'SCRAM-SHA-256': 32, 'SCRAM-SHA-512': 64 }
 
-/** With its bytes in base64. */
+/** A credential whose binary fields are encoded as base64. */
 type SavedCredential = Pick<StoredCredential, 'name' | 'mechanism' | 'iterations'> &
   Readonly<Record<'salt' | 'storedKey' | 'serverKey', string>>
 
 export const userKind: FollowedKind<SavedCredential, readonly SavedCredential[]> = {
   name: 'users',
   async list(client, options) {
-    // First, so that a cluster without users never gives a note about the export.
+    // List the users first, so that a cluster without users never causes a note about a failed export.
     const users = await client.admin().listUsers(options).catch(emptyIfAbsent)
     return users.length === 0 ? [] : exportCredentials(client, options)
   },
@@ -112,7 +112,8 @@ async function followUsers(
         const credential = (change.to ?? change.from)!
         const [name, subject] = [credential.name, subjectOf(credential)]
         if (name === user) refusals.set(change.id, concernsMirror(subject))
-        // A password that was copied before follows, or a revoked one would stay valid.
+        // Skip a protected user, unless its password was copied before. That password must stay in sync, or a revoked one would
+        // remain valid.
         else if (protectedNames.has(name) && (!stored.has(name) || foreign.has(name)))
           refusals.set(
             change.id,
@@ -128,11 +129,11 @@ async function followUsers(
       return refusals
     },
   })
-  // A user has a credential for each mechanism.
+  // Remove duplicate findings, which arise because a user has one credential per mechanism.
   return [...byId(findings, ({ message }) => message).values()]
 }
 
-/** The names to which the cluster's settings give rights or a login. */
+/** The user names to which the cluster's settings grant rights or a login. */
 export async function readProtectedNames(
   client: Client,
   options: AdminOptions,
@@ -222,11 +223,14 @@ interface Comparison {
   readonly missing: SavedCredential[]
   /** The names that the target's settings protect. */
   readonly withheld: string[]
-  /** The names of those that exist with other values. */
+  /** The names of the users that exist with different credentials. */
   readonly differing: string[]
 }
 
-/** A user with another password gets no saved credential: its old password would work again with the other mechanism. */
+/**
+ * Compares saved users with the cluster's. A user whose password has changed gets no saved credential, because the old password
+ * would work again through the other SCRAM mechanism.
+ */
 async function compareUsers(
   client: Client,
   saved: readonly SavedCredential[],
