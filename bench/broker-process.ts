@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { BrokerChild } from '../src/env/node/launch/broker-child.ts'
 import type { Settings } from '../src/env/node/launch/cluster-settings.ts'
 import { loopbackFlags, type LocalClusterOptions } from '../src/env/node/launch/local-cluster.ts'
-import type { Place } from '../src/env/node/launch/place.ts'
+import type { StartedBroker } from '../src/env/node/launch/started-broker.ts'
 import { findCpuMs, findResidentSet, resetPeak, type ResidentSet } from './process-stats.ts'
 import { profileFlags } from './profile/profile.ts'
 import type { Measured } from './usage.ts'
@@ -40,7 +40,7 @@ export class BrokerProcess implements Measured {
   /** `ws://host:port`. */
   readonly url: string
 
-  private constructor(child: BrokerChild, { listeners: [listener] }: Place) {
+  private constructor(child: BrokerChild, { listeners: [listener] }: StartedBroker) {
     this.#child = child
     this.bootstrap = listener!.bootstrap!
     this.url = listener!.url!

@@ -10,9 +10,9 @@ import type { Broker } from './server/broker.ts'
 import { flagsOf, type Settings } from './broker/config/broker-config.ts'
 import { nodeEnv } from './env/node/index.ts'
 import type { Client } from './node/client.ts'
-import { GuestClients } from './node/guest-client.ts'
-import type { TestClientOptions } from './node/guest-client.ts'
-import { held } from './node/held.ts'
+import { UnreferencedClients } from './node/unreferenced-client.ts'
+import type { TestClientOptions } from './node/unreferenced-client.ts'
+import { keepProcessAlive } from './node/keep-process-alive.ts'
 import { IN_PROCESS_SUFFIX } from './node/in-process.ts'
 import { startBrokerOn } from './node/start-broker.ts'
 import { adminOptions, createTestSecurity, requireSecurity } from './node/test-security.ts'
@@ -23,16 +23,16 @@ import type { SimulateOptions } from './sim/world.ts'
 export { Cluster } from './node/test-cluster.ts'
 export type { ClusterNode, ClusterOptions } from './node/test-cluster.ts'
 export type { ClusterBroker, ClusterBrokerState } from './node/test-machine.ts'
-export type { TestClientOptions } from './node/guest-client.ts'
+export type { TestClientOptions } from './node/unreferenced-client.ts'
 export type { TestSecurity } from './node/test-security.ts'
 export type { CertificateOptions, KeyAndCertificate } from './env/tls.ts'
 export type { Client as PortableClient } from './client/client.ts'
 export type { Cancel, LogFields, Logger } from './env/index.ts'
-export type { DiskFailure, DiskOperation, DiskSlowness } from './env/memory/troubled-files.ts'
+export type { DiskFailure, DiskOperation, DiskSlowness } from './env/memory/disk-fault-injector.ts'
 export type { DataLoss, NameLoss, PowerCutModes } from './env/sim/disk-image.ts'
 export type { Machine, MachineClock } from './sim/machine.ts'
-export { formatSaid } from './sim/said.ts'
-export type { Said } from './sim/said.ts'
+export { formatSaid } from './sim/captured-logs.ts'
+export type { Said } from './sim/captured-logs.ts'
 export type { LinkDelayMs, SimulateOptions, WaitOptions, World, WorldClock } from './sim/world.ts'
 export type { BrokerState, WorldBroker } from './sim/world-broker.ts'
 export { WorldError } from './sim/world-error.ts'
@@ -53,7 +53,7 @@ export interface TestBrokerOptions {
 export class TestBroker {
   readonly #broker: Broker
   readonly #security: TestSecurity | undefined
-  readonly #clients = new GuestClients()
+  readonly #clients = new UnreferencedClients()
   /** The address for Millrace clients in this process. It uses no socket. */
   readonly url: string
 
@@ -87,7 +87,7 @@ export class TestBroker {
 
   /** Closes the clients that `client()` created, without warnings, and then the broker. */
   close(): Promise<void> {
-    return held(this.#clients.close().then(() => this.#broker.close()))
+    return keepProcessAlive(this.#clients.close().then(() => this.#broker.close()))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -123,7 +123,7 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
     true,
     (env) => env,
   )
-  const broker = await held(starting)
+  const broker = await keepProcessAlive(starting)
   return new TestBroker(broker, `in-process://${name}`, secured?.security)
 }
 

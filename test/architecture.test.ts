@@ -4,25 +4,42 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { checkArchitecture, formatFindings } from './support/architecture.ts'
 import { LAYERS, PACKAGE_DOORS } from './support/layers.ts'
+import { findMissingReferences, findRetiredNames } from './support/vocabulary.ts'
 
 const root = join(import.meta.dirname, '..')
-const files = new Map(
-  ['src', 'cli', 'bench', 'test']
+const pathsIn = (...folders) =>
+  folders
     .filter((folder) => existsSync(join(root, folder)))
     .flatMap((folder) =>
       readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map(
         (name) => `${folder}/${name.replaceAll('\\', '/')}`,
       ),
     )
-    .filter((path) => /\.tsx?$/.test(path) && !path.includes('node_modules'))
+    .filter((path) => !path.includes('node_modules'))
+const files = new Map(
+  pathsIn('src', 'cli', 'bench', 'test')
+    .filter((path) => /\.tsx?$/.test(path))
     .sort()
     .map((path) => [path, readFileSync(join(root, path), 'utf8')]),
 )
+const filesIn = (folders) => new Map([...files].filter(([path]) => folders.test(path)))
 
 describe('the source tree', () => {
   it('keeps the rules of docs/development/style.md', () => {
     const findings = checkArchitecture(files)
     expect(formatFindings(findings)).toBe('')
+  })
+
+  it('has retired words only in the names that had them before, and lists no name that is gone', () => {
+    const found = findRetiredNames(filesIn(/^(src|cli|test\/sim\/generator)\//))
+    const known = readFileSync(join(root, 'test/support/retired-names.txt'), 'utf8').trim().split(/\s+/)
+    expect([...found].filter(([name]) => !known.includes(name)).map(([, message]) => message)).toEqual([])
+    expect(known.filter((name) => !found.has(name))).toEqual([])
+  })
+
+  it('refers only to pages and source files that exist', () => {
+    const paths = [...readdirSync(root), ...files.keys(), ...pathsIn('docs', 'scripts', 'examples')]
+    expect(findMissingReferences(filesIn(/^(src|cli|bench)\//), paths)).toEqual([])
   })
 
   it('installs only the runtime dependencies that have a door', () => {
@@ -219,6 +236,35 @@ describe('the checks themselves', () => {
     expect(findingsIn('src/log/b.ts', `${header}import { a } from './a.ts'\n`, others)).toEqual([
       '2 import cycle src/log/a.ts -> src/log/b.ts -> src/log/a.ts; move what both need below them',
     ])
+  })
+
+  it.each([
+    ['class AnswerRoom {}', ['AnswerRoom']],
+    ['class A { #leavings = 1 }', ['leavings']],
+    ['const ERAS_MAX = { httpDoor: 1 }', ['ERAS_MAX', 'httpDoor']],
+    ["const leavingMember = 'room' // door", []],
+    ['const operation = rotate(lifecycle)', []],
+  ])('find the retired words in %j', (code, names) => {
+    expect([...findRetiredNames(new Map([['src/a.ts', code]])).keys()]).toEqual(names)
+  })
+
+  it('find a retired word in the name of a file, and say what to use', () => {
+    expect([...findRetiredNames(new Map([['src/upkeep.ts', '']])).values()]).toEqual([
+      'src/upkeep.ts: src/upkeep.ts has the retired word "upkeep"; use maintenance',
+    ])
+  })
+
+  it.each([
+    ['// See docs/raft.md.', 'docs/raft.md'],
+    ["const hint = 'See gone.md#top'", 'gone.md'],
+    [' * As in write/segment.ts.', 'write/segment.ts'],
+    ['// See docs/development/faults.md, faults.md, log/segment.ts and ./segment.ts.', null],
+    ['// See https://example.com/README.md.', null],
+  ])('check the references of %j', (code, missing) => {
+    const paths = ['docs/development/faults.md', 'src/log/segment.ts']
+    expect(findMissingReferences(new Map([['src/log/a.ts', code]]), paths)).toEqual(
+      missing === null ? [] : [`src/log/a.ts:1 refers to ${missing}, which does not exist`],
+    )
   })
 
   it('find files outside every layer', () => {

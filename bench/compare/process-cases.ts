@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import { BrokerChild } from '../../src/env/node/launch/broker-child.ts'
 import { loopbackFlags } from '../../src/env/node/launch/local-cluster.ts'
-import type { Place } from '../../src/env/node/launch/place.ts'
+import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import { Client } from '../../src/index.ts'
 import { launchOptionsOf, stopChild } from '../broker-process.ts'
 import { awaitOffsetRanges } from '../core/offset-ranges.ts'
@@ -30,9 +30,9 @@ const NEVER = new AbortController().signal
 type Measure = (durationMs: number) => Promise<Measurement>
 
 class Machine extends ProcessGroup {
-  readonly places: readonly Place[]
+  readonly places: readonly StartedBroker[]
 
-  constructor(place: Place) {
+  constructor(place: StartedBroker) {
     super()
     this.places = place.brokers ?? [place]
   }

@@ -45,7 +45,7 @@ const BROKER_COLUMNS: readonly Column<BalancePlan['brokers'][number]>[] = [
 ]
 
 /** The transient errors with which a poll fails during a controller failover. */
-const PASSING = /^(NOT_CONTROLLER|REQUEST_TIMED_OUT|CLIENT_(TIMED_OUT|DISCONNECTED|CANNOT_CONNECT))$/
+const TRANSIENT_ERRORS = /^(NOT_CONTROLLER|REQUEST_TIMED_OUT|CLIENT_(TIMED_OUT|DISCONNECTED|CANNOT_CONNECT))$/
 const POLL_FAILURES_MAX = 3
 
 export function balanceCommand(context: Context): Command {
@@ -170,7 +170,7 @@ export async function followRun(context: Context, client: Client): Promise<boole
       .admin()
       .describeBalance()
       .catch((error: unknown) => {
-        if (!PASSING.test(codeOf(error)) || ++failureCount > POLL_FAILURES_MAX) throw error
+        if (!TRANSIENT_ERRORS.test(codeOf(error)) || ++failureCount > POLL_FAILURES_MAX) throw error
         return null
       })
     if (status === null) return false

@@ -68,7 +68,7 @@ export async function decommission(
   }
   await out.line(drain.told)
   if (options.drainOnly === true) return
-  await takeVote(context, client, id)
+  await removeFromQuorum(context, client, id)
   let isTold = false
   const leave = async (progress: Progress): Promise<boolean> => {
     if (!(await drain.step(progress))) return false
@@ -166,7 +166,7 @@ async function unregister(client: Client, id: number): Promise<boolean> {
 }
 
 /** Removes the broker from the quorum's voters. A removed broker that remained a voter would permanently count as a failed one. */
-export async function takeVote({ out }: Context, client: Client, id: number): Promise<void> {
+export async function removeFromQuorum({ out }: Context, client: Client, id: number): Promise<void> {
   const admin = client.admin()
   const { voters } = await admin.describeQuorum()
   if (!voters.some(({ nodeId }) => nodeId === id)) return

@@ -14,7 +14,7 @@ import { canAsk, confirm } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import { addRunOptions, describePlan, followRun, goalOf } from './balance.ts'
 import type { RunOptions } from './balance.ts'
-import { decommission, takeVote, untilDrained } from './broker-decommission.ts'
+import { decommission, removeFromQuorum, untilDrained } from './broker-decommission.ts'
 import { getBroker } from './cluster-view.ts'
 import { votersLeft } from './quorum-voters.ts'
 
@@ -71,7 +71,7 @@ export function shrinkCommand(context: Context): Command {
           plan.brokers.some((row) => row.brokerId === id && !row.isExcluded),
         )
         await fillQuorum(context, client, staying, exclude)
-        for (const id of exclude) await takeVote(context, client, id)
+        for (const id of exclude) await removeFromQuorum(context, client, id)
         await context.out.line(
           `No replicas are left on ${exclude.length === 1 ? 'broker' : 'brokers'} ${exclude.join(', ')}`,
         )

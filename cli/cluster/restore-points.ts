@@ -55,7 +55,7 @@ export function restorePointsCommand(context: Context): Command {
       withClient(context, options, async (client) => {
         const effect =
           'deletes the points that are kept for "branch" or "unrestored", and the records that only they hold'
-        await requireConsent(context, options, 'release earlier generations', effect)
+        await requireConfirmation(context, options, 'release earlier generations', effect)
         const points = await client.admin().releaseBucketHistory()
         await print(options, points)
         await err.line(`Released ${counted(points.length, 'restore point')}`)
@@ -81,7 +81,7 @@ export function claimBucketCommand(context: Context): Command {
     .option('-y, --yes', 'do not ask')
   return addConnectOptions(command).action((options: ConfirmedOptions) =>
     withClient(context, options, async (client) => {
-      await requireConsent(
+      await requireConfirmation(
         context,
         options,
         'claim the bucket',
@@ -93,7 +93,7 @@ export function claimBucketCommand(context: Context): Command {
   )
 }
 
-async function requireConsent(
+async function requireConfirmation(
   context: Context,
   { yes }: ConfirmedOptions,
   action: string,

@@ -25,11 +25,11 @@ import { onInterrupt } from '../interrupts.ts'
 const BROKERS = 3
 const TOPIC = 'demo'
 /** How long the cluster runs undisturbed before, between and after the kill and the restart, in ms. */
-const CALM_MS = 3000
+const UNDISTURBED_MS = 3000
 /** The timeout of a step, in ms. It is several times what a step takes on a busy machine. */
 const STEP_MS_MAX = 20_000
 /** The interval between two polls of the cluster's metadata, in ms. */
-const LOOK_MS = 50
+const POLL_MS = 50
 
 /** Shorter timeouts than the defaults, so that the demo detects a dead broker quickly. */
 const SETTINGS: Readonly<Record<string, string>> = {
@@ -102,7 +102,7 @@ async function play(cluster: DemoCluster, screen: DemoScreen, signal: AbortSigna
       const seen = await look().catch(() => null)
       if (seen !== null && holds(seen)) return seen
       if (performance.now() > deadlineMs) throw tooLate(step)
-      await delay(LOOK_MS, null, { signal })
+      await delay(POLL_MS, null, { signal })
     }
   }
   const { leader } = await until(
@@ -117,7 +117,7 @@ async function play(cluster: DemoCluster, screen: DemoScreen, signal: AbortSigna
   screen.watch(load)
   load.start()
   try {
-    await delay(CALM_MS, null, { signal })
+    await delay(UNDISTURBED_MS, null, { signal })
     const killedMs = performance.now()
     const { leader: victim } = await until('find the leader', (seen) => seen.leader !== null)
     cluster.kill(victim!)
@@ -127,13 +127,13 @@ async function play(cluster: DemoCluster, screen: DemoScreen, signal: AbortSigna
       (seen) => ![null, victim].includes(seen.leader),
     )
     screen.note(`Broker ${heir!} leads, ${humanDuration(performance.now() - killedMs)} after the kill`)
-    await delay(CALM_MS, null, { signal })
+    await delay(UNDISTURBED_MS, null, { signal })
     screen.note(`Restarting broker ${victim!} from its data directory`)
     const startedMs = performance.now()
     await withTime(`start broker ${victim!} again`, cluster.restart(victim!), signal)
     await until(`get broker ${victim!} in sync`, (seen) => seen.isr.length === BROKERS)
     screen.note(`Broker ${victim!} is in sync again, after ${humanDuration(performance.now() - startedMs)}`)
-    await delay(CALM_MS, null, { signal })
+    await delay(UNDISTURBED_MS, null, { signal })
     screen.note('Stopping the producer and verifying the log')
     return await withTime('read everything again', load.finish(), signal)
   } finally {

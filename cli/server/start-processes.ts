@@ -5,7 +5,7 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { describeExit } from '../../src/env/node/launch/broker-child.ts'
-import type { Place } from '../../src/env/node/launch/place.ts'
+import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import type { Inherited } from './child-settings.ts'
 import { checkNoProcessOmitted, countPartitions } from './process-directories.ts'
 import { describeNodeProcess, nodeFlagsOf } from './process-heap.ts'
@@ -70,6 +70,6 @@ export async function runProcesses(
   }
 }
 
-function withoutProcessListener(place: Place): Place {
+function withoutProcessListener(place: StartedBroker): StartedBroker {
   return { ...place, listeners: place.listeners.filter(({ name }) => name !== PROCESS_LISTENER.name) }
 }

@@ -17,7 +17,7 @@ import {
   PORT_TAKEN,
   reportStatus,
 } from '../../src/env/node/launch/parent-channel.ts'
-import type { Place } from '../../src/env/node/launch/place.ts'
+import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import { JsonTerminal } from './json-terminal.ts'
 import { parseProbePort, probePortOf, Probes, statusOf } from './probe-port.ts'
 import { checkNoProcessOmitted } from './process-directories.ts'
@@ -255,7 +255,7 @@ async function startSeveral(
     ...['--log-format', options.logFormat ?? 'text'],
   ]
   const inherited = { flags, variables: secure?.variables ?? {} }
-  const print = async (places: readonly Place[]): Promise<void> => {
+  const print = async (places: readonly StartedBroker[]): Promise<void> => {
     const first = places[0]!
     const security = secure && (await writeClientAccess(context, secure.security, bootstrapOf(places)))
     const summary = brokers === undefined ? { ...first, pid: process.pid } : { clusterId: first.clusterId }

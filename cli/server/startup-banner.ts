@@ -6,7 +6,7 @@ import { resolve } from 'node:path'
 import { shellWord } from '../../src/base/shell-command.ts'
 import type { Broker, BrokerConfig, ConfigSources } from '../../src/index.ts'
 import type { Context } from '../context.ts'
-import type { Place } from '../../src/env/node/launch/place.ts'
+import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import type { ClientAccess } from './start-secure.ts'
 import { packageVersion } from '../version.ts'
 
@@ -25,7 +25,7 @@ export async function describePlace(
   broker: Broker,
   sources: ConfigSources,
   isEphemeral: boolean,
-): Promise<Place> {
+): Promise<StartedBroker> {
   const { explainBrokerConfig, loadBrokerConfig } = await import('../../src/index.ts')
   const config = loadBrokerConfig(sources)
   const durability =
@@ -79,11 +79,11 @@ function reachable({ host, isIpv6LoopbackTaken }: Broker['listeners'][number]): 
 const KAFKA_PORT = 9092
 
 /** Whether commands reach the listener without `-b`. The bootstrap address is 127.0.0.1 only if `localhost` may resolve to another server. */
-function isDefaultAddress(listener: Place['listeners'][number] | undefined): boolean {
+function isDefaultAddress(listener: StartedBroker['listeners'][number] | undefined): boolean {
   return listener?.port === KAFKA_PORT && listener.bootstrap?.startsWith('127.0.0.1:') !== true
 }
 
-export function bootstrapOf(brokers: readonly Place[]): string {
+export function bootstrapOf(brokers: readonly StartedBroker[]): string {
   return brokers.map(({ listeners: [first] }) => first?.bootstrap ?? first?.url).join(',')
 }
 
@@ -113,7 +113,7 @@ function profileFlag(access: ClientAccess | undefined): string | null {
  */
 export async function printPlace(
   { out }: Context,
-  places: readonly Place[],
+  places: readonly StartedBroker[],
   access?: ClientAccess,
 ): Promise<void> {
   const place = places[0]!
@@ -157,7 +157,7 @@ export async function printPlace(
 /** Prints the banner for `--brokers`, with a bootstrap list of all its brokers. */
 export async function printClusterPlace(
   { out }: Context,
-  brokers: readonly Place[],
+  brokers: readonly StartedBroker[],
   dataDirectory: string,
   access?: ClientAccess,
 ): Promise<void> {

@@ -6,7 +6,7 @@ import type { Context } from '../context.ts'
 import { BrokerChild, describeExit } from '../../src/env/node/launch/broker-child.ts'
 import type { Exit, LaunchOptions } from '../../src/env/node/launch/broker-child.ts'
 import type { ProbeStatus } from '../../src/env/node/launch/parent-channel.ts'
-import type { Place } from '../../src/env/node/launch/place.ts'
+import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import { JsonTerminal } from './json-terminal.ts'
 
 /** The delay before a restart doubles between these bounds. */
@@ -26,14 +26,14 @@ export class SupervisedBroker {
   #wake: () => void = () => undefined
   readonly nodeId: number
   /** Resolves when the first process serves. If it exits before that, this rejects with a `LaunchError` and nothing restarts. */
-  readonly ready: Promise<Place>
+  readonly ready: Promise<StartedBroker>
   /** Resolves with the last exit, when no process runs or will be started. */
   readonly stopped: Promise<Exit>
 
   constructor(context: Context, nodeId: number, options: LaunchOptions) {
     this.#context = context
     this.nodeId = nodeId
-    this.#options = { ...options, onLog: (line) => void this.#say(line) }
+    this.#options = { ...options, onLog: (line) => void this.#log(line) }
     this.#child = new BrokerChild(this.#options)
     this.ready = this.#child.ready
     this.stopped = this.ready.then(
@@ -57,7 +57,7 @@ export class SupervisedBroker {
     this.#isStopping = true
     this.#wake()
     const notice = `is still stopping (pid ${this.#child.pid}); a second signal kills it`
-    const timer = setTimeout(() => void this.#say(notice), SLOW_STOP_MS)
+    const timer = setTimeout(() => void this.#log(notice), SLOW_STOP_MS)
     void this.#child.stop(handsOver).then(() => clearTimeout(timer))
   }
 
@@ -72,11 +72,11 @@ export class SupervisedBroker {
       const exit = await this.#child.exited
       if (this.#isStopping) return exit
       if (exit.code === 0) {
-        await this.#say('stopped cleanly and will not be restarted')
+        await this.#log('stopped cleanly and will not be restarted')
         return exit
       }
       if (performance.now() - startedMs > STABLE_MS) delayMs = RESTART_MIN_MS
-      void this.#say(`ended ${describeExit(exit)}; restarting in ${delayMs / 1000} s`)
+      void this.#log(`ended ${describeExit(exit)}; restarting in ${delayMs / 1000} s`)
       if (!(await this.#delay(delayMs))) return exit
       this.#child = new BrokerChild(this.#options)
     }
@@ -94,7 +94,7 @@ export class SupervisedBroker {
     return !this.#isStopping
   }
 
-  async #say(line: string): Promise<void> {
+  async #log(line: string): Promise<void> {
     const { err } = this.#context
     if (err instanceof JsonTerminal) await err.brokerLine(this.nodeId, line)
     else await err.line(`${err.style('dim', `broker ${this.nodeId} |`)} ${line}`)

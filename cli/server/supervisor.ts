@@ -5,7 +5,7 @@ import { onInterrupt } from '../interrupts.ts'
 import { describeExit, LaunchError } from '../../src/env/node/launch/broker-child.ts'
 import type { Exit, LaunchOptions } from '../../src/env/node/launch/broker-child.ts'
 import { followParent, PARENT_VARIABLE } from '../../src/env/node/launch/parent-channel.ts'
-import type { Place } from '../../src/env/node/launch/place.ts'
+import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import type { Probes } from './probe-port.ts'
 import { SupervisedBroker } from './supervised-broker.ts'
 
@@ -30,7 +30,7 @@ export interface Supervision {
   readonly mayBeOmitted?: (directory: string) => Promise<boolean>
   readonly probes?: Probes | undefined
   /** Called once, when every broker serves. */
-  readonly onReady: (places: readonly Place[]) => Promise<void>
+  readonly onReady: (places: readonly StartedBroker[]) => Promise<void>
 }
 
 /** Thrown if a broker exits before all brokers are ready. The other brokers have been stopped. */
@@ -80,7 +80,7 @@ async function run(
     wasInterrupted = true
     void stop()
   }
-  const start = async (plan: BrokerPlan, clusterId?: string): Promise<Place> => {
+  const start = async (plan: BrokerPlan, clusterId?: string): Promise<StartedBroker> => {
     const settings = { ...plan.settings, ...(clusterId !== undefined && { 'cluster.id': clusterId }) }
     const broker = new SupervisedBroker(context, plan.nodeId, { ...plan, settings, main: process.argv[1]! })
     brokers.push(broker)

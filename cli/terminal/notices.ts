@@ -22,7 +22,7 @@ export class Notices implements Logger {
   readonly #err: Terminal
   readonly #nowMs: () => number
   /** When each problem was last printed. */
-  readonly #saidMs = new Map<string, number>()
+  readonly #printedMs = new Map<string, number>()
 
   constructor(err: Terminal, nowMs: () => number = () => performance.now()) {
     this.#err = err
@@ -40,7 +40,7 @@ export class Notices implements Logger {
   warn(message: string, fields: LogFields = {}): void {
     const { error } = fields
     const text = error instanceof Error ? `${message}: ${error.message}` : message
-    this.#say(CONNECTION_CODES.has(codeOf(error)) ? 'connection' : text, text)
+    this.#print(CONNECTION_CODES.has(codeOf(error)) ? 'connection' : text, text)
   }
 
   error(message: string, fields?: LogFields): void {
@@ -49,14 +49,14 @@ export class Notices implements Logger {
 
   /** Prints that the client has reconnected, if a lost connection was printed before. */
   recovered(): void {
-    if (this.#saidMs.delete('connection')) void this.#err.note('Reconnected')
+    if (this.#printedMs.delete('connection')) void this.#err.note('Reconnected')
   }
 
-  #say(thing: string, text: string): void {
+  #print(thing: string, text: string): void {
     const nowMs = this.#nowMs()
-    if (nowMs - (this.#saidMs.get(thing) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return
-    if (this.#saidMs.size >= REMEMBERED_MAX) this.#saidMs.clear()
-    this.#saidMs.set(thing, nowMs)
+    if (nowMs - (this.#printedMs.get(thing) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return
+    if (this.#printedMs.size >= REMEMBERED_MAX) this.#printedMs.clear()
+    this.#printedMs.set(thing, nowMs)
     void this.#err.note(text)
   }
 }

@@ -5,7 +5,7 @@ import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
 
 /** The poll interval in ms, which is responsive for the user without loading the controller. */
-const LOOK_EVERY_MS = 500
+const POLL_MS = 500
 
 export interface Progress {
   /** Shows progress. On a terminal it replaces the current line; otherwise it prints the text if it has changed. */
@@ -35,7 +35,7 @@ export async function waitFor(
   try {
     for (;;) {
       if (await look(progress)) return true
-      await pause(context, LOOK_EVERY_MS, interrupted.signal)
+      await pause(context, POLL_MS, interrupted.signal)
       if (interrupted.signal.aborted) {
         context.exitCode = EXIT.interrupted
         return false

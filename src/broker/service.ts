@@ -18,7 +18,7 @@ import type { InternalTopicSpec } from './coordinator/internal-topic.ts'
 import type { ApiDeclarations } from './handlers/api-declaration.ts'
 import type { FindEnd } from './http/metrics.ts'
 import type { HttpGate } from './network/http-gate.ts'
-import type { StateKind } from './limits/ledger.ts'
+import type { ChargedStateKind } from './limits/state-accounts.ts'
 import type { MetricFamily } from '../base/metric-family.ts'
 import type { BrokerServices } from './services.ts'
 
@@ -110,7 +110,7 @@ export interface Service<Parts> extends Lifecycle {
   /** How FindCoordinator and forwarding find the broker for a key. */
   readonly coordinator: CoordinatorKind | null
   /** The kinds of state that the service keeps in memory after a request. They count towards `memory.state.max.bytes`. */
-  readonly stateKinds: readonly StateKind<string>[]
+  readonly stateKinds: readonly ChargedStateKind<string>[]
   readonly metrics: (findEnd: FindEnd) => readonly MetricFamily[]
 }
 

@@ -2,7 +2,7 @@
 import { NetworkError } from '../env/index.ts'
 import type { Cancel, Clock, Connection, ConnectOptions } from '../env/index.ts'
 import { CERTIFICATE_UNUSABLE } from '../env/tls.ts'
-import { abortable } from './backoff.ts'
+import { abortable } from './abortable-waits.ts'
 import { ClientError, toError } from './client-error.ts'
 import type { ClientPorts } from './client-options.ts'
 import { checkCertificate } from './security-options.ts'

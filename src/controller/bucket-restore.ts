@@ -19,7 +19,7 @@ import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
 import { encodeMetadataRecord } from '../metadata/records.ts'
 import type { MetadataRecordInput, MetadataRecordKind } from '../metadata/records.ts'
-import { ERA_VERSIONS, newClaim } from '../metadata/remote-logs.ts'
+import { VERSIONS_PER_WRITER_EPOCH, newClaim } from '../metadata/remote-logs.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
 import { isInternalTopic } from '../metadata/topic-name.ts'
@@ -37,7 +37,7 @@ import {
   placeReplicas,
 } from './placement.ts'
 import { PARTITION_EPOCH_STEP, skippedProducerIds } from './recovered-image.ts'
-import { Eras } from './remote-logs.ts'
+import { WriterEpochs } from './remote-logs.ts'
 import { TopicNames } from './topic-names.ts'
 import type { Configs } from '../metadata/copied-configs.ts'
 
@@ -131,8 +131,8 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     )
   // Only a dry run can get here without having claimed the bucket, so use a placeholder claim.
   const claim = image.bucketClaim ?? newClaim(ZERO_UUID)
-  const hasEras = isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
-  const eras = hasEras ? new Eras(claim, request.saved.bucketClaim?.era ?? 0) : null
+  const hasWriterEpochs = isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
+  const writerEpochs = hasWriterEpochs ? new WriterEpochs(claim, request.saved.bucketClaim?.era ?? 0) : null
   for (const topic of request.topics) {
     const { saved, name, logs } = topic
     const existing = image.topicsByName.get(name)
@@ -175,11 +175,11 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
         }
       if (log.directory === '' && log.endOffset === 0) continue
       const directory = log.directory || `empty-${partitionId}-0-0`
-      const version = eras?.firstVersionOf(log) ?? log.version + ERA_VERSIONS
+      const version = writerEpochs?.firstVersionOf(log) ?? log.version + VERSIONS_PER_WRITER_EPOCH
       yield { kind: 'remoteLog', topicId, partitionId, ...log, directory, version, isLoading: !log.isTiered }
     }
   }
-  if (eras !== null) yield { kind: 'bucketClaim', ...eras.claim }
+  if (writerEpochs !== null) yield { kind: 'bucketClaim', ...writerEpochs.claim }
 }
 
 function existsAlready(

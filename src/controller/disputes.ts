@@ -7,7 +7,7 @@
  */
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
-import { NO_LEADER } from '../metadata/partition-fold.ts'
+import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'

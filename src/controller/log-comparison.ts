@@ -68,7 +68,7 @@ export function findCompleteReplica(electorate: Electorate, reports: readonly Lo
     ofCandidates.filter(({ brokerId }) => electorate.mayLead(brokerId)),
   ]) {
     if (!isSufficient(electorate, evidence)) continue
-    const verdict = judge(electorate, evidence, [])
+    const verdict = chooseLongestLog(electorate, evidence, [])
     if (verdict !== null) return verdict
   }
   return null
@@ -88,7 +88,7 @@ export function findProvenReplica(
     .filter(
       ({ brokerId, isIncomplete, isDamaged = false }) => mayLead(brokerId) && !isIncomplete && !isDamaged,
     )
-    .filter((report) => reports.every((claimant) => holdsClaim(report, claimant)))
+    .filter((report) => reports.every((reporter) => holdsClaim(report, reporter)))
   const holders = usable.filter((report) => {
     const { brokerId, startOffset = 0 } = report
     if (verifiedReplicas.includes(brokerId)) return true
@@ -145,30 +145,30 @@ export function findBestReplica(electorate: Electorate, reports: readonly LogRep
  * Chooses the longest log. If it lacks records that another replica reports as committed, one of the two logs is damaged. A third
  * candidate shows which, because it has acknowledged every committed record.
  */
-function judge(
+function chooseLongestLog(
   electorate: Electorate,
   reports: readonly LogReport[],
   overruled: readonly number[],
 ): Verdict | null {
   const winner = longest(reports).find(({ brokerId }) => electorate.mayLead(brokerId))
   if (winner === undefined) return null
-  const claimant = reports.find((report) => lacksCommitted(winner, report))
-  if (claimant === undefined) {
+  const reporter = reports.find((report) => lacksCommitted(winner, report))
+  if (reporter === undefined) {
     const mayLoseRecords = reports.every(({ isSynced, isAfterCrash }) => !isSynced && isAfterCrash === true)
     return { leader: winner.brokerId, overruled, mayLoseRecords }
   }
-  const intact = reports.filter((report) => report !== claimant && !report.isIncomplete)
-  const lacking = intact.filter((report) => lacksCommitted(report, claimant))
+  const intact = reports.filter((report) => report !== reporter && !report.isIncomplete)
+  const lacking = intact.filter((report) => lacksCommitted(report, reporter))
   const isSupported = intact.length > lacking.length
-  const loser = areIndependent(electorate, lacking) ? claimant : isSupported ? winner : null
+  const loser = areIndependent(electorate, lacking) ? reporter : isSupported ? winner : null
   if (loser === null) return null
   const rest = reports.filter((report) => report !== loser)
-  return judge(electorate, rest, [...overruled, loser.brokerId])
+  return chooseLongestLog(electorate, rest, [...overruled, loser.brokerId])
 }
 
-/** Whether `claimant` would have to drop records that it knows to be committed in order to follow `report`. */
-function lacksCommitted(report: LogReport, claimant: LogReport): boolean {
-  const { lastEpoch, endOffset, committedEpoch = -1, committedEndOffset = 0 } = claimant
+/** Whether `reporter` would have to drop records that it knows to be committed in order to follow `report`. */
+function lacksCommitted(report: LogReport, reporter: LogReport): boolean {
+  const { lastEpoch, endOffset, committedEpoch = -1, committedEndOffset = 0 } = reporter
   if (committedEndOffset === 0 || contains(report, lastEpoch, endOffset)) return false
   return !contains(report, committedEpoch, committedEndOffset)
 }

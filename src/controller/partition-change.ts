@@ -21,7 +21,7 @@
  */
 import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
-import { NO_LEADER } from '../metadata/partition-fold.ts'
+import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import {
   findBestReplica,

@@ -6,7 +6,7 @@
  */
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
-import { NO_LEADER } from '../metadata/partition-fold.ts'
+import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
 import { candidatesOf } from './partition-change.ts'

@@ -11,9 +11,9 @@ import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/f
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import {
   enablesTiering,
-  ERA_VERSIONS,
-  eraOf,
-  GENERATION_ERAS,
+  VERSIONS_PER_WRITER_EPOCH,
+  writerEpochOf,
+  WRITER_EPOCHS_PER_GENERATION,
   NO_REMOTE_LOG,
   partitionOfRemoteLog,
   REMOTE_STORAGE_ENABLE,
@@ -156,18 +156,18 @@ export const branchClaim: Operation<
   decide({ from, generation, isChosen }, { image }) {
     if (image.bucketClaim?.generation !== from) return { records: [], response: false }
     const chosenCount = (image.bucketClaim.chosenCount ?? 0) + (isChosen ? generation - from : 0)
-    const eras = new Eras({ ...image.bucketClaim, generation, chosenCount }, 0)
+    const writerEpochs = new WriterEpochs({ ...image.bucketClaim, generation, chosenCount }, 0)
     const records = Array.from(image.remoteLogs, ([key, log]): MetadataRecordInput => {
       const { topicId, partition: partitionId } = partitionOfRemoteLog(key)
-      return { kind: 'remoteLog', topicId, partitionId, ...log, version: eras.firstVersionOf(log) }
+      return { kind: 'remoteLog', topicId, partitionId, ...log, version: writerEpochs.firstVersionOf(log) }
     })
-    return { records: [...records, { kind: 'bucketClaim', ...eras.claim }], response: true }
+    return { records: [...records, { kind: 'bucketClaim', ...writerEpochs.claim }], response: true }
   },
   reject: () => false,
 }
 
 /** Assigns each copy an era (a writer epoch) that no other writer of its bucket directory has had. */
-export class Eras {
+export class WriterEpochs {
   /** The claim, updated to the highest era assigned so far. */
   claim: BucketClaim
   readonly #first: number
@@ -176,13 +176,17 @@ export class Eras {
   /** @param earlier - The highest era of the cluster that the copies come from. */
   constructor(claim: BucketClaim, earlier: number) {
     this.claim = claim
-    this.#first = Math.max((claim.era ?? 0) + 1, earlier + 1, claim.generation * GENERATION_ERAS)
+    this.#first = Math.max((claim.era ?? 0) + 1, earlier + 1, claim.generation * WRITER_EPOCHS_PER_GENERATION)
   }
 
   firstVersionOf({ directory, version }: RemoteLogImage): number {
-    const era = Math.max(this.#first, eraOf(version) + 1, (this.#lastByDirectory.get(directory) ?? 0) + 1)
+    const era = Math.max(
+      this.#first,
+      writerEpochOf(version) + 1,
+      (this.#lastByDirectory.get(directory) ?? 0) + 1,
+    )
     this.#lastByDirectory.set(directory, era)
     if (era > (this.claim.era ?? 0)) this.claim = { ...this.claim, era }
-    return era * ERA_VERSIONS
+    return era * VERSIONS_PER_WRITER_EPOCH
   }
 }

@@ -7,7 +7,7 @@
  * - Enough replicas have reached the successor, so the same reports cannot remove it as leader too.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
-import { NO_LEADER } from '../metadata/partition-fold.ts'
+import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { electionRules } from './elections.ts'
 import type { DecisionContext, Operation } from './operation.ts'

@@ -66,7 +66,7 @@ export const LOADS_MAX = 4
 const LOAD_BACKOFF: BackoffOptions = { initialMs: 100, maxMs: 5_000 }
 
 /** A shard that has been ready for this long, in ms, counts as recovered, and its failure count is reset. */
-const SOUND_AFTER_MS = 30_000
+const RECOVERED_AFTER_MS = 30_000
 
 /** A shard that this broker leads, with its loading state. */
 interface Led<R, S extends Shard<R>> {
@@ -265,7 +265,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     })
     const { state } = led
     const { clock } = this.#ports
-    const wasSound = state.kind === 'ready' && clock.monotonicMs() - state.sinceMs > SOUND_AFTER_MS
+    const wasSound = state.kind === 'ready' && clock.monotonicMs() - state.sinceMs > RECOVERED_AFTER_MS
     led.failureCount = wasSound ? 1 : led.failureCount + 1
     if (isLed) this.#pause(led)
     else led.state = { kind: 'waiting', cancel: () => undefined }

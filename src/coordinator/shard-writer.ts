@@ -114,7 +114,7 @@ export class ShardWriter<R> {
     this.#options = options
     this.#appendedEndOffset = options.endOffset
     this.#reads = new ReadBarrier(clock, log, options.timeoutMs)
-    log.watch(() => this.#look())
+    log.watch(() => this.#checkLog())
   }
 
   /** Bytes written and not committed. */
@@ -124,7 +124,7 @@ export class ShardWriter<R> {
 
   /** Implements `ShardWrite`. */
   async write(records: readonly R[], transaction?: TransactionalWrite): Promise<void> {
-    this.#look()
+    this.#checkLog()
     if (this.#ended !== null) throw this.#failure(this.#ended)
     if (this.#options.isReadOnly === true) throw this.#failure('COORDINATOR_NOT_AVAILABLE')
     const isAppend = records.length > 0 || (transaction !== undefined && 'isCommit' in transaction)
@@ -135,7 +135,7 @@ export class ShardWriter<R> {
 
   /** Implements `ShardRead`. */
   async read(): Promise<void> {
-    this.#look()
+    this.#checkLog()
     const { isReadOnly, readsWhileStalled } = this.#options
     if (readsWhileStalled === true && isReadOnly !== true && findReadOnlyEnd(this.#log) !== null)
       this.#end('COORDINATOR_NOT_AVAILABLE', 'too few replicas are in sync to commit its last writes')
@@ -215,7 +215,7 @@ export class ShardWriter<R> {
       for (const record of records) transactions.record(record, write.producerId)
       if (isMarker) transactions.marker(write.producerId, write.isCommit)
     })
-    this.#look()
+    this.#checkLog()
     if (this.#hasEnded()) throw this.#failure('NOT_COORDINATOR')
   }
 
@@ -232,13 +232,13 @@ export class ShardWriter<R> {
   /** Appends the open batch, if there is one. */
   #flush(): void {
     if (this.#ended !== null || this.#open.recordCount === 0) return
-    this.#look()
+    this.#checkLog()
     if (this.#hasEnded()) return
     const batch = this.#open.seal()
     const result = this.#append(batch.length, () => this.#log.append(batch))
     if (result.kind === 'rejected')
       this.#end('NOT_COORDINATOR', `the log rejected a batch: ${result.error}, ${result.message}`)
-    else this.#look()
+    else this.#checkLog()
   }
 
   #append(bytes: number, append: () => CoordinatorAppend): CoordinatorAppend {
@@ -268,7 +268,7 @@ export class ShardWriter<R> {
   }
 
   /** Checks the log for changes: resolves the committed writes and reads, or ends the shard if leadership or records were lost. */
-  #look(): void {
+  #checkLog(): void {
     if (this.#ended !== null || this.#isAppending) return
     const { isLed, logEndOffset, highWatermark } = this.#log
     if (!isLed) {
@@ -321,7 +321,7 @@ export class ShardWriter<R> {
   }
 
   #expire(): void {
-    this.#look()
+    this.#checkLog()
     const nowMs = this.#clock.monotonicMs()
     for (let waiter = this.#waiters.peek(); waiter !== undefined; waiter = this.#waiters.peek()) {
       if (waiter.deadlineMs > nowMs) break

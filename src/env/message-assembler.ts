@@ -31,7 +31,7 @@ export class MessageAssembler {
   pool: BufferPool | null = null
   readonly #allocate: (bytes: number) => Uint8Array
   /** The length of the message being received. `#buffer` holds its first `#received` bytes. */
-  #wanted = 0
+  #messageBytes = 0
   #received = 0
   #buffer: Uint8Array = EMPTY
 
@@ -42,7 +42,7 @@ export class MessageAssembler {
 
   /** The missing bytes of the message being received; 0 if there is none. */
   get missingBytes(): number {
-    return this.#wanted - this.#received
+    return this.#messageBytes - this.#received
   }
 
   /** Memory held for the message being received, in bytes. */
@@ -52,12 +52,12 @@ export class MessageAssembler {
 
   /** Length of the message being received; 0 when there is none. */
   get announcedBytes(): number {
-    return this.#wanted
+    return this.#messageBytes
   }
 
   /** Starts a message of `bytes` bytes, at least 1. The previous message must be complete. */
   begin(bytes: number): void {
-    this.#wanted = bytes
+    this.#messageBytes = bytes
   }
 
   /**
@@ -78,7 +78,7 @@ export class MessageAssembler {
   }
 
   #finish(): Uint8Array | null {
-    if (this.#received < this.#wanted) return null
+    if (this.#received < this.#messageBytes) return null
     const message = this.#buffer
     this.drop()
     return message
@@ -94,8 +94,8 @@ export class MessageAssembler {
   room(spareBytes: number): Uint8Array | null {
     if (this.#received === 0 || this.missingBytes < ROOM_BYTES_MIN) return null
     if (this.#buffer.length === this.#received) {
-      const isSpared = this.#wanted <= Math.min(spareBytes, AT_ONCE_BYTES_MAX)
-      this.#grow(isSpared ? this.#wanted : this.#received * GROWTH)
+      const isSpared = this.#messageBytes <= Math.min(spareBytes, AT_ONCE_BYTES_MAX)
+      this.#grow(isSpared ? this.#messageBytes : this.#received * GROWTH)
     }
     return this.#buffer.subarray(this.#received)
   }
@@ -109,13 +109,13 @@ export class MessageAssembler {
   /** Forgets the message in progress. Its buffer is not released, because a socket may still read into its `room`. */
   drop(): void {
     this.#buffer = EMPTY
-    this.#wanted = 0
+    this.#messageBytes = 0
     this.#received = 0
   }
 
   /** Grows the buffer, at most to the message's length, so that the final buffer is exactly the message. */
   #grow(bytes: number): void {
-    const length = Math.min(this.#wanted, Math.max(FIRST_BUFFER_BYTES, bytes))
+    const length = Math.min(this.#messageBytes, Math.max(FIRST_BUFFER_BYTES, bytes))
     const larger = this.pool?.take(length).subarray(0, length) ?? this.#allocate(length)
     larger.set(this.#buffer.subarray(0, this.#received))
     holdersOf(this.#buffer)?.release()

@@ -62,7 +62,7 @@ import { canDeferSnapshot, checkpointLog, closeLog, isCheckpointed, releaseLog }
 import { removeIncompleteMarker } from './state/incomplete-marker.ts'
 import type { TimestampTrust } from './state/timestamp-trust.ts'
 import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
-import type { RetentionConsent } from './cleanup/cleanup-guard.ts'
+import type { RetentionBounds } from './cleanup/cleanup-guard.ts'
 
 export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryTruncation, TimestampedOffset }
 
@@ -551,8 +551,12 @@ export class PartitionLog implements LogEvents {
    *
    * @param nowMs - Wall clock, as trusted by the caller (S8). @returns Segments deleted.
    */
-  async applyRetention(nowMs: number, highWatermark: number, consent?: RetentionConsent): Promise<number> {
-    return applyRetention(this.#core, nowMs, highWatermark, consent)
+  async applyRetention(
+    nowMs: number,
+    highWatermark: number,
+    clusterBounds?: RetentionBounds,
+  ): Promise<number> {
+    return applyRetention(this.#core, nowMs, highWatermark, clusterBounds)
   }
 
   /** Expires producers that have not appended for `producerIdExpirationMs`. @returns Their number. */

@@ -25,7 +25,7 @@ export interface BucketClaim {
   readonly runs?: readonly { readonly id: string; readonly firstTick: number }[]
   /** A counter that is incremented before each bucket heartbeat and restore point. Both record it, together with their run. */
   readonly tick?: number
-  /** The highest era (writer epoch) that any copy has been given. See `eraOf`. */
+  /** The highest era (writer epoch) that any copy has been given. See `writerEpochOf`. */
   readonly era?: number
   /** The number of generations that the cluster has advanced without losing any state, because an operator resolved a conflict. */
   readonly chosenCount?: number
@@ -37,16 +37,16 @@ export function newClaim(ownerId: string): BucketClaim {
   return { ownerId, generation: 0, runs: [], tick: 0, era: 0, chosenCount: 0, isRehearsal: false }
 }
 
-export const ERA_VERSIONS = 1_000_000_000
-export const GENERATION_ERAS = 1000
+export const VERSIONS_PER_WRITER_EPOCH = 1_000_000_000
+export const WRITER_EPOCHS_PER_GENERATION = 1000
 
 /**
  * Returns the era (writer epoch) of a copy's version. A copy that is restored, or that continues in a new generation, skips to
  * the versions of a new era. Several logs can therefore add objects to one directory, and the version in an object's name tells
  * which of them wrote it.
  */
-export function eraOf(version: number): number {
-  return Math.floor(version / ERA_VERSIONS)
+export function writerEpochOf(version: number): number {
+  return Math.floor(version / VERSIONS_PER_WRITER_EPOCH)
 }
 
 /** Replaces the state of a partition's copy. An empty `directory` removes it. */

@@ -9,7 +9,7 @@
 import type { BrokerImage, ClusterImage, PartitionImage } from './cluster-image.ts'
 import { EMPTY_IMAGE, resourceOfKey } from './cluster-image.ts'
 import { ImageBuilder } from './image-builder.ts'
-import { NO_LEADER } from './partition-fold.ts'
+import { NO_LEADER } from './partition-replay.ts'
 import { decodeMetadataRecord, encodeMetadataRecord } from './records.ts'
 import type { MetadataRecord, MetadataRecordInput } from './records.ts'
 import { partitionOfRemoteLog } from './remote-logs.ts'

@@ -37,7 +37,7 @@ const RULES = {
   [SCHEMAS_TOPIC]: { strictness: 'issues numbers', isInBucket: true },
 } satisfies Record<string, InternalTopicRules>
 
-/** A service's topic must be one of these, and each needs an entry in cli/backup/sections.ts. */
+/** A service's topic must be one of these, and each needs an entry in transfer/state/kinds.ts. */
 export type InternalTopicName = keyof typeof RULES
 
 export const INTERNAL_TOPIC_RULES: ReadonlyMap<string, InternalTopicRules> = new Map(Object.entries(RULES))

@@ -25,7 +25,7 @@ import { linkTopics } from './topic-links.ts'
 import type { LinkedTopics } from './topic-links.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { updateSwitchedTopics } from './switched-topics.ts'
-import { IdlePace } from './idle-pace.ts'
+import { IdleThrottle } from './idle-throttle.ts'
 import { identify } from './survey.ts'
 import type { Positions } from './positions.ts'
 
@@ -75,7 +75,7 @@ export class ActiveMirror {
   #status: MirrorStatus | null = null
   #cutMs: number | null = null
   /** Decides which rounds are skipped while the mirror is idle, by task name. */
-  readonly #paces = new Map(Object.entries(REST_MS).map(([name, restMs]) => [name, new IdlePace(restMs)]))
+  readonly #paces = new Map(Object.entries(REST_MS).map(([name, restMs]) => [name, new IdleThrottle(restMs)]))
   /** The source's positions in the last round, as JSON. */
   #positions = ''
 

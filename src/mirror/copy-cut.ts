@@ -21,7 +21,7 @@ import type { LinkedTopics } from './topic-links.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { copyBeforeCut } from './state-copier.ts'
 import type { StateCopier } from './state-copier.ts'
-import { findEntangled } from './entangled-topics.ts'
+import { findBlockedTopics } from './blocked-topics.ts'
 
 const POLL_MS = 50
 /** How often the source's compaction pins are renewed: a sixth of their lease. */
@@ -74,7 +74,7 @@ export async function copyCut(
     const hasPins = cut.ranges.some(({ isPinned }) => isPinned)
     if (hasPins && (await atSource(renewCut(source.requests, cut, signal))).length > 0) return null
     const recreated = uncopied.map(({ name }) => name)
-    const waiting = await findEntangled(sides, recreated, [...topics])
+    const waiting = await findBlockedTopics(sides, recreated, [...topics])
     if (waiting.size > 0) {
       // Publish no positions, because any of them may belong to output in the topics that must wait.
       const rest = {

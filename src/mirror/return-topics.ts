@@ -44,7 +44,7 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
     const due = successors.filter(({ name }) => !states.some((link) => link.name === name && isCopy(link)))
     const notes = [
       ...findLeftAlone(seen, options.filter.topics.length === 0),
-      ...(await findLasting(held, seen, due)),
+      ...(await findUnrepairable(held, seen, due)),
     ]
     if (options.isDryRun)
       return {
@@ -66,7 +66,7 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
 }
 
 /** Finds the problems that a return cannot repair, and that the mirror will later report as errors. They do not stop the return. */
-async function findLasting(
+async function findUnrepairable(
   { source, target, signal }: Sides,
   seen: Survey,
   due: readonly Link[],

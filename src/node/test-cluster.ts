@@ -11,9 +11,9 @@ import { flagsOf, type Settings } from '../broker/config/broker-config.ts'
 import { Links } from '../env/memory/links.ts'
 import { nodeEnv } from '../env/node/index.ts'
 import type { Client } from './client.ts'
-import { GuestClients } from './guest-client.ts'
-import type { TestClientOptions } from './guest-client.ts'
-import { held } from './held.ts'
+import { UnreferencedClients } from './unreferenced-client.ts'
+import type { TestClientOptions } from './unreferenced-client.ts'
+import { keepProcessAlive } from './keep-process-alive.ts'
 import { IN_PROCESS_SUFFIX } from './in-process.ts'
 import { startBrokerOn } from './start-broker.ts'
 import { ClusterBroker } from './test-machine.ts'
@@ -69,7 +69,7 @@ export class Cluster {
   /** Each broker's loopback port. It is assigned at the broker's first start, and kept across restarts. */
   readonly #ports = new Map<ClusterBroker, number>()
   readonly #links: Links
-  readonly #clients = new GuestClients()
+  readonly #clients = new UnreferencedClients()
   readonly #clusterId: string
   readonly #clusterSecret: string
   readonly #security: TestSecurity | undefined
@@ -97,7 +97,7 @@ export class Cluster {
 
   /** Starts a cluster and resolves when every broker is ready and has all the others in its metadata. */
   static start(options: ClusterOptions = {}): Promise<Cluster> {
-    return held(Cluster.#start(options))
+    return keepProcessAlive(Cluster.#start(options))
   }
 
   static async #start(options: ClusterOptions): Promise<Cluster> {

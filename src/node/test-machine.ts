@@ -11,9 +11,9 @@ import { gatedNetwork } from '../env/memory/gated-network.ts'
 import type { Links } from '../env/memory/links.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import { RunningClock } from '../env/memory/running-clock.ts'
-import type { DiskFailure, DiskSlowness } from '../env/memory/troubled-files.ts'
-import { DiskTrouble, troubledFiles } from '../env/memory/troubled-files.ts'
-import { held } from './held.ts'
+import type { DiskFailure, DiskSlowness } from '../env/memory/disk-fault-injector.ts'
+import { DiskFaultInjector, withDiskFaults } from '../env/memory/disk-fault-injector.ts'
+import { keepProcessAlive } from './keep-process-alive.ts'
 
 /** `failed`: the broker stopped on an error. `down`: the test stopped or killed it. */
 export type ClusterBrokerState = 'up' | 'paused' | 'failed' | 'down'
@@ -39,7 +39,7 @@ export class ClusterBroker {
   readonly #host: MachineHost
   readonly #files: MemoryFileSystem
   readonly #gate: Gate
-  readonly #disk: DiskTrouble
+  readonly #disk: DiskFaultInjector
   #broker: Broker | null = null
   #failure: Error | null = null
 
@@ -50,7 +50,7 @@ export class ClusterBroker {
     this.#host = host
     this.#files = new MemoryFileSystem(ports)
     this.#gate = new Gate(ports.clock)
-    this.#disk = new DiskTrouble({ ...ports, gate: this.#gate })
+    this.#disk = new DiskFaultInjector({ ...ports, gate: this.#gate })
   }
 
   /** The running broker, or null while it is stopped. */
@@ -89,7 +89,7 @@ export class ClusterBroker {
     return {
       ...env,
       clock: gatedClock(new RunningClock(env.clock), this.#gate),
-      files: troubledFiles(env.files, this.#disk),
+      files: withDiskFaults(env.files, this.#disk),
       network: gatedNetwork(network, this.#gate),
     }
   }
@@ -98,7 +98,7 @@ export class ClusterBroker {
   async start(): Promise<void> {
     if (this.#broker !== null) return
     this.#failure = null
-    const broker = await held(this.#host.start(this))
+    const broker = await keepProcessAlive(this.#host.start(this))
     this.#broker = broker
     void broker.stopped.then((error) => {
       if (this.#broker !== broker) return
@@ -120,7 +120,7 @@ export class ClusterBroker {
     if (broker === null) return
     const killed = broker.kill()
     this.#gate.openForTheEnd()
-    await held(this.#disk.whileDying(killed))
+    await keepProcessAlive(this.#disk.whileDying(killed))
   }
 
   /** Restarts the broker from its disk, stopping it first if necessary. Resolves when it is ready. */
@@ -177,6 +177,6 @@ export class ClusterBroker {
     this.#failure = null
     this.#gate.open()
     if (!handsOver) this.#disk.heal()
-    if (broker !== null) await held(broker.close({ handsOver }))
+    if (broker !== null) await keepProcessAlive(broker.close({ handsOver }))
   }
 }

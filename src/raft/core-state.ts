@@ -227,7 +227,7 @@ export class CoreState {
   /** The ID of the sole voter, if it has turned out to belong to another quorum. Fetches to it report that it has lost records. */
   staleVoterId: number | null = null
   /** While this log is empty: the nodes whose fetches have shown that they hold metadata. */
-  readonly #historyHolders = new Set<number>()
+  readonly #nodesWithMetadata = new Set<number>()
   /** Whether the log was empty when this process started. */
   readonly hasStartedEmpty: boolean
   readonly #foundingMs: number
@@ -314,7 +314,7 @@ export class CoreState {
    */
   get historyHolderIds(): number[] {
     const waits = this.log.endOffset === 0 && this.settings.forcesFounding !== true
-    return waits ? [...this.#historyHolders] : []
+    return waits ? [...this.#nodesWithMetadata] : []
   }
 
   /**
@@ -326,9 +326,9 @@ export class CoreState {
   }
 
   noteFetcher(nodeId: number, hasHistory: boolean): void {
-    if (!hasHistory) this.#historyHolders.delete(nodeId)
-    else if (this.log.endOffset === 0 && this.#historyHolders.size < NOTED_NODES_MAX)
-      this.#historyHolders.add(nodeId)
+    if (!hasHistory) this.#nodesWithMetadata.delete(nodeId)
+    else if (this.log.endOffset === 0 && this.#nodesWithMetadata.size < NOTED_NODES_MAX)
+      this.#nodesWithMetadata.add(nodeId)
   }
 
   /** Records that this node refuses to follow `nodeId`, and reports it unless the reason is unchanged. */

@@ -34,7 +34,7 @@ import type { DiskEvent, Transitions } from './role.ts'
 import { SnapshotFetch } from './snapshot-fetch.ts'
 import { foreignLeaderError } from './stale-voter.ts'
 
-type Proof =
+type LeaderVerification =
   | { readonly kind: 'reading' | 'byVoters' | 'given' | 'refused' }
   | { readonly kind: 'byAnchor'; readonly anchor: Anchor }
 
@@ -53,7 +53,7 @@ export class Follower extends BaseRole {
   #hasLeaderLostRecords = false
   #snapshot: SnapshotFetch | null = null
   /** The state of the check that the leader's log continues this node's log. Once it is `refused`, no more requests are sent. */
-  #proof: Proof
+  #proof: LeaderVerification
 
   /** @param isKnown - Whether the leader is already known to belong to this node's quorum. */
   constructor(state: CoreState, to: Transitions, leaderId: number, isKnown: boolean) {

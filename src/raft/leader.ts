@@ -191,11 +191,11 @@ export class Leader extends BaseRole {
       return
     }
     this.#refreshVoters()
-    this.#identifyFounding()
+    this.#appendQuorumIdentity()
   }
 
   /** Appends the quorum's identity if the log has none. It never overlaps a voter change, because both report their result as `appended`. */
-  #identifyFounding(): void {
+  #appendQuorumIdentity(): void {
     const state = this.#state
     if (state.founding !== null || this.#isChangingVoters) return
     if (state.highWatermark <= (this.#epochStartOffset ?? Infinity) || !state.cluster.allowsFoundingId())

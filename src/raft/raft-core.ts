@@ -7,7 +7,7 @@
  * This file has the rules common to all roles: epochs, voting and role transitions. Each role has its own file. As in
  * KRaft (KIP-595), followers fetch from the leader.
  *
- * Invariants (docs/development/raft.md): an epoch and a vote are durable before any message reveals them; a message
+ * Invariants (docs/development/faults.md): an epoch and a vote are durable before any message reveals them; a message
  * from a later epoch ends the current role; a message from an earlier epoch changes nothing, and neither does one from another
  * quorum (founding.ts).
  */
@@ -158,7 +158,7 @@ export class RaftCore {
       const { foundingId: id, foundingOffset: offset } = message
       state.founding = id === ZERO_UUID ? null : { id, offset }
     }
-    if (this.#isOfAnotherFounding(message)) {
+    if (this.#hasOtherQuorumIdentity(message)) {
       this.#onForeignMessage(message)
       return
     }
@@ -237,7 +237,7 @@ export class RaftCore {
    * Whether the sender belongs to another quorum. A current leader of an epoch after this log's last one has every committed
    * record, so it must also have this log's committed identity.
    */
-  #isOfAnotherFounding(message: RaftMessage): boolean {
+  #hasOtherQuorumIdentity(message: RaftMessage): boolean {
     const { state } = this
     if (areForeign(state.claim, message)) return true
     const isNewLeader =

@@ -73,7 +73,7 @@ export class RaftQuorum implements MetadataQuorum {
   #failure: QuorumError | null = null
   #isClosing = false
   #isStopped = false
-  #isPumping = false
+  #isRunningEffects = false
   #persisting: Promise<void> | null = null
   #markingStale: Promise<void> | null = null
   /** Since when the log has had unsynced records. */
@@ -338,7 +338,7 @@ export class RaftQuorum implements MetadataQuorum {
     if (error !== null) return error
     // Register before the append. If the log rejects it, this leader resigns, which fails all registered waiters.
     const committed = this.#feed.committed(this.#log.logEndOffset)
-    this.#pump()
+    this.#runEffects()
     await committed
     return null
   }
@@ -383,7 +383,7 @@ export class RaftQuorum implements MetadataQuorum {
 
   async #start(): Promise<void> {
     const isAlone = this.#core.role.kind === 'candidate'
-    this.#pump()
+    this.#runEffects()
     if (!isAlone) return
     await this.#persisting
     this.#throwIfFailed()
@@ -428,13 +428,13 @@ export class RaftQuorum implements MetadataQuorum {
         this.#stop(error)
       } else this.#fail('an invariant is broken', error)
     }
-    this.#pump()
+    this.#runEffects()
   }
 
   /** Runs the core's effects, synchronously unless state must be persisted first. */
-  #pump(): void {
-    if (this.#isPumping) return
-    this.#isPumping = true
+  #runEffects(): void {
+    if (this.#isRunningEffects) return
+    this.#isRunningEffects = true
     try {
       while (this.#persisting === null && !this.#isStopped) {
         const ready = this.#core.takeReady()
@@ -445,7 +445,7 @@ export class RaftQuorum implements MetadataQuorum {
     } catch (error) {
       this.#fail('a state transition could not be applied', error)
     } finally {
-      this.#isPumping = false
+      this.#isRunningEffects = false
     }
     this.#noteWrite()
     this.#setTimer()
@@ -479,16 +479,16 @@ export class RaftQuorum implements MetadataQuorum {
     this.#noteDiskDelay(startMs)
     this.#persisting = null
     if (!isDurable || this.#isStopped) return
-    this.#isPumping = true
+    this.#isRunningEffects = true
     try {
       this.#core.step({ kind: 'persisted', state }, this.#ports.clock.monotonicMs())
       for (const effect of effects) this.#effects.run(effect)
     } catch (error) {
       this.#fail('a state transition could not be applied', error)
     } finally {
-      this.#isPumping = false
+      this.#isRunningEffects = false
     }
-    this.#pump()
+    this.#runEffects()
   }
 
   /** Writes `quorum-state`, retrying while the disk is full. @returns False if the quorum has stopped instead. */

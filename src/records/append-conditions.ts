@@ -8,7 +8,7 @@ import { isValidName, JOB_NAME_HEADER, JOB_REPLACES_HEADER, nameText } from './j
 import type { NamedRecord } from './job-names.ts'
 import { NOT_BEFORE_HEADER, parseNotBefore } from './not-before.ts'
 import { reject } from './produce-rejection.ts'
-import type { Rejection } from './produce-rejection.ts'
+import type { BatchRejection } from './produce-rejection.ts'
 import { VarintCursor } from './varint-cursor.ts'
 import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText } from './record-ids.ts'
 import type { BatchIds } from './record-ids.ts'
@@ -117,7 +117,7 @@ export function readConditions(
   recordCount: number,
   checks: number,
   placement?: Placement,
-): AppendConditions | Rejection {
+): AppendConditions | BatchRejection {
   const cursor = new VarintCursor(bytes, start)
   let expectedOffset = NO_CONDITION
   let token = NO_CONDITION
@@ -297,7 +297,7 @@ export function parseStaleToken(message: string): number | null {
   return match && Number(match[1])
 }
 
-function invalid(cause: string): Rejection {
+function invalid(cause: string): BatchRejection {
   return reject('INVALID_RECORD', cause)
 }
 

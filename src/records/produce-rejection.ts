@@ -17,7 +17,7 @@ export interface InvalidRecord {
   readonly batchIndexErrorMessage: string
 }
 
-export interface Rejection {
+export interface BatchRejection {
   readonly kind: 'invalid'
   readonly error: ProduceFault
   readonly message: string
@@ -31,6 +31,6 @@ export function reject(
   error: ProduceFault,
   cause: string,
   recordErrors: readonly InvalidRecord[] = [],
-): Rejection {
+): BatchRejection {
   return { kind: 'invalid', error, message: `Cannot append the batch: ${cause}`, recordErrors }
 }

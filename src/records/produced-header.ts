@@ -25,7 +25,7 @@ import { findCrcFault } from './batch-validator.ts'
 import { CODEC_NAMES } from './compression/codec.ts'
 import { fitWindows } from './compression/zstd-frames.ts'
 import { reject } from './produce-rejection.ts'
-import type { Rejection } from './produce-rejection.ts'
+import type { BatchRejection } from './produce-rejection.ts'
 import type { ValidRecords } from './produced-records.ts'
 import { isStorableTimestamp } from './record-walk.ts'
 
@@ -38,7 +38,7 @@ const LOG_APPEND_TIME = attributesOf({ isLogAppendTime: true })
  *
  * @param batchBytesMax - `max.message.bytes`.
  */
-export function checkFraming(bytes: Uint8Array, batchBytesMax: number): Rejection | null {
+export function checkFraming(bytes: Uint8Array, batchBytesMax: number): BatchRejection | null {
   const size = bytes.length < LOG_OVERHEAD_BYTES ? BATCH_HEADER_BYTES : batchSizeAt(bytes, 0)
   if (size < ENTRY_BYTES_MIN) return reject('CORRUPT_MESSAGE', `its size of ${size} bytes is invalid`)
   if (size > bytes.length)
@@ -61,7 +61,7 @@ export function checkFraming(bytes: Uint8Array, batchBytesMax: number): Rejectio
 }
 
 /** @param acceptsZstd - False below Produce version 7 (KIP-110). */
-export function checkHeader(header: BatchHeader, acceptsZstd: boolean): Rejection | null {
+export function checkHeader(header: BatchHeader, acceptsZstd: boolean): BatchRejection | null {
   const { attributes, recordCount, lastOffsetDelta, producerId, producerEpoch, baseSequence } = header
   const codec = CODEC_NAMES[codecId(attributes)]
   if (codec === undefined)

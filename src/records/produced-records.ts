@@ -10,7 +10,7 @@ import { CodecSet } from './compression/codec-set.ts'
 import type { CodecName } from './compression/codec.ts'
 import { assertInteroperable, findInteroperableWindow } from './compression/interoperability.ts'
 import { reject } from './produce-rejection.ts'
-import type { Rejection } from './produce-rejection.ts'
+import type { BatchRejection } from './produce-rejection.ts'
 import { RecordError } from './record-error.ts'
 import { INFLATED_BYTES_MAX } from './record-reader.ts'
 import { walkRecords } from './record-walk.ts'
@@ -49,7 +49,7 @@ export interface ValidRecords {
   readonly conditions?: AppendConditions | undefined
 }
 
-export type RecordsResult = ValidRecords | Rejection
+export type RecordsResult = ValidRecords | BatchRejection
 
 export class RecordsValidator {
   readonly #decoders = new CodecSet({ canWrite: false })

@@ -146,7 +146,7 @@ export class RecordCursor {
   readonly #lastOffsetDelta: number
   readonly #baseTimestamp: number
   /** Whether the batch uses log append time, so that all records have the same timestamp. */
-  readonly #isStamped: boolean
+  readonly #usesAppendTime: boolean
   #remaining: number
   #offsetDelta = -1
 
@@ -159,14 +159,14 @@ export class RecordCursor {
     Bytes: BytesView = Uint8Array,
   ) {
     this.#Bytes = Bytes
-    this.#isStamped = isLogAppendTime(attributesAt(batch, 0))
+    this.#usesAppendTime = isLogAppendTime(attributesAt(batch, 0))
     this.#cursor = new VarintCursor(records, start, end)
     this.#buffer = records.buffer
     this.#byteOffset = records.byteOffset
     this.#baseOffset = baseOffsetAt(batch, 0)
     this.#lastOffsetDelta = lastOffsetDeltaAt(batch, 0)
     // The deltas count from `baseTimestamp` even if that field holds a delete horizon.
-    this.#baseTimestamp = this.#isStamped ? maxTimestampAt(batch, 0) : baseTimestampAt(batch, 0)
+    this.#baseTimestamp = this.#usesAppendTime ? maxTimestampAt(batch, 0) : baseTimestampAt(batch, 0)
     this.#remaining = recordCountAt(batch, 0)
     if (this.#remaining * RECORD_BYTES_MIN > end - start) {
       throw new RecordError(
@@ -249,7 +249,7 @@ export class RecordCursor {
     if (cursor.position !== end)
       this.#fail(`a record ends ${end - cursor.position} bytes before its length says`)
     this.offset = this.#baseOffset + offsetDelta
-    this.timestamp = this.#isStamped ? this.#baseTimestamp : this.#baseTimestamp + timestampDelta
+    this.timestamp = this.#usesAppendTime ? this.#baseTimestamp : this.#baseTimestamp + timestampDelta
   }
 
   /** A nullable byte string as a view. */

@@ -44,7 +44,7 @@ export class RecordSpans {
   readonly #baseOffset: number
   readonly #lastOffsetDelta: number
   readonly #baseTimestamp: number
-  readonly #isStamped: boolean
+  readonly #usesAppendTime: boolean
   #remaining: number
   #offsetDelta = -1
 
@@ -66,8 +66,8 @@ export class RecordSpans {
     this.#cursor = new VarintCursor(this.bytes, start, isPlain ? size : this.bytes.length)
     this.#baseOffset = baseOffsetAt(batch, 0)
     this.#lastOffsetDelta = lastOffsetDeltaAt(batch, 0)
-    this.#isStamped = isLogAppendTime(attributes)
-    this.#baseTimestamp = this.#isStamped ? maxTimestampAt(batch, 0) : baseTimestampAt(batch, 0)
+    this.#usesAppendTime = isLogAppendTime(attributes)
+    this.#baseTimestamp = this.#usesAppendTime ? maxTimestampAt(batch, 0) : baseTimestampAt(batch, 0)
     if (this.#remaining * RECORD_BYTES_MIN > this.#cursor.end - start) {
       this.#fail(`it claims ${this.#remaining} records in ${this.#cursor.end - start} bytes`)
     }
@@ -87,7 +87,7 @@ export class RecordSpans {
     if (length < RECORD_BYTES_MIN - 1 || this.end > cursor.end) this.#fail(`a record claims ${length} bytes`)
     this.attributes = cursor.bytes[cursor.position++]!
     const timestampDelta = cursor.varlong()
-    this.timestamp = this.#isStamped ? this.#baseTimestamp : this.#baseTimestamp + timestampDelta
+    this.timestamp = this.#usesAppendTime ? this.#baseTimestamp : this.#baseTimestamp + timestampDelta
     this.restStart = cursor.position
     const offsetDelta = cursor.varint()
     if (offsetDelta <= this.#offsetDelta || offsetDelta > this.#lastOffsetDelta) {

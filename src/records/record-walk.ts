@@ -13,7 +13,7 @@
 import { isLogAppendTime, NO_TIMESTAMP } from './batch-header.ts'
 import type { BatchHeader } from './batch-header.ts'
 import { RECORD_ERRORS_MAX, reject } from './produce-rejection.ts'
-import type { InvalidRecord, ProduceFault, Rejection } from './produce-rejection.ts'
+import type { InvalidRecord, ProduceFault, BatchRejection } from './produce-rejection.ts'
 import { RecordError } from './record-error.ts'
 import { SchemaIdCheck } from './schema-id.ts'
 import type { SchemaIdRules } from './schema-id.ts'
@@ -61,7 +61,7 @@ export function walkRecords(
   start: number,
   header: BatchHeader,
   rules: RecordRules,
-): number | Rejection {
+): number | BatchRejection {
   const { recordCount, baseTimestamp } = header
   const cursor = new VarintCursor(bytes, start)
   const recordErrors: InvalidRecord[] = []

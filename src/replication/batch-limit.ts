@@ -1,5 +1,5 @@
 /** A batch travels to a follower in one message, so the limit on messages between nodes also limits replicated batches. */
-import type { Rejection } from '../records/produce-rejection.ts'
+import type { BatchRejection } from '../records/produce-rejection.ts'
 
 /** The largest batch that can be replicated: `PEER_LIMITS.messageBytesMax`, minus space for the rest of a fetch response. */
 export const REPLICATED_BATCH_BYTES_MAX = 128 * 2 ** 20 - 4096
@@ -8,7 +8,7 @@ export const REPLICATED_BATCH_BYTES_MAX = 128 * 2 ** 20 - 4096
 export function checkReplicable(
   leader: { readonly hasFollowers: boolean } | null,
   batchBytes: number,
-): Rejection | null {
+): BatchRejection | null {
   if (batchBytes <= REPLICATED_BATCH_BYTES_MAX || leader?.hasFollowers !== true) return null
   return {
     kind: 'invalid',

@@ -505,7 +505,7 @@ export class LeaderState {
   }
 
   #withoutDisconnected(members: readonly number[], nowMs: number): readonly number[] {
-    const others = members.filter((id) => !this.#isCutOff(id, nowMs))
+    const others = members.filter((id) => !this.#isDisconnectedAndLagging(id, nowMs))
     return this.#meetsMinIsr(others.length) ? others : members
   }
 
@@ -514,7 +514,7 @@ export class LeaderState {
    * must both use this check, because the last position of a removed follower can still be at the high
    * watermark.
    */
-  #isCutOff(id: number, nowMs: number): boolean {
+  #isDisconnectedAndLagging(id: number, nowMs: number): boolean {
     const { disconnected } = this.#options
     if (disconnected === undefined) return false
     const isLate = this.#positions.get(id)?.isLagging(this.#log.logEndOffset, nowMs, disconnected.lagMsMax)
@@ -563,7 +563,7 @@ export class LeaderState {
     if (durableEndOffset === NO_POSITION) return false
     if (durableEndOffset < this.epochStartOffset) return false
     if (position.isLagging(this.#log.logEndOffset, nowMs, this.#options.replicaLagMsMax)) return false
-    if (this.#isCutOff(brokerId, nowMs)) return false
+    if (this.#isDisconnectedAndLagging(brokerId, nowMs)) return false
     if (this.#wasFull(position, nowMs) && this.#meetsMinIsr(this.#isr.committed.length)) return false
     if (
       this.#hasSlowDisk(brokerId) &&

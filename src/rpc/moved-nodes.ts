@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - An address is used only after a handshake there has proved the node's identity, because a connection's source can be a proxy.
- * - The name takes precedence as soon as it reaches the node. The source address is used for at most `DETOUR_MS`, after which a
+ * - The name takes precedence as soon as it reaches the node. The source address is used for at most `ADDRESS_OVERRIDE_MS`, after which a
  *   name that is still wrong fails again.
  */
 import type { Cancel, Clock, Logger } from '../env/index.ts'
@@ -20,9 +20,9 @@ const HEAD_START_MS = 250
  * How long the source address is used in place of the name. It exceeds the combined lifetime of the usual DNS caches. Open
  * connections stay open after it.
  */
-const DETOUR_MS = 120_000
+const ADDRESS_OVERRIDE_MS = 120_000
 
-interface Detour {
+interface AddressOverride {
   readonly url: string
   readonly address: string
   readonly endMs: number
@@ -31,7 +31,7 @@ interface Detour {
 interface Search {
   readonly incarnationId: string
   readonly cancel: Cancel
-  detour: Detour | null
+  detour: AddressOverride | null
 }
 
 /** Whether the node completes a handshake at `url`, or at `address` in place of the URL's host. */
@@ -76,7 +76,7 @@ export class MovedNodes {
         return
       }
       if (isNameCurrent) return
-      search.detour = { url, address, endMs: clock.monotonicMs() + DETOUR_MS }
+      search.detour = { url, address, endMs: clock.monotonicMs() + ADDRESS_OVERRIDE_MS }
       logger.info('The name of a node does not lead to it yet; using the address from which it connected', {
         event: 'peer.moved',
         nodeId,

@@ -403,7 +403,7 @@ export class ServerChannel {
    * Starts the waiting requests that must run even though the connection has closed. They do not wait for the requests in
    * progress, whose responses can no longer be read.
    */
-  #startOutliving(): void {
+  #startAfterDisconnect(): void {
     const waiting = Array.from({ length: this.#waiting.count }, () => this.#waiting.shift()!)
     const outlives = this.#options.outlivesConnection?.(waiting.map(({ frame }) => frame))
     for (const [index, next] of waiting.entries()) {
@@ -472,7 +472,7 @@ export class ServerChannel {
     this.#muted?.cancel()
     const isDelayed = this.#muted !== null || this.#turn === 'awaited'
     if (isDelayed && !this.#isDraining && !this.#isRejected) this.#startHeldBack()
-    this.#startOutliving()
+    this.#startAfterDisconnect()
     this.#options.requestBudget.forget(this.#resume)
     this.#release(this.#requestBytes, 0)
     this.#account?.release(this.#accountBytes)

@@ -44,7 +44,7 @@ import type { BrokerCounters } from '../broker/http/metrics.ts'
 import { ScrapeSampler } from '../broker/http/scrape-sampler.ts'
 import { findLeaderEpochEnd } from '../broker/calls/leader-epoch-end.ts'
 import { PartitionRegistry } from '../broker/partitions/partition-registry.ts'
-import { PartitionUpkeep } from '../broker/partitions/partition-upkeep.ts'
+import { PartitionMaintenance } from '../broker/partitions/partition-maintenance.ts'
 import { producerIdBase } from '../metadata/producer-id-base.ts'
 import { ProducerIdSource } from '../broker/cluster/producer-id-source.ts'
 import { registrationOf } from '../broker/cluster/registration.ts'
@@ -85,7 +85,7 @@ export class BrokerComponents {
   readonly replication: ReplicationLinks
   readonly partitions: PartitionRegistry
   readonly follower: MetadataFollower
-  readonly upkeep: PartitionUpkeep
+  readonly partitionMaintenance: PartitionMaintenance
   readonly scrapeSampler: ScrapeSampler
   readonly services: readonly Service<object>[]
   /** The components that all services provide. The node itself uses only those in `ServicePorts`. */
@@ -207,9 +207,9 @@ export class BrokerComponents {
       logs,
       staticEntries: config.given,
       toLogConfig: (topic) => toLogConfig(topic, this.#runtime),
-      onEpochSpent: () => this.upkeep.epochSpent(),
-      onReplicaFailed: () => this.upkeep.reportSoon(),
-      onLeaderless: () => this.upkeep.reportSoon(),
+      onEpochSpent: () => this.partitionMaintenance.epochSpent(),
+      onReplicaFailed: () => this.partitionMaintenance.reportSoon(),
+      onLeaderless: () => this.partitionMaintenance.reportSoon(),
       hasLease: () => this.membership.hasLease,
       syncMetadata: () => syncMetadata(this.gateway, this.follower),
       onHighWatermark: observer?.onHighWatermark,
@@ -232,7 +232,7 @@ export class BrokerComponents {
     })
     this.services = services
     this.parts = parts
-    this.upkeep = new PartitionUpkeep({
+    this.partitionMaintenance = new PartitionMaintenance({
       clock: env.clock,
       random: env.random,
       logger: env.logger,
@@ -304,7 +304,7 @@ export class BrokerComponents {
     counters.isr.record(delta, nodeId)
     for (const service of this.services) service.apply?.(delta)
     // Repeat the replica reports for a new controller, which has none of the earlier ones.
-    if (after.epoch !== before.epoch) this.upkeep.reportSoon()
+    if (after.epoch !== before.epoch) this.partitionMaintenance.reportSoon()
     if (after.brokers.get(nodeId)?.isDiskSlow === true && before.brokers.get(nodeId)?.isDiskSlow !== true)
       quorum.resign()
     return work
@@ -386,7 +386,7 @@ export class BrokerComponents {
     this.#stopConnecting()
     this.#stopVerifying()
     this.gateway.close()
-    this.upkeep.stop()
+    this.partitionMaintenance.stop()
     this.#calls.close()
     for (const service of this.services.toReversed()) service.close?.()
     this.replication.close()

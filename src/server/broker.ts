@@ -49,7 +49,11 @@ import { reportListenersWithoutUsers } from '../broker/authentication/listeners-
 import { Certificates } from '../broker/network/certificates.ts'
 import { Listeners } from '../broker/network/listeners.ts'
 import type { BoundListener } from '../broker/config/listener-spec.ts'
-import { receivesValidatedBatches, toJournalOptions, toUpkeep } from '../broker/config/log-settings.ts'
+import {
+  receivesValidatedBatches,
+  toJournalOptions,
+  toMaintenanceOptions,
+} from '../broker/config/log-settings.ts'
 import { BrokerCounters, renderMetrics } from '../broker/http/metrics.ts'
 import type { ScrapeSample } from '../broker/http/scrape-sampler.ts'
 import { mayHaveLost } from '../broker/partitions/kept-data.ts'
@@ -137,7 +141,7 @@ export class Broker {
         nodeId: config.nodeId,
         clusterId: config.clusterId === '' ? null : config.clusterId,
         isUnused: () => isUnusedDirectory(files, directory),
-        ...toUpkeep(config),
+        ...toMaintenanceOptions(config),
         journal: toJournalOptions(config, () => broker?.image ?? null),
         receivesValidatedBatches: (log) =>
           broker !== null && receivesValidatedBatches(broker.image, config.nodeId, log),
@@ -453,7 +457,7 @@ export class Broker {
 
   async #start(): Promise<void> {
     const { logs, peers, quorum } = this.#resources
-    const { controller, membership, follower, upkeep } = this.#components
+    const { controller, membership, follower, partitionMaintenance } = this.#components
     const dispatcher = this.#components.createDispatcher()
     // Handle peer requests from now on, because this node may become the active controller long before it serves clients.
     if (peers !== null)
@@ -485,7 +489,7 @@ export class Broker {
     })
     await this.#components.metadataInEffect()
     await follower.between((image) => setStraysAside(this.#env.logger, logs, image, this.nodeId))
-    await upkeep.reportAtStartup()
+    await partitionMaintenance.reportAtStartup()
     membership.start()
     await membership.live()
     // Also wait until the metadata that this broker gives to clients shows it as unfenced.
@@ -496,7 +500,7 @@ export class Broker {
     if (problem !== null)
       this.#env.logger.warn(problem, { event: 'broker.cluster_problem', nodeId: this.nodeId })
     logs.maintenance.start()
-    upkeep.start()
+    partitionMaintenance.start()
     this.#components.replication.probes?.start()
     this.#serve(dispatcher)
   }

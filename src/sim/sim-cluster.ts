@@ -16,10 +16,10 @@ import { newDirectory } from '../env/sim/disk-image.ts'
 import type { PowerCutModes } from '../env/sim/disk-image.ts'
 import { Simulation } from '../env/sim/simulation.ts'
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
-import type { Leavings } from './leavings.ts'
-import { isNothingLeft, leavingsOf } from './leavings.ts'
-import type { Said } from './said.ts'
-import { formatSaid, keepSaid } from './said.ts'
+import type { LeakedResources } from './leaked-resources.ts'
+import { isNothingLeft, leakedResourcesOf } from './leaked-resources.ts'
+import type { Said } from './captured-logs.ts'
+import { formatSaid, captureLogs } from './captured-logs.ts'
 import type { Death } from './sim-host.ts'
 import { DIRECTORY, Host, PORT, startBroker } from './sim-host.ts'
 import type { Ended } from './sim-host.ts'
@@ -58,7 +58,7 @@ export class SimCluster {
   /** Called with every line as it is logged. */
   readonly listeners: ((line: Said) => void)[] = []
   /** Leaks: the resources that kept a broker's process alive too long after the broker was closed. */
-  readonly held: Leavings[] = []
+  readonly held: LeakedResources[] = []
   /** The delay in ms before restarting a broker that stopped by itself or could not start; null: no restart. */
   restartMs: number | null = null
   /** The starts that failed, and the brokers that stopped by themselves. */
@@ -85,7 +85,7 @@ export class SimCluster {
       new Simulation({
         seed,
         keepsTrace,
-        logger: keepSaid(this.said, this.listeners),
+        logger: captureLogs(this.said, this.listeners),
         ...(eventsMax === undefined ? {} : { eventsMax }),
         ...(startWallMs === undefined ? {} : { startWallMs }),
       })
@@ -196,13 +196,13 @@ export class SimCluster {
   async #letGo({ node }: Host): Promise<void> {
     const { generation } = node
     for (let waitedMs = 0; waitedMs < END_MS;) {
-      if (!node.isUp || node.generation !== generation || isNothingLeft(leavingsOf(node))) return
+      if (!node.isUp || node.generation !== generation || isNothingLeft(leakedResourcesOf(node))) return
       await new Promise<void>((resolve) =>
         this.simulation.schedule(END_STEP_MS, 'a look at what is left', resolve),
       )
       if (!node.isPaused) waitedMs += END_STEP_MS
     }
-    this.held.push(leavingsOf(node))
+    this.held.push(leakedResourcesOf(node))
   }
 
   /**

@@ -1,6 +1,6 @@
 /** A broker in a simulated world, with the faults that a test can inject into it and its machine. */
-import type { DiskFailure, DiskOperation, DiskSlowness } from '../env/memory/troubled-files.ts'
-import { failing, SLOW_DISK } from '../env/memory/troubled-files.ts'
+import type { DiskFailure, DiskOperation, DiskSlowness } from '../env/memory/disk-fault-injector.ts'
+import { failing, SLOW_DISK } from '../env/memory/disk-fault-injector.ts'
 import type { PowerCutModes } from '../env/sim/disk-image.ts'
 import type { DiskOperationKind } from '../env/sim/sim-disk.ts'
 import { USUAL_LATENCY } from '../env/sim/sim-disk.ts'

@@ -13,7 +13,7 @@ import type { Client } from '../client/client.ts'
 import { CODEC_NAMES } from '../records/compression/codec.ts'
 import { loadCodec } from '../records/compression/codec-set.ts'
 import { Machine } from './machine.ts'
-import type { Said } from './said.ts'
+import type { Said } from './captured-logs.ts'
 import { PATIENCE_MS, SimCluster } from './sim-cluster.ts'
 import { PORT } from './sim-host.ts'
 import { VirtualTime } from './virtual-time.ts'
@@ -268,7 +268,7 @@ export class World {
       this.#cluster.describe(),
       ...machines,
       'last said:',
-      this.#cluster.tail(SAID_LAST),
+      this.#cluster.tail(LAST_LOG_LINES),
     ].join('\n')
   }
 
@@ -303,4 +303,4 @@ export class World {
 }
 
 /** The number of log lines at the end of `describe`. */
-const SAID_LAST = 20
+const LAST_LOG_LINES = 20

@@ -6,7 +6,7 @@ import type { FileSystem } from '../../src/env/files.ts'
 import { FileError } from '../../src/env/files.ts'
 import { Gate } from '../../src/env/memory/gate.ts'
 import { MemoryFileSystem } from '../../src/env/memory/memory-file-system.ts'
-import { DiskTrouble, troubledFiles } from '../../src/env/memory/troubled-files.ts'
+import { DiskFaultInjector, withDiskFaults } from '../../src/env/memory/disk-fault-injector.ts'
 import { NodeClock } from '../../src/env/node/node-clock.ts'
 import { NodeFileSystem } from '../../src/env/node/node-file-system.ts'
 import { NodeRandom } from '../../src/env/node/node-random.ts'
@@ -33,21 +33,21 @@ const subjects: Record<string, () => Subject> = {
     root: '/',
     drive: (promise) => promise,
   }),
-  'memory, on a disk that could be in trouble': () => troubled(() => undefined),
+  'memory, on a disk that could be in trouble': () => withFaults(() => undefined),
   'memory, on a slow disk': () =>
-    troubled((trouble) => trouble.slow({ syncMs: [0, 2], writeMs: [0, 2], readMs: [0, 2] })),
+    withFaults((injector) => injector.slow({ syncMs: [0, 2], writeMs: [0, 2], readMs: [0, 2] })),
   sim: () => {
     const simulation = new Simulation({ seed: 1 })
     return { files: simulation.env('a').files, root: '/', drive: (promise) => simulation.runUntil(promise) }
   },
 }
 
-function troubled(begin: (trouble: DiskTrouble) => void): Subject {
+function withFaults(begin: (injector: DiskFaultInjector) => void): Subject {
   const clock = new NodeClock()
-  const trouble = new DiskTrouble({ clock, random: new NodeRandom(), gate: new Gate(clock) })
-  begin(trouble)
+  const injector = new DiskFaultInjector({ clock, random: new NodeRandom(), gate: new Gate(clock) })
+  begin(injector)
   return {
-    files: troubledFiles(new MemoryFileSystem({ clock }), trouble),
+    files: withDiskFaults(new MemoryFileSystem({ clock }), injector),
     root: '/',
     drive: (promise) => promise,
   }

@@ -27,7 +27,7 @@ const NOT_SOURCES = [
   'src/client/adapt-logger.ts pino[level](',
   'src/client/outage-log.ts logger.warn(message, ',
   'src/env/sim/sim-node.ts logger[level](message, ',
-  'src/node/guest-client.ts logger[level](message, fields)',
+  'src/node/unreferenced-client.ts logger[level](message, fields)',
 ]
 
 /** The arguments that the parameters of a helper have at one of its calls. */

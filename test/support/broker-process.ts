@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { BrokerChild } from '../../src/env/node/launch/broker-child.ts'
-import type { Place } from '../../src/env/node/launch/place.ts'
+import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import { killAtEnd } from './child-process.ts'
 import type { Exit } from './child-process.ts'
 import { REPOSITORY } from './repository.ts'
@@ -36,7 +36,7 @@ export class BrokerProcess {
   readonly #options: BrokerProcessOptions
   #main: string
   #process: BrokerChild
-  #place: Place | null = null
+  #place: StartedBroker | null = null
   readonly #log: string[] = []
 
   private constructor(options: BrokerProcessOptions) {

@@ -363,7 +363,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
     'src/env/sim/sim-crypto.ts',
     'src/rpc/peer-proof.ts',
     'src/schemas/run-schema-job.ts',
-    'src/transfer/state/ledger.ts',
+    'src/transfer/state/mirror-ledger.ts',
   ],
   commander: ['cli/', 'bench/main.ts', 'bench/counts/main.ts'],
   jose: ['src/security/', 'src/env/node/'],

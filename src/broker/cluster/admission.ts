@@ -68,10 +68,10 @@ const ADVICE: ReadonlyMap<PeerErrorCode, string> = new Map([
  */
 const REFUSED_MS = 8000
 /** After this many ms, a start reports what it is waiting for. It repeats the report later. */
-const FIRST_TOLD_MS = 3000
-const TOLD_AGAIN_MS = 10_000
+const FIRST_REPORT_MS = 3000
+const REPORT_INTERVAL_MS = 10_000
 /** How often a waiting start checks for a permanent rejection or a due report, in ms. */
-const LOOK_MS = 500
+const CHECK_INTERVAL_MS = 500
 
 interface Attempt {
   /** Null if the connection succeeded. */
@@ -114,7 +114,7 @@ export class Admission {
         reject(new BrokerError('BROKER_START_ABORTED', 'Cannot start the broker: startup was aborted'))
       if (signal?.aborted === true) giveUp()
       forget = onAbort(signal, giveUp)
-      let tellMs = this.#clock.monotonicMs() + FIRST_TOLD_MS
+      let tellMs = this.#clock.monotonicMs() + FIRST_REPORT_MS
       const look = (): void => {
         const nowMs = this.#clock.monotonicMs()
         const refusal = this.#refusal(nowMs, view)
@@ -123,15 +123,15 @@ export class Admission {
           return
         }
         if (nowMs >= tellMs) {
-          tellMs = nowMs + TOLD_AGAIN_MS
+          tellMs = nowMs + REPORT_INTERVAL_MS
           this.#logger.warn(this.obstacles(view).join('; '), {
             event: 'broker.join_blocked',
             nodeId: this.#options.nodeId,
           })
         }
-        cancel = this.#clock.after(LOOK_MS, look)
+        cancel = this.#clock.after(CHECK_INTERVAL_MS, look)
       }
-      if (this.#options.voterIds.length > 0) cancel = this.#clock.after(LOOK_MS, look)
+      if (this.#options.voterIds.length > 0) cancel = this.#clock.after(CHECK_INTERVAL_MS, look)
     })
     try {
       await Promise.race([work, given])

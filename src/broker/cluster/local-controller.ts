@@ -60,10 +60,10 @@ interface Served<A extends ControllerApi> {
 }
 
 /** How long a response waits for a change to reach every live broker, in ms. A slower broker is fenced before this time ends. */
-const SPREAD_MS = 30_000
+const PROPAGATION_TIMEOUT_MS = 30_000
 
 /** The requests whose response waits until every live broker has applied the change. */
-const SPREADS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
+const AWAITS_PROPAGATION: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'AlterClientQuotas',
   'AlterConfigs',
   'CreateAcls',
@@ -337,9 +337,13 @@ export function localController(parts: LocalControllerParts): LocalController {
       const { controller } = parts
       const endOffset = controller.image.endOffset
       const response = await (served[api] as Served<A>).decide(parts, request)
-      if (SPREADS.has(api) && controller.image.endOffset > endOffset) {
+      if (AWAITS_PROPAGATION.has(api) && controller.image.endOffset > endOffset) {
         const withLogs = CHANGES_LOGS.has(api)
-        await controller.whenAppliedByLiveBrokers(controller.image.endOffset, SPREAD_MS, withLogs)
+        await controller.whenAppliedByLiveBrokers(
+          controller.image.endOffset,
+          PROPAGATION_TIMEOUT_MS,
+          withLogs,
+        )
         await parts.metadataInEffect(withLogs)
       }
       return response

@@ -117,7 +117,7 @@ const OBSTACLES: ReadonlyMap<string, string> = new Map([
  * An acknowledged heartbeat. It grants a lease once this broker has applied the metadata up to `metadataEndOffset`, which was
  * committed at the time.
  */
-interface Lease {
+interface AcknowledgedHeartbeat {
   readonly sentMs: number
   readonly metadataEndOffset: number
   /** The value of `#revocationCount` when the heartbeat was sent. */
@@ -149,7 +149,12 @@ export class Membership {
   #roundTripMs = 0
   /** Counts calls of `revokeLease`. */
   #revocationCount = 0
-  #newestLease: Lease = { sentMs: 0, metadataEndOffset: 0, revocationCount: 0, isFromItself: false }
+  #newestLease: AcknowledgedHeartbeat = {
+    sentMs: 0,
+    metadataEndOffset: 0,
+    revocationCount: 0,
+    isFromItself: false,
+  }
   /** The lease that applies until the broker has applied the metadata of `#newestLease`. */
   #earlierLease = this.#newestLease
   #obstacle: string | null = null
@@ -207,7 +212,7 @@ export class Membership {
     return this.#isWithinSession(sentMs) && revocationCount === this.#revocationCount
   }
 
-  get #lease(): Lease {
+  get #lease(): AcknowledgedHeartbeat {
     const isBehind = this.#options.metadataEndOffset() < this.#newestLease.metadataEndOffset
     return isBehind ? this.#earlierLease : this.#newestLease
   }
@@ -216,7 +221,7 @@ export class Membership {
     return this.#options.isAlone || this.#clock.monotonicMs() - sinceMs < this.#options.sessionMs
   }
 
-  #recordResponse(lease: Omit<Lease, 'isFromItself'>): void {
+  #recordResponse(lease: Omit<AcknowledgedHeartbeat, 'isFromItself'>): void {
     this.#heardAtMs = lease.sentMs
     // Do not replace a lease that still waits for its metadata, or a broker that is always slightly behind would never get a lease.
     if (this.#lease !== this.#newestLease && this.#isWithinSession(this.#newestLease.sentMs)) return

@@ -50,7 +50,7 @@ interface Attempt {
  */
 const HEARD_MS_MAX = 3000
 /** The delay between two attempts, and the longest time that a new voter gets to catch up, in ms. */
-const LOOK_MS = 50
+const RETRY_MS = 50
 const CATCH_UP_MS_MAX = 30_000
 /**
  * How long to wait for an earlier change to commit if the request has no timeout, in ms. A commit takes a few
@@ -64,7 +64,7 @@ export async function addVoter(parts: VoterChangeParts, request: RequestOf<'AddR
   const { clock, quorum } = parts
   const { voterId: id, voterDirectoryId: directoryId } = request
   const patienceMs = Math.min(Math.max(0, request.timeoutMs), CATCH_UP_MS_MAX)
-  return insist(clock, patienceMs, async () => {
+  return retryWhileTransient(clock, patienceMs, async () => {
     const described = quorum.describe()
     const refusal = findRefusal(parts, request) ?? findProblemOfAdding(described, id, directoryId)
     if (refusal !== null) return final(refusal)
@@ -80,7 +80,7 @@ export async function removeVoter(
   request: RequestOf<'RemoveRaftVoter'>,
 ): Promise<Answer> {
   const { clock, quorum } = parts
-  return insist(clock, PENDING_MS_MAX, async () => {
+  return retryWhileTransient(clock, PENDING_MS_MAX, async () => {
     const described = quorum.describe()
     const rest = new VoterSet(described.voters.filter((each) => each.id !== request.voterId))
     const refusal = findRefusal(parts, request) ?? findProblemOfRemoving(parts, described, rest, request)
@@ -96,12 +96,16 @@ export function listedVoters({ voters, renewal = null }: QuorumDescription): rea
 }
 
 /** Retries an attempt while it fails for a transient reason. Each attempt checks all conditions again. */
-async function insist(clock: Clock, patienceMs: number, attempt: () => Promise<Attempt>): Promise<Answer> {
+async function retryWhileTransient(
+  clock: Clock,
+  patienceMs: number,
+  attempt: () => Promise<Attempt>,
+): Promise<Answer> {
   const deadlineMs = clock.monotonicMs() + patienceMs
   for (;;) {
     const { answer: found, isEarly } = await attempt()
     if (!isEarly || clock.monotonicMs() >= deadlineMs) return found
-    await sleep(clock, LOOK_MS)
+    await sleep(clock, RETRY_MS)
   }
 }
 

@@ -33,7 +33,7 @@ import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
 import { excludedConfig } from '../../metadata/config-runtime.ts'
-import { imageSettings, reportMountedSettings } from './image-conventions.ts'
+import { containerSettings, reportMountedSettings } from './container-conventions.ts'
 import { isKafkaDirectory, kafkaDirectoryProblem } from './kafka-directory.ts'
 import { findStartProblems } from './start-problems.ts'
 import { applyDefaultListener, checkZooKeeper, withStandardAuthorizer } from './zookeeper-settings.ts'
@@ -227,7 +227,7 @@ function merge(
     }
   }
   const { kafkaEnvironment, environment = new Map<string, string>(), localFiles: files } = sources
-  const derived = kafkaEnvironment === true ? imageSettings({ environment, given, files, report }) : []
+  const derived = kafkaEnvironment === true ? containerSettings({ environment, given, files, report }) : []
   for (const setting of derived) given.set(setting.name, setting)
   const hasImageUsers = derived.some(({ name }) => baseKey(name) === 'sasl.bootstrap.users')
   applyDefaultListener(given, report)

@@ -7,8 +7,8 @@ import { isValidConfig } from '../../metadata/config-table.ts'
 import type { ConfigTable } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 import { isKafkaKey } from './kafka-keys.ts'
-import { IMAGE_VARIABLE } from './image-conventions.ts'
-import { readImageValue } from './image-escapes.ts'
+import { CONTAINER_VARIABLE } from './container-conventions.ts'
+import { readContainerValue } from './container-escapes.ts'
 import { baseKey } from './listener-settings.ts'
 
 type Environment = ReadonlyMap<string, string>
@@ -50,7 +50,7 @@ export function readKafkaVariables(
     if (
       !isCandidate ||
       JVM_VARIABLE.test(source) ||
-      IMAGE_VARIABLE.test(source) ||
+      CONTAINER_VARIABLE.test(source) ||
       (SERVICE_LINK.test(source) && !isPort)
     )
       continue
@@ -59,7 +59,7 @@ export function readKafkaVariables(
       settings.push({
         name,
         source,
-        value: isEnabled ? readImageValue({ name, value, source }, report) : value,
+        value: isEnabled ? readContainerValue({ name, value, source }, report) : value,
       })
     else if (isEnabled && source === 'KAFKA_CREATE_TOPICS')
       report.warnings.push(`Ignoring ${source}: create the topics with "millrace topic create"`)

@@ -10,7 +10,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 
-type Upkeep =
+type MaintenanceOption =
   | 'reserveBytes'
   | 'isInternalTopic'
   | 'tailCacheBytes'
@@ -61,7 +61,7 @@ export function toLogConfig(
 }
 
 /** Extracts the broker settings that all logs share: the cache and the periodic maintenance tasks. */
-export function toUpkeep(broker: BrokerConfig): Pick<LogManagerOptions, Upkeep> {
+export function toMaintenanceOptions(broker: BrokerConfig): Pick<LogManagerOptions, MaintenanceOption> {
   const { tailCacheBytes, retentionCheckMs, checkpointMs } = broker
   const { cleanerIntervalMs, cleanerMapBytes, cleanerBytesPerSecond } = broker
   return {

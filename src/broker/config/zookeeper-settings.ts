@@ -1,7 +1,7 @@
 /** Translates the settings of Kafka's releases with ZooKeeper. It rejects a member of a cluster, which would run alone. */
 import { STANDARD_AUTHORIZER } from './authorization-settings.ts'
 import type { ConfigReport, GivenSetting, GivenSettings } from './given-setting.ts'
-import { hasDefaultListeners } from './image-conventions.ts'
+import { hasDefaultListeners } from './container-conventions.ts'
 import { parseListenerSpec } from './listener-spec.ts'
 import { plainValue } from './setting-value.ts'
 

@@ -6,7 +6,7 @@
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { BrokerServices } from '../services.ts'
-import type { StateKind } from '../limits/ledger.ts'
+import type { ChargedStateKind } from '../limits/state-accounts.ts'
 
 export interface ApiLimits<K extends ClientApiName, S = BrokerServices> {
   /** What the size of the response depends on: nothing, the request's items, the broker's state, or also fetched records. */
@@ -27,9 +27,9 @@ export interface ApiLimits<K extends ClientApiName, S = BrokerServices> {
 }
 
 export interface RetainedItem {
-  readonly kind: StateKind<string>
+  readonly kind: ChargedStateKind<string>
   readonly key: string
-  /** See `Ledger.findLimit`. */
+  /** See `StateAccounts.findLimit`. */
   readonly addsPart: boolean
 }
 

@@ -16,8 +16,8 @@ import { DERIVED } from '../config/limit-settings.ts'
 import { useOf } from './budget-use.ts'
 import type { BudgetUse } from './budget-use.ts'
 import { FetchSessionShares } from './fetch-session-shares.ts'
-import { Ledger } from './ledger.ts'
-import type { StateKind } from './ledger.ts'
+import { StateAccounts } from './state-accounts.ts'
+import type { ChargedStateKind } from './state-accounts.ts'
 import { metadataGrowth } from './metadata-growth.ts'
 import type { GrowingApi } from './metadata-growth.ts'
 import { MetadataQuota } from './metadata-quota.ts'
@@ -58,14 +58,14 @@ export class ClientLimits {
   /** The budget for responses that clients have not read yet. */
   readonly responses: SharedBudget
   readonly unsent: UnsentResponses
-  readonly state: Ledger
+  readonly state: StateAccounts
   readonly fetchSessions: FetchSessionShares
   readonly #ports: Pick<Env, 'clock' | 'logger'>
   readonly #sources: LimitSources
-  readonly #memoryTopics: Ledger
-  readonly #memoryPartitions: StateKind<Partition>
-  readonly #segments: Ledger
-  readonly #largePartitions: StateKind<Partition>
+  readonly #memoryTopics: StateAccounts
+  readonly #memoryPartitions: ChargedStateKind<Partition>
+  readonly #segments: StateAccounts
+  readonly #largePartitions: ChargedStateKind<Partition>
   readonly #producers: ProducerShares
   readonly #metadata: MetadataQuota
   /** Caches the last result of `userOf`. A request needs it several times, and a Produce request once for each batch. */
@@ -78,7 +78,7 @@ export class ClientLimits {
   constructor(
     ports: Pick<Env, 'clock' | 'logger' | 'monitor'>,
     sources: LimitSources,
-    stateKinds: readonly StateKind<string>[],
+    stateKinds: readonly ChargedStateKind<string>[],
   ) {
     const { clock } = ports
     const { config } = sources
@@ -92,8 +92,8 @@ export class ClientLimits {
     this.responses = budget(config.inFlightBytesMax)
     this.unsent = new UnsentResponses(clock, this.responses)
     this.#largePartitions = largePartitions(sources.partitions)
-    this.state = new Ledger(clock, state, 'memory.state.max.bytes', stateKinds)
-    this.#segments = new Ledger(
+    this.state = new StateAccounts(clock, state, 'memory.state.max.bytes', stateKinds)
+    this.#segments = new StateAccounts(
       clock,
       budget(Math.floor(state.limitBytes * SEGMENTS_FRACTION)),
       'the memory for segments, half of memory.state.max.bytes',
@@ -117,9 +117,12 @@ export class ClientLimits {
       ),
     })
     this.#memoryPartitions = memoryPartitions(sources.partitions)
-    this.#memoryTopics = new Ledger(clock, budget(config.memoryTopicBytesMax), 'memory.topics.max.bytes', [
-      this.#memoryPartitions,
-    ])
+    this.#memoryTopics = new StateAccounts(
+      clock,
+      budget(config.memoryTopicBytesMax),
+      'memory.topics.max.bytes',
+      [this.#memoryPartitions],
+    )
     this.#metadata = new MetadataQuota(clock, config, sources.image, state.limitBytes)
   }
 

@@ -1,5 +1,5 @@
 /** Measures the state that the shards of a coordinator hold. */
-import type { StateKind } from './ledger.ts'
+import type { ChargedStateKind } from './state-accounts.ts'
 
 interface MeasuredShard {
   readonly isCrowded: boolean
@@ -10,7 +10,7 @@ interface MeasuredShard {
 export function coordinatedBy(coordination: {
   findShard(id: string): MeasuredShard | string
   shards(): Iterable<MeasuredShard>
-}): StateKind<string> {
+}): ChargedStateKind<string> {
   const shardOf = (id: string): MeasuredShard | null => {
     const shard = coordination.findShard(id)
     return typeof shard === 'string' ? null : shard

@@ -1,14 +1,14 @@
 /** Measures the memory that writes leave in partitions. */
 import type { Partition } from '../../replication/partition.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
-import type { StateKind } from './ledger.ts'
+import type { ChargedStateKind } from './state-accounts.ts'
 
 const SEGMENT_BYTES = 2048
 const ABORTED_BYTES = 160
 const USUAL_LOG_BYTES = 4 * SEGMENT_BYTES
 
 /** The replicas of topics with `durability=memory`. */
-export function memoryPartitions(partitions: PartitionRegistry): StateKind<Partition> {
+export function memoryPartitions(partitions: PartitionRegistry): ChargedStateKind<Partition> {
   return {
     sizeOf: ({ stopped, log }) => (stopped === null ? log.sizeBytes : 0),
     keys: () => [...partitions.partitions()].filter(({ log }) => log.config.durability === 'memory'),
@@ -17,7 +17,7 @@ export function memoryPartitions(partitions: PartitionRegistry): StateKind<Parti
 }
 
 /** Partitions whose segments and aborted transactions take more heap than a partition is expected to. */
-export function largePartitions(partitions: PartitionRegistry): StateKind<Partition> {
+export function largePartitions(partitions: PartitionRegistry): ChargedStateKind<Partition> {
   return {
     sizeOf: (partition) => (partition.stopped === null ? excessBytes(partition) : 0),
     keys: () => [...partitions.partitions()].filter((partition) => excessBytes(partition) > 0),

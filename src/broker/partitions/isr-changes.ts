@@ -26,7 +26,7 @@ const RECOVERED = 0
 /** The errors that reject only this ISR change, so that a different change may still succeed. */
 const REFUSED: ReadonlySet<string> = new Set(['INELIGIBLE_REPLICA'])
 /** The errors that mean that the leader's view of the partition is stale. */
-const OVERTAKEN: ReadonlySet<string> = new Set([
+const STALE_VIEW_ERRORS: ReadonlySet<string> = new Set([
   'FENCED_LEADER_EPOCH',
   'INVALID_REQUEST',
   'INVALID_UPDATE_VERSION',
@@ -126,5 +126,5 @@ function outcomeOf(code: number, answer: PartitionAnswer | null): AlterOutcome {
   if (error === 'NONE' && answer !== null)
     return { kind: 'altered', partitionEpoch: answer.partitionEpoch, isr: answer.isr }
   if (REFUSED.has(error)) return { kind: 'rejected', error }
-  return { kind: OVERTAKEN.has(error) ? 'stale' : 'unknown', error }
+  return { kind: STALE_VIEW_ERRORS.has(error) ? 'stale' : 'unknown', error }
 }

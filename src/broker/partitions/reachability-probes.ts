@@ -20,7 +20,7 @@ import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
  * The number of consecutive probes with the same result after which a broker is marked reachable or unreachable. They span a
  * session timeout, so a broker that is down is fenced first.
  */
-const STREAK = 3
+const CONSECUTIVE_PROBES = 3
 /** The shortest probe interval: twice the wait of an idle fetch, so that a working leader responds in every interval. */
 const INTERVAL_MS_MIN = 1000
 
@@ -45,7 +45,7 @@ interface Link {
 }
 
 export function probeIntervalMs(sessionMs: number): number {
-  return Math.max(INTERVAL_MS_MIN, Math.ceil(sessionMs / STREAK))
+  return Math.max(INTERVAL_MS_MIN, Math.ceil(sessionMs / CONSECUTIVE_PROBES))
 }
 
 export class ReachabilityProbes {
@@ -107,7 +107,7 @@ export class ReachabilityProbes {
     const link = this.#links.get(brokerId) ?? { isUnreachable: false, contraryCount: 0 }
     this.#links.set(brokerId, link)
     link.contraryCount = hasResponded === link.isUnreachable ? link.contraryCount + 1 : 0
-    if (link.contraryCount < STREAK) return
+    if (link.contraryCount < CONSECUTIVE_PROBES) return
     link.isUnreachable = !hasResponded
     link.contraryCount = 0
     const { logger } = this.#ports

@@ -1,5 +1,5 @@
 /** Restore points, and restores from the bucket. */
-import { pause } from '../backoff.ts'
+import { pause } from '../abortable-waits.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { alterGroupOffsets } from './admin-group-offsets.ts'
 import { writeQueuePositions } from './admin-queues.ts'

@@ -28,7 +28,7 @@ const COMMIT_BY_NAME_VERSION_MAX = 9
 /** The first version of OffsetFetch that takes a list of groups instead of a single group (KIP-709). */
 const FETCH_SEVERAL_SINCE_VERSION = 8
 /** The generation in a commit from a client that is not a group member. */
-const NOBODY = -1
+const NO_GENERATION = -1
 /** The maximum bytes that one request commits. It is well below the batch limit of the coordinator's log, which is 1 MiB by default. */
 const COMMIT_BYTES_MAX = 262_144
 /** An upper bound on the size of one committed offset, excluding its strings. */
@@ -99,7 +99,7 @@ export async function alterGroupOffsets(
   for (const some of pieces(groupId, offsets)) {
     const body = {
       groupId,
-      generationIdOrMemberEpoch: NOBODY,
+      generationIdOrMemberEpoch: NO_GENERATION,
       memberId: '',
       groupInstanceId: null,
       topics: Array.from(byTopic(some), ([name, places]) => ({

@@ -4,12 +4,12 @@ import { describeQuorum } from './admin-cluster.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
 import { brokerError, ClientError } from '../client-error.ts'
-import { pause } from '../backoff.ts'
+import { pause } from '../abortable-waits.ts'
 
 /** How long a newly elected quorum leader needs to learn of all its followers, in ms. They fetch twice a second. */
 const FOLLOWERS_KNOWN_MS = 3000
 /** The poll interval, in ms. */
-const LOOK_MS = 100
+const POLL_MS = 100
 
 /** Options of `addVoter` and `removeVoter`. */
 export interface VoterOptions extends ValidatingOptions {
@@ -67,7 +67,7 @@ export async function directoryOf(
     const directoryId = found?.directoryId ?? null
     if (directoryId !== null) return directoryId
     if (clock.monotonicMs() >= deadlineMs) break
-    await pause(clock, LOOK_MS, attempted, options.signal)
+    await pause(clock, POLL_MS, attempted, options.signal)
   }
   const problem = 'it does not follow the metadata log of this cluster; start it first'
   throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: ${problem}`)

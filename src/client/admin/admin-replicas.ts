@@ -15,7 +15,7 @@ import type {
 } from './admin-cluster-types.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, TopicDescription } from './admin-types.ts'
-import { settledBy } from '../backoff.ts'
+import { settledBy } from '../abortable-waits.ts'
 import { brokerError, throwFailures } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 

@@ -7,7 +7,7 @@ import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts
 import { wasSentToWrongBroker } from './admin-answers.ts'
 import type { AdminOptions } from './admin-types.ts'
 import { askAnyBroker, firstOf } from '../cluster/any-broker.ts'
-import { abortable } from '../backoff.ts'
+import { abortable } from '../abortable-waits.ts'
 import { RETRY, retry } from '../retry.ts'
 import type { RetryPolicy } from '../retry.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
@@ -55,7 +55,7 @@ export class AdminRequests {
     expectedMs = 0,
   ): Promise<ResponseOf<A>> {
     return this.#repeat(attempted, options, UNSENT, async (leftMs, hasFailed) => {
-      const ready = await this.#present(hasFailed, options.signal)
+      const ready = await this.#responsiveLink(hasFailed, options.signal)
       return ready.request(api, bodyFor(leftMs, ready), {
         signal: options.signal,
         timeoutMs: leftMs + ANSWER_GRACE_MS,
@@ -139,7 +139,7 @@ export class AdminRequests {
    * Returns a connection to a responsive broker. It prefers the controller, unless that is unresponsive or `isAnyone`
    * is set after a failed attempt.
    */
-  async #present(isAnyone: boolean, signal: AbortSignal | undefined): Promise<ReadyLink> {
+  async #responsiveLink(isAnyone: boolean, signal: AbortSignal | undefined): Promise<ReadyLink> {
     const { cluster } = this
     const first = isAnyone ? [] : [await cluster.controllerLink(signal)]
     const links = new Set([...first, ...(await cluster.links(signal))])

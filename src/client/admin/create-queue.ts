@@ -17,7 +17,7 @@ import { listOffsets } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import { createTopics, describeTopics } from './admin-topics.ts'
 import type { AdminOptions, ConfigResource, ValidatingOptions } from './admin-types.ts'
-import { pause } from '../backoff.ts'
+import { pause } from '../abortable-waits.ts'
 
 /** The defaults of a new queue. Nine retries, after 1, 2, 4 ... 256 s, outlast an outage of eight minutes. */
 const DEFAULTS = {

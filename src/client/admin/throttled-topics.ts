@@ -1,7 +1,7 @@
 /** Retries a change for the topics that `controller_mutation_rate` has throttled (KIP-599). The throttled attempt did not change them. */
 import { backoffMs } from '../../base/backoff.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { pause } from '../backoff.ts'
+import { pause } from '../abortable-waits.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 

@@ -10,7 +10,7 @@ import { CutStep } from '../../protocol/messages/cut.ts'
 import type { DroppedTransaction } from '../../records/dropped-transactions.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
-import { pause, settledBy } from '../backoff.ts'
+import { pause, settledBy } from '../abortable-waits.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 

@@ -21,7 +21,7 @@
  */
 import { within } from '../../base/wait.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
-import { abortable } from '../backoff.ts'
+import { abortable } from '../abortable-waits.ts'
 import { brokerError, throwIfAborted } from '../client-error.ts'
 import type { ClientError } from '../client-error.ts'
 import type { ClientConfig, ClientPorts } from '../client-options.ts'

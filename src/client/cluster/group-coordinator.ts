@@ -8,7 +8,7 @@
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import { askAnyBroker } from './any-broker.ts'
-import { abortable } from '../backoff.ts'
+import { abortable } from '../abortable-waits.ts'
 import { RETRY, retry } from '../retry.ts'
 import { CUT_OFF_CHECK_MS } from './metadata-updater.ts'
 import type { ReadyLink, RequestOptions } from './broker-link.ts'

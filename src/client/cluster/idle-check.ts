@@ -12,7 +12,7 @@
  */
 import type { Clock } from '../../env/index.ts'
 import type { ClientChannel } from '../../rpc/client-channel.ts'
-import { pause } from '../backoff.ts'
+import { pause } from '../abortable-waits.ts'
 
 /**
  * A connection counts as idle after this many ms without a request in flight. A ping is sent only after such an idle

@@ -1,5 +1,5 @@
 /** Sends idempotent requests to partition leaders, and retries each partition across leader changes. */
-import { abortable, settledBy } from '../backoff.ts'
+import { abortable, settledBy } from '../abortable-waits.ts'
 import { ClientError, locationOf, throwIfAborted } from '../client-error.ts'
 import { isRetriable, RETRY, retry } from '../retry.ts'
 import type { BrokerLink } from './broker-link.ts'

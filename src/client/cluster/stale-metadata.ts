@@ -2,7 +2,7 @@
  * Helpers for callers that must not rely on stale metadata. They refresh it before the client concludes that a
  * partition does not exist, or that a list is complete.
  */
-import { abortable, settledBy } from '../backoff.ts'
+import { abortable, settledBy } from '../abortable-waits.ts'
 import { RETRY, retry } from '../retry.ts'
 import type { TopicInfo, TopicPartition } from './topic-info.ts'
 import type { Cluster } from './cluster.ts'

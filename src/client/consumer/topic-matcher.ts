@@ -5,7 +5,7 @@
  * A listing only adds topics, and never removes one. A lagging broker may omit a topic that exists, and removing that
  * topic would discard the consumer's positions in it.
  */
-import { pause } from '../backoff.ts'
+import { pause } from '../abortable-waits.ts'
 import { ClientError, toError } from '../client-error.ts'
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'

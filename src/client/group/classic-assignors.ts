@@ -109,10 +109,10 @@ function assignSticky(topics: readonly SubscribedTopic[], assignments: readonly 
   const claimants = latestClaimants(assignments)
   const slots = topics.flatMap(({ partitions, subscribers }) =>
     partitions.map((partition) => {
-      const claimant = claimants.get(keyOf(partition))
-      const owner = claimant?.member.topics.has(partition.topic) === true ? claimant : undefined
+      const claimer = claimants.get(keyOf(partition))
+      const owner = claimer?.member.topics.has(partition.topic) === true ? claimer : undefined
       owner?.partitions.add(partition)
-      return { partition, subscribers, claimant, owner }
+      return { partition, subscribers, claimer, owner }
     }),
   )
   // Place unowned partitions first, so that balancing moves an owned partition only if it has to.
@@ -131,8 +131,8 @@ function assignSticky(topics: readonly SubscribedTopic[], assignments: readonly 
       hasMoved = true
     }
   }
-  for (const { partition, claimant, owner } of slots)
-    if (claimant !== undefined && claimant !== owner) owner?.partitions.delete(partition)
+  for (const { partition, claimer, owner } of slots)
+    if (claimer !== undefined && claimer !== owner) owner?.partitions.delete(partition)
 }
 
 /**

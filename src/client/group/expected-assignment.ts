@@ -5,7 +5,7 @@
  * therefore looks up the subscribed partitions itself, and compares them with the assignments.
  */
 import { brokerError, ClientError } from '../client-error.ts'
-import { abortable, settledBy } from '../backoff.ts'
+import { abortable, settledBy } from '../abortable-waits.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { RETRY, retry } from '../retry.ts'

@@ -22,7 +22,7 @@
  *   records that it read before the removal (docs/development/faults.md G3).
  */
 import type { RecordBytes } from '../consumed-bytes.ts'
-import { abortable, settledBy } from '../backoff.ts'
+import { abortable, settledBy } from '../abortable-waits.ts'
 import { show, INT64_MAX } from '../check-options.ts'
 import { ClientError, toError, errorAt, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'

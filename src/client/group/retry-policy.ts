@@ -11,7 +11,7 @@
  *
  * Invariant: a partition advances past a failed record only after its dead letter is acknowledged.
  */
-import { settledBy } from '../backoff.ts'
+import { settledBy } from '../abortable-waits.ts'
 import { toError } from '../client-error.ts'
 import type { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'

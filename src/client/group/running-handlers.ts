@@ -5,7 +5,7 @@
  * deadlock.
  */
 import type { Cluster } from '../cluster/cluster.ts'
-import { settledBy } from '../backoff.ts'
+import { settledBy } from '../abortable-waits.ts'
 import { runtime } from '../runtime.ts'
 
 /**

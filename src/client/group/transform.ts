@@ -15,7 +15,7 @@
 import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cancel } from '../../env/index.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable, pause } from '../abortable-waits.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'

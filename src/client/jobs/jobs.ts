@@ -2,7 +2,7 @@
 import { loadModule } from '../../base/module-loads.ts'
 import { DEFAULT_PRIORITY } from '../../protocol/queue-topics.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
-import { abortable } from '../backoff.ts'
+import { abortable } from '../abortable-waits.ts'
 import { checkList, checkOptions, functionOf, isDate, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'

@@ -2,7 +2,7 @@
 import { onAbort } from '../../base/on-abort.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { GRANTED_LEASE, NO_LEASE } from '../../protocol/key-limits.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable, pause } from '../abortable-waits.ts'
 import { show } from '../check-options.ts'
 import { throwIfAborted, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'

@@ -4,7 +4,7 @@
  */
 import { onAbort } from '../../base/on-abort.ts'
 import { decodeUtf8Anew } from '../../bytes/utf8.ts'
-import { abortable } from '../backoff.ts'
+import { abortable } from '../abortable-waits.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { abortedError, throwIfAborted, toError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'

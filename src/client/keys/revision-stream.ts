@@ -1,7 +1,7 @@
 /** One watch as an async iterator: the events of one revision at a time, with a bounded buffer. */
 import { Deque } from '../../base/deque.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import { abortable } from '../backoff.ts'
+import { abortable } from '../abortable-waits.ts'
 import { ClientError, toError } from '../client-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import type { TimeSlice } from '../time-slice.ts'

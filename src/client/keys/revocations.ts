@@ -2,7 +2,7 @@
  * Revokes leases that the client has abandoned, and retries until the client closes. A new coordinator gives every
  * lease a full TTL, so an abandoned lease does not expire during an outage. Callers wait for a limited time only.
  */
-import { pause } from '../backoff.ts'
+import { pause } from '../abortable-waits.ts'
 import { toError } from '../client-error.ts'
 import { isTransient } from './key-link.ts'
 import type { KeyLink } from './key-link.ts'

@@ -18,7 +18,7 @@ import {
   deliveryTimedOut,
   deliveryUnknown,
   describeBatch,
-  noteTrouble,
+  noteFailure,
 } from './delivery-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import { produceOutcome } from './produce-outcome.ts'
@@ -311,7 +311,7 @@ export class BatchOutcomes {
     const nowMs = clock.monotonicMs()
     queue.notBeforeMs = nowMs + backoffMs(this.#cluster.config.backoff, failureCount, random)
     this.#cluster.monitor.retrying('produce', failureCount, cause)
-    noteTrouble(queue, cause, nowMs, this.#cluster.outageLog)
+    noteFailure(queue, cause, nowMs, this.#cluster.outageLog)
     this.#ports.onHeldUp(queue)
   }
 }

@@ -24,12 +24,12 @@ export function deliveryTimedOut(
 }
 
 /** How long a partition may accept no records before that is reported, in ms. A leader is replaced in less time. */
-const TROUBLE_TOLD_AFTER_MS = 5_000
+const FAILURE_REPORT_DELAY_MS = 5_000
 
 /** Notes why a partition takes no records, and logs it if that lasts: a send reports nothing until its delivery timeout. */
-export function noteTrouble(queue: PartitionQueue, cause: Error, nowMs: number, log: OutageLog): void {
+export function noteFailure(queue: PartitionQueue, cause: Error, nowMs: number, log: OutageLog): void {
   queue.trouble = cause
-  if (nowMs - queue.oldestUnsentAtMs < TROUBLE_TOLD_AFTER_MS) return
+  if (nowMs - queue.oldestUnsentAtMs < FAILURE_REPORT_DELAY_MS) return
   log.warn('Cannot produce to a partition; retrying', { event: 'client.produce_retry', error: cause })
 }
 

@@ -13,8 +13,8 @@ import { ClientError, codecError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { FetchedChunk } from '../consumer/fetched-chunk.ts'
 import { bytes } from '../serde.ts'
-import { Lease } from './lease.ts'
-import type { SharePartition, Verdict } from './lease.ts'
+import { RecordLease } from './record-lease.ts'
+import type { SharePartition, Verdict } from './record-lease.ts'
 
 export type FetchedPartition = ResponseOf<'ShareFetch'>['responses'][number]['partitions'][number]
 
@@ -23,7 +23,7 @@ export interface Acquired {
    * The leases, in offset order. A lease without a record already has its acknowledgement type (`verdict`): gap or
    * release.
    */
-  readonly leases: readonly Lease[]
+  readonly leases: readonly RecordLease[]
   /** The error that made some records unreadable (`CLIENT_CORRUPT_BATCH` or `CLIENT_CODEC_UNAVAILABLE`), or null. */
   readonly error: ClientError | null
 }
@@ -37,10 +37,10 @@ export async function readAcquired(
 ): Promise<Acquired> {
   const ranges = fetched.acquiredRecords.toSorted((a, b) => a.firstOffset - b.firstOffset)
   const { records, error } = await decode(partition, fetched.records, ranges, codecs)
-  const leases: Lease[] = []
+  const leases: RecordLease[] = []
   const addEmpty = (firstOffset: number, lastOffset: number, verdict: Verdict): void => {
     if (firstOffset > lastOffset) return
-    const lease = new Lease(partition, firstOffset, lastOffset, null)
+    const lease = new RecordLease(partition, firstOffset, lastOffset, null)
     lease.verdict = verdict
     leases.push(lease)
   }
@@ -62,7 +62,7 @@ export async function readAcquired(
         headers,
         deliveryCount,
       }
-      leases.push(new Lease(partition, offset, offset, record))
+      leases.push(new RecordLease(partition, offset, offset, record))
       nextOffset = offset + 1
     }
     addEmpty(nextOffset, lastOffset, missing)

@@ -20,12 +20,12 @@ import { Deque } from '../../base/deque.ts'
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError, locationOf, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { settledBy } from '../backoff.ts'
+import { settledBy } from '../abortable-waits.ts'
 import { deserialize, isAsync, whenDeserialized } from '../consumer/async-deserializers.ts'
 import { TimeSlice } from '../time-slice.ts'
 import { errorOf, reasonOf } from '../consumer/failure-reason.ts'
-import { partitionKey } from './lease.ts'
-import type { Lease } from './lease.ts'
+import { partitionKey } from './record-lease.ts'
+import type { RecordLease } from './record-lease.ts'
 import type { QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
 import { RejectError } from '../consumer/reject-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
@@ -66,9 +66,9 @@ interface OverdueJob {
    */
   graceEndMs: number
   /** The record's running handlers: those that have timed out, and the retries that overlap with them. Never empty. */
-  readonly handlers: Set<Lease>
+  readonly handlers: Set<RecordLease>
   isReported: boolean
-  retry: { readonly lease: Lease; readonly cancel: () => void } | null
+  retry: { readonly lease: RecordLease; readonly cancel: () => void } | null
 }
 
 export class HandlerPool<K, V> {
@@ -76,9 +76,9 @@ export class HandlerPool<K, V> {
   readonly #cluster: Cluster
   readonly #config: QueueConfig<K, V> & RunConfig<K, V>
   readonly #onProgress: () => void
-  readonly #waiting = new Deque<Lease>()
+  readonly #waiting = new Deque<RecordLease>()
   /** The leases that occupy a handler slot. The value cancels the handler's timeout, or is null if there is none. */
-  readonly #running = new Map<Lease, (() => void) | null>()
+  readonly #running = new Map<RecordLease, (() => void) | null>()
   readonly #slice: TimeSlice
   /**
    * The records with a handler that is running beyond its timeout, by `jobKey`. Each may have one parked retry, which
@@ -86,7 +86,7 @@ export class HandlerPool<K, V> {
    */
   readonly #overdue = new Map<string, OverdueJob>()
   /** The leases of the handlers that are running beyond their timeout. */
-  readonly #timedOut = new Set<Lease>()
+  readonly #timedOut = new Set<RecordLease>()
   readonly #onStuck: (error: Error) => void
   #cancelStuckCheck: (() => void) | null = null
   /**
@@ -150,7 +150,7 @@ export class HandlerPool<K, V> {
     this.#onProgress()
   }
 
-  add(leases: readonly Lease[]): void {
+  add(leases: readonly RecordLease[]): void {
     if (this.isIdle) this.#slice.restart()
     if (this.#config.prefetch === null) this.adaptivePrefetch.noteAcquired()
     for (const lease of leases) {
@@ -167,7 +167,7 @@ export class HandlerPool<K, V> {
    *
    * @returns The leases whose handlers have not started.
    */
-  abandon(reason: Error): Lease[] {
+  abandon(reason: Error): RecordLease[] {
     this.#abandonedBy = reason
     for (const overdue of this.#overdue.values()) takeRetry(overdue)?.releaseUnstarted()
     this.#overdue.clear()
@@ -214,7 +214,7 @@ export class HandlerPool<K, V> {
    *
    * @param resolved - The deserialized record, on the second call after asynchronous deserializers have resolved.
    */
-  #start(lease: Lease, resolved: QueueRecord<K, V> | null = null): void {
+  #start(lease: RecordLease, resolved: QueueRecord<K, V> | null = null): void {
     if (this.#isPaused) {
       lease.releaseUnstarted()
       return
@@ -272,7 +272,7 @@ export class HandlerPool<K, V> {
    * Waits until a deserializer has loaded the schema that it needs, and then starts the handler. The record keeps its
    * slot and its lock meanwhile. Releasing it instead would count towards its delivery limit.
    */
-  async #startWhenReady(lease: Lease, { ready }: DeserializerPending): Promise<void> {
+  async #startWhenReady(lease: RecordLease, { ready }: DeserializerPending): Promise<void> {
     this.#running.set(lease, null)
     await ready
     if (!this.#running.delete(lease)) return
@@ -285,7 +285,7 @@ export class HandlerPool<K, V> {
    * Waits for asynchronous deserializers, for at most `handlerTimeoutMs`, and then starts the handler. The lease keeps
    * its slot meanwhile.
    */
-  async #startWhenResolved(lease: Lease, first: QueueRecord<K, V>): Promise<void> {
+  async #startWhenResolved(lease: RecordLease, first: QueueRecord<K, V>): Promise<void> {
     const raw = lease.record!
     const { clock } = this.#cluster.ports
     const { handlerTimeoutMs } = this.#config
@@ -304,7 +304,7 @@ export class HandlerPool<K, V> {
     this.#dispatch()
   }
 
-  async #handle(lease: Lease, record: QueueRecord<K, V>): Promise<void> {
+  async #handle(lease: RecordLease, record: QueueRecord<K, V>): Promise<void> {
     const { handler } = this.#config
     try {
       await handler(record, {
@@ -322,7 +322,7 @@ export class HandlerPool<K, V> {
     }
   }
 
-  #timeOut(lease: Lease, record: QueueRecord<K, V>): void {
+  #timeOut(lease: RecordLease, record: QueueRecord<K, V>): void {
     this.#timedOut.add(lease)
     const { handlerGraceMs } = this.#config
     const nowMs = this.#cluster.ports.clock.monotonicMs()
@@ -348,7 +348,7 @@ export class HandlerPool<K, V> {
     lease.abort(error)
   }
 
-  #findOverdue(lease: Lease): OverdueJob | null {
+  #findOverdue(lease: RecordLease): OverdueJob | null {
     return this.#overdue.size === 0 ? null : (this.#overdue.get(jobKey(lease)) ?? null)
   }
 
@@ -377,7 +377,7 @@ export class HandlerPool<K, V> {
    *
    * @param graceMs - The remaining time of `handlerGraceMs`.
    */
-  #park(lease: Lease, overdue: OverdueJob, graceMs: number): void {
+  #park(lease: RecordLease, overdue: OverdueJob, graceMs: number): void {
     const { clock } = this.#cluster.ports
     takeRetry(overdue)
     if (graceMs > 0 && graceMs <= PARK_MS) {
@@ -413,7 +413,7 @@ export class HandlerPool<K, V> {
    * Called when a handler has ended. If the handler had timed out or was an overlapping retry, removes it from
    * `#overdue`. The record's parked retry, if any, then tries to start.
    */
-  #leaveOverdue(lease: Lease): void {
+  #leaveOverdue(lease: RecordLease): void {
     const overdue = this.#findOverdue(lease)
     if (overdue?.handlers.delete(lease) !== true) return
     if (overdue.handlers.size === 0) this.#overdue.delete(jobKey(lease))
@@ -425,7 +425,7 @@ export class HandlerPool<K, V> {
     this.#isStuck = false
   }
 
-  #warn(message: string, event: string, { partition: { topic, partition }, firstOffset }: Lease): void {
+  #warn(message: string, event: string, { partition: { topic, partition }, firstOffset }: RecordLease): void {
     const { group } = this.#config
     this.#cluster.ports.logger.warn(message, { event, group, topic, partition, offset: firstOffset })
   }
@@ -506,18 +506,18 @@ export class HandlerPool<K, V> {
   }
 }
 
-function releaseUnreadable(lease: Lease, error: ClientError): void {
+function releaseUnreadable(lease: RecordLease, error: ClientError): void {
   lease.finish('release', error.message.slice(0, REASON_LENGTH_MAX))
 }
 
-function takeRetry(overdue: OverdueJob): Lease | null {
+function takeRetry(overdue: OverdueJob): RecordLease | null {
   const { retry } = overdue
   retry?.cancel()
   overdue.retry = null
   return retry?.lease ?? null
 }
 
-function jobKey({ partition, firstOffset }: Lease): string {
+function jobKey({ partition, firstOffset }: RecordLease): string {
   return `${partitionKey(partition)} ${firstOffset}`
 }
 

@@ -12,8 +12,8 @@
  */
 import { ACKNOWLEDGE_TYPES } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError } from '../client-error.ts'
-import { partitionKey } from './lease.ts'
-import type { Lease, SharePartition, Verdict } from './lease.ts'
+import { partitionKey } from './record-lease.ts'
+import type { RecordLease, SharePartition, Verdict } from './record-lease.ts'
 import type { QueueOutcome } from './queue-options.ts'
 
 /** The acknowledgements and renewals that one request carries for one partition. */
@@ -23,7 +23,7 @@ export interface Acknowledgements {
    * The leases in offset order, each with the acknowledgement type that is sent. The type is copied here because the
    * lease may change before the response arrives: its handler may finish while a renewal is in flight.
    */
-  readonly entries: readonly { readonly lease: Lease; readonly type: Verdict | 'renew' }[]
+  readonly entries: readonly { readonly lease: RecordLease; readonly type: Verdict | 'renew' }[]
 }
 
 /** When a lock must be renewed and when it expires, on the monotonic clock. */
@@ -50,7 +50,7 @@ const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
 
 export class LeaseTable {
   /** The unsettled leases, by partition key and first offset. */
-  readonly #partitions = new Map<string, Map<number, Lease>>()
+  readonly #partitions = new Map<string, Map<number, RecordLease>>()
   readonly #onLost: (count: number, cause: Error) => void
   #count = 0
 
@@ -63,11 +63,11 @@ export class LeaseTable {
   }
 
   /** Adds the newly acquired leases of one partition. An earlier lease of the same offset is settled as lost. */
-  add(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void {
+  add(partition: SharePartition, leases: readonly RecordLease[], times: LockTimes): void {
     const key = partitionKey(partition)
     const earlier = leases.flatMap(({ firstOffset }) => this.#partitions.get(key)?.get(firstOffset) ?? [])
     if (earlier.length > 0) this.#lose(earlier, expired())
-    const byOffset = this.#partitions.get(key) ?? new Map<number, Lease>()
+    const byOffset = this.#partitions.get(key) ?? new Map<number, RecordLease>()
     this.#partitions.set(key, byOffset)
     for (const lease of leases) {
       lease.renewAtMs = times.renewAtMs
@@ -128,7 +128,7 @@ export class LeaseTable {
    * acquired and completed the record. The broker then reports success without applying this worker's acknowledgement.
    */
   confirm({ entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
-    const overdue: Lease[] = []
+    const overdue: RecordLease[] = []
     for (const { lease, type } of entries) {
       if (type === 'renew') Object.assign(lease, times, { mustSendAlone: false })
       else if (lease.expiresAtMs <= nowMs) overdue.push(lease)
@@ -163,7 +163,7 @@ export class LeaseTable {
   }
 
   /** Removes leases without acknowledging them. The broker releases their records when the share session ends. */
-  drop(leases: readonly Lease[]): void {
+  drop(leases: readonly RecordLease[]): void {
     for (const lease of leases) this.#settle(lease, 'unconfirmed')
   }
 
@@ -172,13 +172,13 @@ export class LeaseTable {
     this.#lose(this.#leases(keys), cause)
   }
 
-  #leases(keys?: ReadonlySet<string>): Lease[] {
+  #leases(keys?: ReadonlySet<string>): RecordLease[] {
     return [...this.#partitions].flatMap(([key, byOffset]) =>
       keys?.has(key) === false ? [] : [...byOffset.values()],
     )
   }
 
-  #lose(leases: readonly Lease[], cause: Error): void {
+  #lose(leases: readonly RecordLease[], cause: Error): void {
     const unsettled = leases.filter(({ isSettled }) => !isSettled)
     for (const lease of unsettled) {
       const { isHeld } = lease
@@ -188,7 +188,7 @@ export class LeaseTable {
     if (unsettled.length > 0) this.#onLost(unsettled.length, cause)
   }
 
-  #settle(lease: Lease, outcome: QueueOutcome): void {
+  #settle(lease: RecordLease, outcome: QueueOutcome): void {
     if (lease.isSettled) return
     lease.isSettled = true
     const key = partitionKey(lease.partition)

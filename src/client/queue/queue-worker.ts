@@ -24,8 +24,8 @@ import { FetchSlots } from './fetch-slots.ts'
 import { HandlerPool } from './handler-pool.ts'
 import { LeaseTable } from './lease-table.ts'
 import type { LockTimes } from './lease-table.ts'
-import { partitionKey } from './lease.ts'
-import type { Lease, SharePartition } from './lease.ts'
+import { partitionKey } from './record-lease.ts'
+import type { RecordLease, SharePartition } from './record-lease.ts'
 import type { QueueConfig, RunConfig } from './queue-options.ts'
 import { ShareMembership } from './share-membership.ts'
 import { ShareSession } from './share-session.ts'
@@ -221,7 +221,7 @@ export class QueueWorker<K, V> {
     this.#cluster.closeLinks(this.#host.purpose)
   }
 
-  #acquired(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void {
+  #acquired(partition: SharePartition, leases: readonly RecordLease[], times: LockTimes): void {
     for (const lease of leases) lease.onFinished = this.#wakeSessions
     this.#leases.add(partition, leases, times)
     this.#expiryAlarm.set(times.expiresAtMs)

@@ -1,7 +1,7 @@
 /** The public API of a work queue on a share group (KIP-932). The implementation is in queue-worker.ts. */
 import type { RecordBytes } from '../consumed-bytes.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import { abortable } from '../backoff.ts'
+import { abortable } from '../abortable-waits.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { tracedHandler } from '../group/process-tracing.ts'

@@ -5,7 +5,7 @@
  * before an assignment change, or before the member was fenced, can still be acknowledged.
  */
 import { backoffMs } from '../../base/backoff.ts'
-import { pause } from '../backoff.ts'
+import { pause } from '../abortable-waits.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'

@@ -35,8 +35,8 @@ import type { FetchedPartition } from './acquired-records.ts'
 import type { FetchSlots } from './fetch-slots.ts'
 import { acknowledgementBatches } from './lease-table.ts'
 import type { AcknowledgementBatch, Acknowledgements, LeaseTable, LockTimes } from './lease-table.ts'
-import { partitionKey } from './lease.ts'
-import type { Lease, SharePartition } from './lease.ts'
+import { partitionKey } from './record-lease.ts'
+import type { RecordLease, SharePartition } from './record-lease.ts'
 
 export interface SessionHost {
   readonly cluster: Cluster
@@ -53,7 +53,7 @@ export interface SessionHost {
   /** Whether the worker fetches from just one broker. */
   hasOneBroker(): boolean
   /** Called for each partition that was fetched without an error. `leases` may be empty. */
-  onFetched(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void
+  onFetched(partition: SharePartition, leases: readonly RecordLease[], times: LockTimes): void
   /** Called after a response to acknowledgements, which may have settled leases. */
   onAcknowledged(): void
   /** Called with an error that a retry cannot fix. The worker then stops. */

@@ -14,7 +14,7 @@ import {
 } from '../../base/schedule-keys.ts'
 import type { ScheduleTime } from '../../base/schedule-keys.ts'
 import type { Admin } from '../admin/admin.ts'
-import { pause, settledBy } from '../backoff.ts'
+import { pause, settledBy } from '../abortable-waits.ts'
 import { checkOptions, oneOf, show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'

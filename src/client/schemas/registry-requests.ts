@@ -4,7 +4,7 @@
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable, pause } from '../abortable-waits.ts'
 import { checkOptions } from '../check-options.ts'
 import { brokerError, ClientError, throwIfAborted, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'

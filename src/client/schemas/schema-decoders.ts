@@ -6,7 +6,7 @@
  */
 import { SCHEMA_PREFIX_BYTES, schemaIdAt } from '../../records/schema-id.ts'
 import type { Decode } from '../../schemas/core/format.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable, pause } from '../abortable-waits.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'

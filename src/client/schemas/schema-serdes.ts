@@ -9,7 +9,7 @@ import type { SchemaReference, SchemaSource, SchemaType } from '../../schemas/co
 import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
 import { ValueWriter } from '../../schemas/core/value-writer.ts'
 import type { ValueStyle } from '../../schemas/core/values.ts'
-import { abortable } from '../backoff.ts'
+import { abortable } from '../abortable-waits.ts'
 import { checkOptions, oneOf } from '../check-options.ts'
 import { ClientError, codecError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'

@@ -5,7 +5,7 @@
  * fails, and then serves nothing.
  */
 import { latin1Of } from '../../base/arrays.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable, pause } from '../abortable-waits.ts'
 import { checkObject, checkOptions, checkTopics, functionOf, show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'

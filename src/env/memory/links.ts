@@ -68,7 +68,7 @@ export class Links {
       connect: async (url, options) => {
         const to = nameOf(url)
         if (to === null || to === name) return network.connect(url, options)
-        if (this.isCut(name, to) || this.isCut(to, name)) await this.#noAnswer(url, options)
+        if (this.isCut(name, to) || this.isCut(to, name)) await this.#rejectAtTimeout(url, options)
         return new LinkedConnection(await network.connect(url, options), this, this.#ports.clock, name, to)
       },
     }
@@ -78,7 +78,7 @@ export class Links {
    * Rejects at the caller's timeout. A cut link may heal, but a connection attempt that was sent into it is
    * lost.
    */
-  #noAnswer(url: string, options: ConnectOptions): Promise<never> {
+  #rejectAtTimeout(url: string, options: ConnectOptions): Promise<never> {
     return new Promise((_resolve, reject) => {
       const end = (error: NetworkError) => {
         cancel()

@@ -64,7 +64,7 @@ export class DirectReads {
   pool: BufferPool | null = null
   #reader: Reader | null = null
   /** Where the next bytes are put. */
-  #place: Uint8Array = scratch
+  #readBuffer: Uint8Array = scratch
   /** The bytes up to `#blockEnd` have been handed to readers, and are never overwritten. */
   #block = Buffer.alloc(0)
   #blockEnd = 0
@@ -134,18 +134,18 @@ export class DirectReads {
   }
 
   #nextPlace(): Uint8Array {
-    this.#place = this.#direct()?.room() ?? scratch
-    return this.#place
+    this.#readBuffer = this.#direct()?.room() ?? scratch
+    return this.#readBuffer
   }
 
   /** Handles the bytes of one read. @returns Whether to continue reading. */
   #take(bytes: number): boolean {
     const reader = this.socket.isPaused() ? null : this.#direct()
-    if (reader !== null && this.#place !== scratch) reader.filled(bytes)
+    if (reader !== null && this.#readBuffer !== scratch) reader.filled(bytes)
     else {
       const pooled = reader !== null && bytes > BLOCK_BYTES_MAX / 2 ? this.pool?.take(bytes) : undefined
       const chunk = pooled === undefined ? this.#allocate(bytes) : Buffer.from(pooled.buffer, 0, bytes)
-      chunk.set(this.#place.subarray(0, bytes))
+      chunk.set(this.#readBuffer.subarray(0, bytes))
       if (reader === null) return this.socket.push(chunk)
       reader.push(chunk)
       if (pooled !== undefined) holdersOf(pooled)!.release()

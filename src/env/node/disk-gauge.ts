@@ -2,7 +2,7 @@
  * Decides whether the disk is fast enough to be called on the main thread.
  *
  * A write into the page cache takes 4 to 16 µs as a synchronous call and 25 to 40 µs more, at 3 to 7 times the CPU,
- * through the threadpool (limits-and-peers.md A1f). But when the kernel throttles a writer, or pages are cold, a
+ * through the threadpool. But when the kernel throttles a writer, or pages are cold, a
  * synchronous call stalls every connection of the broker.
  *
  *   on the main thread ── calls are slow on average, or one stalls ──> through the threadpool
@@ -31,21 +31,21 @@ const SAMPLE_MS_MAX = 8
 /** A single call that takes this long marks the disk as slow, because scheduling alone cannot explain it. */
 const STALL_MS = 100
 
-/** The initial number of threadpool calls before the main thread is tried again. It doubles up to `AWAY_CALLS_MAX`. */
-const AWAY_CALLS_MIN = 8
-const AWAY_CALLS_MAX = 1024
+/** The initial number of threadpool calls before the main thread is tried again. It doubles up to `POOLED_CALLS_MAX`. */
+const POOLED_CALLS_MIN = 8
+const POOLED_CALLS_MAX = 1024
 /**
  * A threadpool call that takes longer than this does not count towards trying the main thread again, because even a busy machine
  * cannot explain it.
  */
-const AWAY_MS_MAX = 20
+const POOLED_MS_MAX = 20
 
 export class DiskGauge {
   #averageMs = 0
   /** The threadpool calls that remain before the main thread is tried again. 0 while calls run on the main thread. */
   #awayCount = 0
   /** The value of `#awayCount` after the next slow period begins. */
-  #awayCountNext = AWAY_CALLS_MIN
+  #awayCountNext = POOLED_CALLS_MIN
 
   /** Whether the next call may be made on the main thread. */
   get isFast(): boolean {
@@ -57,15 +57,15 @@ export class DiskGauge {
     this.#averageMs += (Math.min(SAMPLE_MS_MAX, msPerUnit(elapsedMs, bytes)) - this.#averageMs) * WEIGHT
     if (this.#averageMs > SLOW_MS || elapsedMs >= STALL_MS) {
       this.#awayCount = this.#awayCountNext
-      this.#awayCountNext = Math.min(AWAY_CALLS_MAX, this.#awayCountNext * 2)
+      this.#awayCountNext = Math.min(POOLED_CALLS_MAX, this.#awayCountNext * 2)
       // Put the average at the threshold, so that the next trial on the main thread decides by itself whether the disk is still slow.
       this.#averageMs = SLOW_MS
-    } else if (this.#averageMs < FAST_MS) this.#awayCountNext = AWAY_CALLS_MIN
+    } else if (this.#averageMs < FAST_MS) this.#awayCountNext = POOLED_CALLS_MIN
   }
 
   /** Records the duration of a call through the threadpool. */
   recordAway(elapsedMs: number, bytes: number): void {
-    if (this.#awayCount > 0 && msPerUnit(elapsedMs, bytes) <= AWAY_MS_MAX) this.#awayCount--
+    if (this.#awayCount > 0 && msPerUnit(elapsedMs, bytes) <= POOLED_MS_MAX) this.#awayCount--
   }
 }
 

@@ -24,7 +24,7 @@ export interface NodeEnvOptions {
   /**
    * Whether the environment runs inside another program's process, such as a test's, which should end when
    * that program is done. Its timers, listeners and accepted connections then do not keep the process alive.
-   * Code that waits for a guest must keep the process alive itself (`src/node/held.ts`). Default false.
+   * Code that waits for such work must keep the process alive itself (`src/node/keep-process-alive.ts`). Default false.
    */
   readonly isGuest?: boolean
 }

@@ -13,7 +13,7 @@ import type { Cancel, Clock } from '../clock.ts'
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** A timer that fires this many ms late shows that the process was stalled: suspended, swapped out or busy. */
-const STOOD_STILL_MS = 20
+const STALLED_MS = 20
 
 /** The most rounds of `endOfTurn` tasks in one turn. This is more than any request needs, and bounds tasks that keep adding tasks. */
 const ROUNDS_MAX = 8
@@ -84,7 +84,7 @@ export class NodeClock implements Clock {
    * must not miss its deadline. The timers after the late one wait too, so that they keep their order.
    */
   #isInputFirst(lateMs: number): boolean {
-    if (lateMs > STOOD_STILL_MS && !this.#isReadingFirst) {
+    if (lateMs > STALLED_MS && !this.#isReadingFirst) {
       this.#isReadingFirst = true
       setImmediate(() => (this.#isReadingFirst = false))
     }

@@ -26,8 +26,8 @@ import { processDescriptors } from './descriptors.ts'
 import { DirectReads } from './direct-reads.ts'
 import { errnoOf } from './file-errors.ts'
 import { openFileLimit } from './file-limit.ts'
-import { openHttpDoor } from './http-door.ts'
-import type { HttpDoor } from './http-door.ts'
+import { openHttpFrontEnd } from './http-front-end.ts'
+import type { HttpFrontEnd } from './http-front-end.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
 import { addressOf, ipv4LoopbackAliases, remoteOf } from './socket-connection.ts'
 import { TcpConnection } from './tcp-connection.ts'
@@ -56,7 +56,7 @@ const SECOND_MS = 1000
 const BACKLOG = 4096
 
 /** An accepted socket that has not yet become a Kafka or WebSocket connection. */
-interface Newcomer extends Watched {
+interface PendingSocket extends Watched {
   /** Null until a TLS handshake is complete. */
   reads: DirectReads | null
   /** The TCP socket, which is the one that is counted. */
@@ -78,10 +78,10 @@ export class NodeListener implements Listener {
   isIpv6LoopbackTaken = false
   /** See `addsIpv6Loopback`. It shares every count and limit with `#server`. */
   #ipv6Server: Server | null = null
-  readonly #door: HttpDoor | null
+  readonly #httpFrontEnd: HttpFrontEnd | null
   readonly #tls: TlsAcceptor | null
   readonly #deadlines: Deadlines
-  readonly #newcomers = new Map<Socket, Newcomer>()
+  readonly #newcomers = new Map<Socket, PendingSocket>()
   readonly #unfinished: UnfinishedByLength
   /** Sockets that count towards the limits, with their addresses: all except those of authenticated nodes. */
   readonly #counted = new Map<Socket, string>()
@@ -113,8 +113,8 @@ export class NodeListener implements Listener {
       options.limits.unfinishedBytesMax ?? Infinity,
       options.requestMemory,
     )
-    this.#door = options.protocols.some((protocol) => protocol !== 'kafka')
-      ? openHttpDoor(
+    this.#httpFrontEnd = options.protocols.some((protocol) => protocol !== 'kafka')
+      ? openHttpFrontEnd(
           options,
           logger,
           {
@@ -273,7 +273,7 @@ export class NodeListener implements Listener {
     const firstMessageByMs = this.#clock.monotonicMs() + limits.handshakeMs
     let unusedUntilMs =
       this.#options.keepsUnusedConnections === true ? this.#clock.monotonicMs() + limits.idleMs : null
-    const newcomer: Newcomer = {
+    const newcomer: PendingSocket = {
       reads,
       raw: socket,
       firstMessageByMs,
@@ -405,10 +405,10 @@ export class NodeListener implements Listener {
   #onFirstBytes(socket: Socket, chunk: Buffer): void {
     const first = chunk[0]!
     const isLetter = startsWithLetter(chunk)
-    if (isLetter && this.#door !== null) {
+    if (isLetter && this.#httpFrontEnd !== null) {
       socket.pause()
       socket.unshift(chunk)
-      this.#door.accept(socket)
+      this.#httpFrontEnd.accept(socket)
       socket.resume()
     } else if (!isLetter && first !== TLS_HANDSHAKE_RECORD && this.#options.protocols.includes('kafka')) {
       if (!this.#admitClient(socket)) return

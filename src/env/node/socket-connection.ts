@@ -74,7 +74,7 @@ export interface MessageParser {
 const BYTES_BETWEEN_RESTS = 256 * 1024
 
 /** How long a peer has to read the remaining data and close its side, after this side has closed. */
-const GOODBYE_MS = 5_000
+const CLOSE_TIMEOUT_MS = 5_000
 /** The longest time that a peer has to respond to a ping, unless `idleMs` is shorter. */
 const PONG_MS_MAX = 15_000
 
@@ -272,7 +272,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.#closeReason = 'closed by this side'
     this.state = 'closing'
     this.onStopped()
-    this.#goodbyeByMs = this.clock.monotonicMs() + GOODBYE_MS
+    this.#goodbyeByMs = this.clock.monotonicMs() + CLOSE_TIMEOUT_MS
     this.writer.afterFlush(() => this.sayGoodbye())
     // Keep reading and discarding input, to see the peer's close and to avoid a TCP reset that could overtake our last bytes.
     this.startReading()
@@ -291,7 +291,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
       this.close(`read no data for ${sendStallMs} ms`)
     } else if (this.#isStopped) {
       // While reading is stopped, do not time the peer out. Send a keep-alive instead, because its pings are not read.
-      this.#showLife(nowMs)
+      this.#sendKeepAlive(nowMs)
     } else if (this.#isWaiting && this.#unfinished?.isBackpressured === true) {
       // The broker causes this delay, so the peer's deadlines start again.
       this.#lastReceivedMs = nowMs
@@ -390,12 +390,13 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     else {
       this.#messageBegunMs ??= nowMs
       // Send a keep-alive during a long message, because the peer's ping would wait behind it.
-      if (nowMs - this.#messageBegunMs >= this.limits.idleMs * SIGN_OF_LIFE_FRACTION) this.#showLife(nowMs)
+      if (nowMs - this.#messageBegunMs >= this.limits.idleMs * SIGN_OF_LIFE_FRACTION)
+        this.#sendKeepAlive(nowMs)
     }
   }
 
   /** Keeps the peer from closing a busy connection as idle. Nodes use the same idle time at both ends. */
-  #showLife(nowMs: number): void {
+  #sendKeepAlive(nowMs: number): void {
     if (this.state !== 'open' || nowMs - this.#shownLifeMs < this.limits.idleMs * SIGN_OF_LIFE_FRACTION)
       return
     this.#shownLifeMs = nowMs

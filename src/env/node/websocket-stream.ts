@@ -29,7 +29,7 @@ const KEEP_ALIVE_MS = 60_000
  * A short close timeout, in ms. A caller that ends a stream needs nothing more from it, so a peer that does
  * not complete the close is soon disconnected. The option is missing from the types of `ws`.
  */
-const GOODBYE = { closeTimeout: 1000 }
+const CLOSE_OPTIONS = { closeTimeout: 1000 }
 
 /** The subprotocols to offer, the preferred one first. Brokers that do not know the first use the second. */
 const SUBPROTOCOLS: Subprotocol[] = ['kafka-by-address', 'kafka']
@@ -53,7 +53,7 @@ export interface WebSocketStreamOptions {
 
 class WebSocketStream extends Duplex {
   readonly #webSocket: WebSocket
-  readonly #cutter: LengthPrefixDecoder
+  readonly #decoder: LengthPrefixDecoder
   /** The whole messages of the write in progress. */
   readonly #messages: Uint8Array[] = []
   #socket: Socket | null = null
@@ -64,10 +64,12 @@ class WebSocketStream extends Duplex {
   constructor(url: string, { messageBytesMax, onConnect, tls }: WebSocketStreamOptions) {
     super()
     // Do not limit the size of requests here, because the broker enforces its own limit.
-    this.#cutter = new LengthPrefixDecoder(MESSAGE_BYTES_LIMIT - 1, (message) => this.#messages.push(message))
+    this.#decoder = new LengthPrefixDecoder(MESSAGE_BYTES_LIMIT - 1, (message) =>
+      this.#messages.push(message),
+    )
     const webSocket = new WebSocket(url, SUBPROTOCOLS, {
       ...receiverOptions(messageBytesMax),
-      ...GOODBYE,
+      ...CLOSE_OPTIONS,
       followRedirects: false,
       generateMask: (key) => fillMaskKey(key, this.#socket),
       ...((tls !== undefined && clientOptions(tls, new URL(url).hostname.replace(/^\[|\]$/g, ''))) as object), // ws declares checkServerIdentity wrongly.
@@ -114,7 +116,7 @@ class WebSocketStream extends Duplex {
       done(new Error('Cannot send a request: the WebSocket is not open'))
       return
     }
-    const fault = this.#cutter.push(chunk)
+    const fault = this.#decoder.push(chunk)
     if (fault !== null) {
       done(new Error(`Cannot send a request: the client ${fault}`))
       return

@@ -12,7 +12,7 @@ import type { Simulation } from './simulation.ts'
 /** The largest simulated clock drift. Quartz stays within 100 ppm, but a broken or migrated virtual machine may be off by much more. */
 const DRIFT_PPM_MAX = 500_000
 /** A tiny time step that is still larger than the rounding error of virtual time. */
-const HAIR_MS = 1e-7
+const EPSILON_MS = 1e-7
 
 export class SimTime {
   readonly #simulation: Simulation
@@ -58,7 +58,7 @@ export class SimTime {
     const { nowMs } = this.#simulation
     const wantedMs = this.#monotonicAt(nowMs) + delayMs
     let trueMs = delayMs / this.#rate
-    while (this.#monotonicAt(nowMs + trueMs) < wantedMs) trueMs += HAIR_MS
+    while (this.#monotonicAt(nowMs + trueMs) < wantedMs) trueMs += EPSILON_MS
     return trueMs
   }
 

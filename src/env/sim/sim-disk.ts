@@ -38,7 +38,7 @@ export interface DiskLatency {
   readonly names: readonly [number, number]
 }
 
-/** The latencies of a good local disk (limits-and-peers.md A1), including occasional slow operations. */
+/** The latencies of a good local disk, including occasional slow operations. */
 export const USUAL_LATENCY: DiskLatency = {
   read: [0.005, 0.2],
   write: [0.005, 0.1],
@@ -70,7 +70,7 @@ const CHANGES: ReadonlySet<DiskOperationKind> = new Set([
 ])
 
 /** The read-only operations. */
-const LOOKS: ReadonlySet<DiskOperationKind> = new Set(['open', 'read', 'stat', 'list'])
+const READ_ONLY_OPERATIONS: ReadonlySet<DiskOperationKind> = new Set(['open', 'read', 'stat', 'list'])
 
 /** The trace label of each operation's event. */
 const EVENTS: Readonly<Record<DiskOperationKind, string>> = {
@@ -284,7 +284,7 @@ export class SimDisk {
         // A failed write may have written a part; a failed sync has an effect too.
         if (kind === 'append') effect(this.#random.between(0, 1), call)
         if (kind === 'sync') effect(-1, call)
-        const code = LOOKS.has(kind) ? 'FILE_UNREADABLE' : 'FILE_IO'
+        const code = READ_ONLY_OPERATIONS.has(kind) ? 'FILE_UNREADABLE' : 'FILE_IO'
         throw new FileError(code, `Cannot perform ${kind} on ${path}: the device failed`, path)
       }
       const performing: Performing = { kind, effect: act }
@@ -357,7 +357,7 @@ export class SimDisk {
   }
 
   #drawDelay(kind: DiskOperationKind, file: FileInode | null): number {
-    const law = lawFor(kind)
+    const law = latencyFieldOf(kind)
     const drawn = this.#random.between(...this.latency[law])
     if (file === null) return drawn
     const nowMs = this.#simulation.nowMs
@@ -370,7 +370,7 @@ export class SimDisk {
   }
 }
 
-function lawFor(kind: DiskOperationKind): keyof DiskLatency {
+function latencyFieldOf(kind: DiskOperationKind): keyof DiskLatency {
   switch (kind) {
     case 'read':
       return 'read'

@@ -325,9 +325,9 @@ export class SimNetwork {
       const dial = (attempt: number): void => {
         this.#simulation.schedule(this.#drawDelay(node.name, name), what, () => {
           if (isOver || !process.isAlive) return
-          const isDeaf =
+          const isUnresponsive =
             target === null || !target.hasPower || this.isCut(node.name, name) || this.isCut(name, node.name)
-          if (isDeaf || this.#dropping.has(linkName(node.name, name))) {
+          if (isUnresponsive || this.#dropping.has(linkName(node.name, name))) {
             const againMs = DIAL_AGAIN_MS[attempt]
             if (againMs === undefined) return // Only the caller's timeout ends the dial now.
             this.#simulation.schedule(againMs, what, () => {

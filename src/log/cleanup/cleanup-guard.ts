@@ -13,7 +13,7 @@ export interface RetentionRule extends Pick<
  * Limits that the cluster puts on retention. A segment is deleted only if it has expired under both the log's own settings and at
  * least one of `rules`.
  */
-export interface RetentionConsent {
+export interface RetentionBounds {
   /**
    * Returns the other nodes' rules. Called only if a segment has expired under the log's own settings. Absent if no other node
    * must agree.
@@ -29,7 +29,7 @@ export interface RetentionConsent {
 }
 
 /** Bounds on the removal of tombstones and transaction markers, in wall time. */
-export interface TombstoneConsent {
+export interface TombstoneBounds {
   /** The time that the cluster has confirmed. A delete horizon after this time counts as not yet reached. */
   readonly confirmedNowMs: number
   /** The earliest delete horizon that may be set. Infinity: none. */
@@ -41,12 +41,12 @@ export interface CleanupGuard<Log> {
    * Runs retention by calling `apply` with the cluster's limits, or with no argument if there are none. @returns The sum of the
    * results of `apply`.
    */
-  retain(log: Log, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number>
+  retain(log: Log, apply: (clusterBounds?: RetentionBounds) => Promise<number>): Promise<number>
   /** @returns Null if the log must not be compacted now. */
-  allowCompaction(log: Log): Promise<TombstoneConsent | null>
+  allowCompaction(log: Log): Promise<TombstoneBounds | null>
 }
 
-export const UNRESTRICTED: TombstoneConsent = { confirmedNowMs: Infinity, horizonMsMin: -Infinity }
+export const UNRESTRICTED: TombstoneBounds = { confirmedNowMs: Infinity, horizonMsMin: -Infinity }
 
 /** Clock differences below this value are neither reported nor corrected. The value is far above the latency of a response. */
 export const CLOCK_TOLERANCE_MS = 60_000

@@ -346,7 +346,7 @@ export class CompactionPass {
 
   /** The delete horizon that this pass sets, or null for none. */
   #horizonMs(): number | null {
-    const { horizonMsMin } = this.#plan.consent ?? UNRESTRICTED
+    const { horizonMsMin } = this.#plan.clusterBounds ?? UNRESTRICTED
     const deleteRetentionMs = Math.max(
       this.#core.config.deleteRetentionMs,
       Math.floor(horizonMsMin - this.#nowMs),
@@ -355,7 +355,7 @@ export class CompactionPass {
   }
 
   #isExpired(bytes: Uint8Array, at: number): boolean {
-    if (baseTimestampAt(bytes, at) > (this.#plan.consent ?? UNRESTRICTED).confirmedNowMs) return false
+    if (baseTimestampAt(bytes, at) > (this.#plan.clusterBounds ?? UNRESTRICTED).confirmedNowMs) return false
     return hasDeleteHorizon(attributesAt(bytes, at)) && baseTimestampAt(bytes, at) <= this.#nowMs
   }
 

@@ -13,7 +13,7 @@ import type { LogCore } from '../log-core.ts'
 import { isOlderThan } from './retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { firstTimestampMs } from '../segment/segment-age.ts'
-import type { TombstoneConsent } from './cleanup-guard.ts'
+import type { TombstoneBounds } from './cleanup-guard.ts'
 
 export interface CompactionPlan {
   /** A prefix of the log's segments, all closed and synced. At least one has dirty offsets. */
@@ -32,7 +32,7 @@ export interface CompactionPlan {
   /** @internal Tombstones at or above this offset are retained until followers have fetched them (missed-tombstones.ts). */
   readonly tombstoneEndOffset?: number
   /** @internal The cluster's limits on removing tombstones. If absent, only this broker's clock and settings apply. */
-  readonly consent?: TombstoneConsent
+  readonly clusterBounds?: TombstoneBounds
 }
 
 /** @param nowMs - From the `RetentionClock`. @returns Null if nothing is cleanable. */

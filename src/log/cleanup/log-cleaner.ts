@@ -14,7 +14,7 @@ import { LogError } from '../log-error.ts'
 import type { Random } from '../../env/index.ts'
 import type { LogPorts } from '../log-config.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { TombstoneConsent } from './cleanup-guard.ts'
+import type { TombstoneBounds } from './cleanup-guard.ts'
 
 interface CleanerPorts extends LogPorts {
   readonly random: Random
@@ -28,7 +28,7 @@ export interface LogCleanerOptions {
   /** The time of the `RetentionClock`. */
   readonly nowMs: () => number
   /** See `CleanupGuard`. */
-  readonly allowCompaction: (log: PartitionLog) => Promise<TombstoneConsent | null>
+  readonly allowCompaction: (log: PartitionLog) => Promise<TombstoneBounds | null>
   readonly highWatermarkOf: (log: PartitionLog) => number
   /** Checkpoints the high watermarks, capped at the recovery points. */
   readonly saveHighWatermarks: () => Promise<void>
@@ -116,13 +116,13 @@ export class LogCleaner {
   /** @returns Whether dirty records remain because the map was full; null if the pass did not complete. */
   async #compact(log: PartitionLog, plan: CompactionPlan): Promise<boolean | null> {
     try {
-      const consent = await this.#options.allowCompaction(log)
-      if (consent === null) return null
+      const clusterBounds = await this.#options.allowCompaction(log)
+      if (clusterBounds === null) return null
       // Checkpoint first: a follower that truncates after a crash must know which records compaction may have used to remove
       // older records (see `FollowerState`).
       if (log.recoveryPoint < plan.endOffset) await log.checkpoint()
       await this.#options.saveHighWatermarks()
-      const result = await log.compaction.run({ ...plan, consent }, this.#options.nowMs(), {
+      const result = await log.compaction.run({ ...plan, clusterBounds }, this.#options.nowMs(), {
         codecs: this.#codecs,
         mapBytesMax: this.#options.mapBytesMax(),
         hashKey: this.#randomHashKey(),

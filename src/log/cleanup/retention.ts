@@ -10,7 +10,7 @@ import { isCorruptOrUnreadable } from '../log-error.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogCore } from '../log-core.ts'
 import { NO_TIMESTAMP } from '../../records/batch-header.ts'
-import { CLOCK_TOLERANCE_MS, type RetentionConsent, type RetentionRule } from './cleanup-guard.ts'
+import { CLOCK_TOLERANCE_MS, type RetentionBounds, type RetentionRule } from './cleanup-guard.ts'
 
 /**
  * When another node's retention rule is applied, a timestamp up to this far in the future is still used. A later one is replaced
@@ -19,25 +19,25 @@ import { CLOCK_TOLERANCE_MS, type RetentionConsent, type RetentionRule } from '.
  */
 const NEAR_FUTURE_MS = 3_600_000
 
-/** As `countExpiredSegments`, restricted to the segments that `consent` allows. */
+/** As `countExpiredSegments`, restricted to the segments that `clusterBounds` allows. */
 export async function countDeletableSegments(
   core: LogCore,
   nowMs: number,
   highWatermark: number,
-  consent: RetentionConsent | undefined,
+  clusterBounds: RetentionBounds | undefined,
 ): Promise<number> {
   // In a tiered log, deleting a local segment that is already in the bucket loses no record, so no other node has to agree.
   const isEviction = core.config.keepsUncopied === true
-  const hold = consent?.hold
+  const hold = clusterBounds?.hold
   let ownCount = await countExpiredSegments(core, nowMs, highWatermark)
   if (hold !== undefined && ownCount > 0) {
     hold.onExpired(core.segments.all[ownCount]?.baseOffset ?? core.offsets.end)
     ownCount = await countExpiredSegments(core, nowMs, highWatermark, core.config, 0, hold.offset)
   }
-  if (consent?.rules === undefined || isEviction) return ownCount
+  if (clusterBounds?.rules === undefined || isEviction) return ownCount
   // A follower whose leader has deleted every record still has to roll and remove its active segment.
   if (core.offsets.start === core.offsets.end) return ownCount
-  const rules = ownCount === 0 ? [] : consent.rules()
+  const rules = ownCount === 0 ? [] : clusterBounds.rules()
   const countAfter = async (delayMs: number): Promise<number> => {
     let count = 0
     for (const rule of rules)
@@ -56,7 +56,7 @@ export async function countDeletableSegments(
     return Math.min(count, ownCount)
   }
   const count = await countAfter(0)
-  if (count < ownCount && (await countAfter(CLOCK_TOLERANCE_MS)) < ownCount) consent.onHeldBack?.()
+  if (count < ownCount && (await countAfter(CLOCK_TOLERANCE_MS)) < ownCount) clusterBounds.onHeldBack?.()
   return count
 }
 

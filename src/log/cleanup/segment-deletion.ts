@@ -9,7 +9,7 @@ import type { LogCore } from '../log-core.ts'
 import { isCorruptOrUnreadable } from '../log-error.ts'
 import { countDeletableSegments, countExpiredSegments, deletableEndOffset } from './retention.ts'
 import { retryWhileFull } from './segment-swap.ts'
-import type { RetentionConsent } from './cleanup-guard.ts'
+import type { RetentionBounds } from './cleanup-guard.ts'
 
 export function advanceLogStart(core: LogCore, offset: number): boolean {
   if (core.state.kind === 'closed' || !core.offsets.advanceStart(offset)) return false
@@ -22,14 +22,14 @@ export async function applyRetention(
   core: LogCore,
   nowMs: number,
   highWatermark: number,
-  consent?: RetentionConsent,
+  clusterBounds?: RetentionBounds,
 ): Promise<number> {
   // Count once before entering the maintenance queue, because verifying timestamps can read whole segments. Errors are ignored
   // here: the count on the queue reports them.
   if (core.isOpen() && core.timestamps.trustedFromOffset > core.segments.first.baseOffset)
     await countExpiredSegments(core, nowMs, highWatermark).catch(() => undefined)
   return core.maintain('Cannot delete expired segments of', () =>
-    deleteExpiredSegments(core, nowMs, highWatermark, consent),
+    deleteExpiredSegments(core, nowMs, highWatermark, clusterBounds),
   )
 }
 
@@ -37,13 +37,13 @@ async function deleteExpiredSegments(
   core: LogCore,
   nowMs: number,
   highWatermark: number,
-  consent?: RetentionConsent,
+  clusterBounds?: RetentionBounds,
 ): Promise<number> {
   const { checkpoints, state } = core
   const segments = core.segments.all
   if (state.kind !== 'open') return 0
-  const count = await countDeletableSegments(core, nowMs, highWatermark, consent)
-  const endOffset = Math.min(highWatermark, deletableEndOffset(core), consent?.hold?.offset ?? Infinity)
+  const count = await countDeletableSegments(core, nowMs, highWatermark, clusterBounds)
+  const endOffset = Math.min(highWatermark, deletableEndOffset(core), clusterBounds?.hold?.offset ?? Infinity)
   if (count === segments.length && !(await rollSegment(core, endOffset))) return 0
   let isStartSaved = true
   if (count > 0 && advanceLogStart(core, segments[count]!.baseOffset)) {

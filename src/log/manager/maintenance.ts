@@ -22,7 +22,7 @@ import { RetentionClock } from '../cleanup/retention-clock.ts'
 import { LogError } from '../log-error.ts'
 import type { DiskReserve } from '../space/disk-reserve.ts'
 import type { ProducerBudget } from '../state/producer-budget.ts'
-import { type CleanupGuard, type RetentionConsent, UNRESTRICTED } from '../cleanup/cleanup-guard.ts'
+import { type CleanupGuard, type RetentionBounds, UNRESTRICTED } from '../cleanup/cleanup-guard.ts'
 
 const TIMESTAMP_AUDIT_MS = 60_000
 /** How often to check that the data directory still exists. The interval is short, because records acknowledged after a removal are lost. */
@@ -168,8 +168,8 @@ export class LogMaintenance {
     const nowMs = this.#clock.nowMs()
     let count = 0
     await this.forEach(logs, async (log) => {
-      const apply = (consent?: RetentionConsent): Promise<number> =>
-        log.applyRetention(nowMs, this.#host.highWatermarkOf(log), consent)
+      const apply = (clusterBounds?: RetentionBounds): Promise<number> =>
+        log.applyRetention(nowMs, this.#host.highWatermarkOf(log), clusterBounds)
       const deletedCount = await (this.guard?.retain(log, apply) ?? apply())
       count += deletedCount
     })

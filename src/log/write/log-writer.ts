@@ -104,7 +104,7 @@ export class LogWriter {
   #isInLoop = false
   #isScheduled = false
   /** Whether writing the queue is postponed until the journal's current commit ends. */
-  #isHeld = false
+  #isPostponed = false
   #syncing: Promise<void> | null = null
   #wantsSync = false
   /** The save of the leader epoch checkpoint that covers the queued batches. The next write waits for it. */
@@ -382,12 +382,12 @@ export class LogWriter {
    */
   #hold(): boolean {
     if (this.#member.queuedBytes === 0 || this.unwrittenBytes > HELD_BYTES_MAX) return false
-    this.#isHeld ||= this.#journal?.afterCommit(this.#writeHeld) === true
-    return this.#isHeld
+    this.#isPostponed ||= this.#journal?.afterCommit(this.#writeHeld) === true
+    return this.#isPostponed
   }
 
   readonly #writeHeld = (): void => {
-    this.#isHeld = false
+    this.#isPostponed = false
     this.#write()
   }
 

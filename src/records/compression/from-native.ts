@@ -6,7 +6,7 @@ import { measureZstd, fitWindows, sizedFramesOf, type ZstdSize } from './zstd-fr
 
 /** The compression ratio that is assumed for a frame that does not declare its size. */
 const RATIO_TYPICAL = 8
-/** The largest input copy that `widened` keeps for reuse. It covers the default batch size limit. */
+/** The largest input copy that `withEnlargedWindows` keeps for reuse. It covers the default batch size limit. */
 const REUSED_INPUT_BYTES_MAX = 2 ** 20
 
 let reusedInput = new Uint8Array(0)
@@ -18,7 +18,7 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
     const sizeHint = measured && expectedZstdSize(measured, bytes.length, sizeMax)
     // If only some frames declare a size, verify those frames separately, because only a total size can be compared with the output.
     if (measured?.isPartlyClaimed === true) decompress(sizedFramesOf(bytes), sizeMax, true)
-    const input = measured === undefined ? bytes : widened(bytes, measured, sizeMax)
+    const input = measured === undefined ? bytes : withEnlargedWindows(bytes, measured, sizeMax)
     const borrowed = native.tryBorrow?.(input, sizeMax, sizeHint) ?? null
     if (borrowed !== null && hasClaimedSize(borrowed, measured))
       return mayBorrow ? borrowed : borrowed.slice()
@@ -48,7 +48,7 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
  *
  * @returns `frames`, or a copy that is valid until the next call.
  */
-function widened(frames: Uint8Array, measured: ZstdSize, sizeMax: number): Uint8Array {
+function withEnlargedWindows(frames: Uint8Array, measured: ZstdSize, sizeMax: number): Uint8Array {
   const contentBytesMax = Math.min(measured.sizeMax, sizeMax)
   if (measured.windowBytes >= contentBytesMax) return frames
   const { length } = frames

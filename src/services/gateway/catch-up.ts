@@ -36,7 +36,7 @@ export class CatchUp {
    *   truncation.
    */
   async run(stream: EventStream, feed: PartitionFeed, isFresh: boolean): Promise<void> {
-    const { clock, outbox } = this.#ports
+    const { clock, eventWriter } = this.#ports
     const limit = new ScanLimit(this.#scanBytesMax)
     let isVerified = isFresh
     let readAtMs = isFresh ? clock.monotonicMs() : -Infinity
@@ -62,7 +62,7 @@ export class CatchUp {
         if (skipped !== null) stream.skipOtherKeys(feed, skipped)
         else stream.replay(feed, next!, 0)
         failingSinceMs = Infinity
-        await outbox.flushed()
+        await eventWriter.flushed()
       } else if (isAhead && nowMs - readAtMs < POLL_MS) await feed.polled.wait()
       else if (nowMs - failingSinceMs > UNREADABLE_MS) stream.endUnreadable(feed)
       else if (!this.#skipAtScanLimit(stream, feed, limit)) {

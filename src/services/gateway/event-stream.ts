@@ -298,18 +298,18 @@ export class EventStream implements HttpSource {
     if (this.#sink.write(bytes)) this.#writable?.notify()
     else {
       this.#isBlocked = true
-      this.#ports.outbox.block(this, this.#sink.sharesBytes === true ? bytes : { length: bytes.length })
+      this.#ports.eventWriter.block(this, this.#sink.sharesBytes === true ? bytes : { length: bytes.length })
     }
   }
 
   onDrain(): void {
     this.#isBlocked = false
-    this.#ports.outbox.unblock(this)
+    this.#ports.eventWriter.unblock(this)
     this.#writable?.notify()
   }
 
   onClose(): void {
-    this.#ports.outbox.unblock(this)
+    this.#ports.eventWriter.unblock(this)
     this.#markEnded()
   }
 
@@ -372,7 +372,7 @@ export class EventStream implements HttpSource {
     if (this.#queue !== null) this.#queue.push(delivery)
     else {
       this.#queue = [delivery]
-      this.#ports.outbox.add(this)
+      this.#ports.eventWriter.add(this)
     }
   }
 

@@ -22,7 +22,7 @@ import type { StreamPorts, Subscriber } from './event-stream.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { KeyIndex } from './key-index.ts'
 import { LogSource, RETRY_MS } from './log-source.ts'
-import { Outbox } from './outbox.ts'
+import { EventWriter } from './event-writer.ts'
 import { ChunkCache } from './chunk-cache.ts'
 import { TopicFeed } from './topic-feed.ts'
 
@@ -74,7 +74,7 @@ export class EventStreams {
       clock,
       onDefect,
       source: new LogSource(broker),
-      outbox: new Outbox(clock, onDefect),
+      eventWriter: new EventWriter(clock, onDefect),
       index: new KeyIndex(),
       cache: new ChunkCache(),
       recentBytesMax: () => Math.min(RECENT_BYTES_PER_FEED_MAX, RECENT_BYTES_MAX / this.#feedCount),
@@ -135,7 +135,7 @@ export class EventStreams {
   }
 
   metrics(): MetricFamily[] {
-    const { counts, outbox, catchUp, index } = this.#ports
+    const { counts, eventWriter, catchUp, index } = this.#ports
     const behindCount = [...this.#streams].filter(({ isBehind }) => isBehind).length
     return [
       singleFamily('millrace_gateway_streams', 'gauge', 'Open event streams.', this.#streams.size),
@@ -155,7 +155,7 @@ export class EventStreams {
         'millrace_gateway_blocked_bytes',
         'gauge',
         'Bytes that wait for slow event streams.',
-        outbox.blockedBytes,
+        eventWriter.blockedBytes,
       ),
       singleFamily(
         'millrace_gateway_events_total',
@@ -276,7 +276,7 @@ export class EventStreams {
     // The broker is isolated if it is part of a multi-node cluster (not `isAlone`), and the controller has
     // not confirmed its session recently (not `isHeard`).
     const isIsolated = !this.#broker.calls.isAlone && !isHeard()
-    this.#ports.outbox.abortBlocked(config.sendStallMs)
+    this.#ports.eventWriter.abortBlocked(config.sendStallMs)
     for (const stream of this.#streams) {
       if (isIsolated && nowMs - stream.openedAtMs > ISOLATED_STREAM_MS)
         stream.end('unavailable', 'this broker cannot reach the controller or is behind on metadata')

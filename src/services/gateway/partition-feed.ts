@@ -18,7 +18,7 @@ import type { Position } from './event-id.ts'
 import type { KeyIndex } from './key-index.ts'
 import { RETRY_MS, UNREADABLE_MS } from './log-source.ts'
 import type { LogSource } from './log-source.ts'
-import type { Outbox } from './outbox.ts'
+import type { EventWriter } from './event-writer.ts'
 import type { TopicIdPartition } from './record-event.ts'
 import type { ChunkCache } from './chunk-cache.ts'
 import { containsPosition } from './record-chunks.ts'
@@ -35,7 +35,7 @@ const RECENT_CHUNKS_MAX = 1024
 export interface FeedPorts {
   readonly clock: Clock
   readonly source: LogSource
-  readonly outbox: Outbox
+  readonly eventWriter: EventWriter
   readonly index: KeyIndex
   readonly cache: ChunkCache
   /** The memory limit for the recent chunks of one feed. */
@@ -171,7 +171,7 @@ export class PartitionFeed {
     this.#recent.push(chunk)
     this.#recentBytes += chunk.size
     this.#trim(this.#ports.recentBytesMax())
-    await this.#ports.outbox.flushed()
+    await this.#ports.eventWriter.flushed()
     return true
   }
 

@@ -110,7 +110,7 @@ export class SharedReads {
   }
 
   async #run(read: Read, feed: PartitionFeed): Promise<ReadResult> {
-    const { clock, source, outbox } = this.#ports
+    const { clock, source, eventWriter } = this.#ports
     const { from, streams } = read
     const needsRead = ({ isEnded, keyHashes }: EventStream): boolean =>
       !isEnded && (keyHashes === null || feed.skipOtherKeys(from, false, keyHashes) === null)
@@ -128,7 +128,7 @@ export class SharedReads {
       if (feed.isClosed || streams.size === 0) return false
       for (const [stream, limit] of streams)
         limit.scannedBytes += stream.replay(feed, chunk, 1 / streams.size)
-      await outbox.flushed()
+      await eventWriter.flushed()
       return true
     })
     if (bytes > 0) this.#readsOf(feed).last = { offsetCount: endOffset - from.offset, bytes }

@@ -5,7 +5,7 @@
 import type { NodeParts } from '../../broker/service.ts'
 import { GROUP_CODEC } from './state/group-codec.ts'
 import { GroupShard } from './state/group-shard.ts'
-import type { CommittedPlace } from './state/offset-store.ts'
+import type { CommittedPosition } from './state/offset-store.ts'
 import type { CoordinatorRecord } from './state/records/coordinator-record.ts'
 import type { NoShard } from '../../coordinator/runtime.ts'
 import { NO_OFFSET } from './state/share/stored-state.ts'
@@ -17,7 +17,7 @@ import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
 import { toGroupConfig } from '../../broker/config/group-settings.ts'
 import { Coordinators } from '../../broker/coordinator/coordinators.ts'
 import { isReported } from './group-metrics.ts'
-import type { GroupCensus, SharePlace } from './group-metrics.ts'
+import type { GroupCensus, SharePosition } from './group-metrics.ts'
 import { InternalTopic } from '../../broker/coordinator/internal-topic.ts'
 import { offsetsTopicSpec } from './offsets-topic.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
@@ -136,7 +136,7 @@ export class GroupCoordination {
   }
 
   /** The committed offsets and the positions of share groups that fit within the limit on metrics. */
-  *reportedPositions(): IterableIterator<CommittedPlace | SharePlace> {
+  *reportedPositions(): IterableIterator<CommittedPosition | SharePosition> {
     let count = 0
     for (const positions of [this.#committed(), this.sharePlaces()]) {
       for (const position of positions) {
@@ -152,7 +152,7 @@ export class GroupCoordination {
     this.#coordinators.close()
   }
 
-  *sharePlaces(): IterableIterator<SharePlace> {
+  *sharePlaces(): IterableIterator<SharePosition> {
     const { topicsById } = this.#image()
     for (const shard of this.#coordinators.shards()) {
       for (const group of shard.shareGroups.all()) {
@@ -166,7 +166,7 @@ export class GroupCoordination {
     }
   }
 
-  *#committed(): IterableIterator<CommittedPlace> {
+  *#committed(): IterableIterator<CommittedPosition> {
     for (const shard of this.#coordinators.shards()) yield* shard.committedOffsets()
   }
 }

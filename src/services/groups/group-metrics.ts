@@ -8,14 +8,14 @@
  * Group IDs come from clients, so their number and length are bounded here, and the omitted ones are counted
  * (docs/development/faults.md X25).
  */
-import type { CommittedPlace } from './state/offset-store.ts'
+import type { CommittedPosition } from './state/offset-store.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { labelsOf, NO_LABELS } from '../../base/metric-family.ts'
 import type { MetricFamily, MetricSample } from '../../base/metric-family.ts'
 import type { StoredState } from './state/share/stored-state.ts'
 
 /** A partition in which a share group has a position. */
-export interface SharePlace {
+export interface SharePosition {
   readonly groupId: string
   readonly topic: string
   readonly partition: number
@@ -28,9 +28,9 @@ export interface GroupCensus {
   /** The number of `__consumer_offsets` partitions that this broker leads and has not loaded yet. */
   readonly loadingCount: number
   /** The committed offsets. Iterated once, synchronously. */
-  readonly offsets: Iterable<CommittedPlace>
+  readonly offsets: Iterable<CommittedPosition>
   /** The positions of share groups. They count towards the same limit as `offsets`, but the queue service reports their metrics. */
-  readonly shares?: Iterable<SharePlace>
+  readonly shares?: Iterable<SharePosition>
 }
 
 /** The most committed offsets in a scrape. Each has up to two samples, so the response can have several megabytes. */

@@ -1,12 +1,12 @@
 /** The group service's components that its request handlers may use. */
-import type { StateKind } from '../../broker/limits/ledger.ts'
+import type { ChargedStateKind } from '../../broker/limits/state-accounts.ts'
 import type { BrokerServices } from '../../broker/services.ts'
 import type { GroupCoordination } from './group-coordination.ts'
 
 export interface GroupParts {
   readonly groups: GroupCoordination
   /** The kind of retained state under which groups are accounted, keyed by group ID. */
-  readonly groupKind: StateKind<string>
+  readonly groupKind: ChargedStateKind<string>
 }
 
 export type GroupServices = BrokerServices & GroupParts

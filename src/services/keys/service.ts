@@ -2,7 +2,7 @@
 import { keyApis } from './key-apis.ts'
 import { DESCRIBE_LOCK, KeyCoordination, keysTopicSpec } from './key-coordination.ts'
 import { keyFamilies } from './key-metrics.ts'
-import type { StateKind } from '../../broker/limits/ledger.ts'
+import type { ChargedStateKind } from '../../broker/limits/state-accounts.ts'
 import { TokenFences } from '../../broker/produce/token-fences.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
@@ -53,7 +53,7 @@ export const keyService: ServiceDefinition<
   },
 }
 
-function keysByUser(coordination: KeyCoordination, bytesMax: number): StateKind<string> {
+function keysByUser(coordination: KeyCoordination, bytesMax: number): ChargedStateKind<string> {
   const store = (): KeyStore | null => {
     const shard = coordination.findShard()
     return typeof shard === 'string' ? null : shard.store

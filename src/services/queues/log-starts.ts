@@ -6,7 +6,7 @@
 import { groupBy } from '../../base/group-by.ts'
 import { EARLIEST } from '../../broker/calls/leader-offsets.ts'
 import type { Cancel, Clock } from '../../env/index.ts'
-import type { SharePlace } from '../groups/group-metrics.ts'
+import type { SharePosition } from '../groups/group-metrics.ts'
 import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
 import type { StoredState } from '../groups/state/share/stored-state.ts'
 import type { ShareLinks } from './share-links.ts'
@@ -17,7 +17,7 @@ const INTERVAL_MS = 30_000
 export interface LogStartPorts {
   readonly clock: Clock
   readonly links: ShareLinks
-  readonly places: () => Iterable<SharePlace>
+  readonly places: () => Iterable<SharePosition>
   readonly onDefect: (error: Error) => void
 }
 

@@ -1,7 +1,7 @@
 /** The queue service's components that its request handlers may use, and the accounting of their memory. */
 import { slotsPerUser } from '../../broker/authorization/restricted-user.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
-import type { StateKind } from '../../broker/limits/ledger.ts'
+import type { ChargedStateKind } from '../../broker/limits/state-accounts.ts'
 import type { GroupServices } from '../groups/parts.ts'
 import type { OutcomeIndex } from './outcome-index.ts'
 import type { ShareCoordination } from './share-coordination.ts'
@@ -13,7 +13,7 @@ export interface QueueParts {
   readonly shares: ShareCoordination
   readonly outcomes: OutcomeIndex
   /** Share sessions are keyed by `shareSessionKey`, and share partitions by group ID. */
-  readonly queueKinds: Readonly<Record<'shareSession' | 'sharePartitions', StateKind<string>>>
+  readonly queueKinds: Readonly<Record<'shareSession' | 'sharePartitions', ChargedStateKind<string>>>
 }
 
 export type QueueServices = GroupServices & QueueParts

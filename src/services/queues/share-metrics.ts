@@ -2,13 +2,13 @@
  * Metrics of the share groups that this broker coordinates. They come from the stored state, so they are there even when no
  * consumer is running. The caller bounds the series.
  */
-import type { SharePlace } from '../groups/group-metrics.ts'
+import type { SharePosition } from '../groups/group-metrics.ts'
 import { RecordState } from '../groups/state/delivery/record-ranges.ts'
 import { labelsOf } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 
 export function shareFamilies(
-  places: readonly SharePlace[],
+  places: readonly SharePosition[],
   findPartition: (topic: string, index: number) => { readonly highWatermark: number } | null,
 ): MetricFamily[] {
   const labeled = places.map((place) => ({
@@ -18,7 +18,7 @@ export function shareFamilies(
   const family = (
     name: string,
     help: string,
-    valueOf: (place: SharePlace) => number | null,
+    valueOf: (place: SharePosition) => number | null,
   ): MetricFamily => ({
     name,
     type: name.endsWith('_total') ? 'counter' : 'gauge',

@@ -1,14 +1,14 @@
 /** Charges the schema registry's state, request bodies and responses to the budgets that all other APIs use. */
 import type { RegistryBudgets, Release } from './registry-budgets.ts'
-import { NEW_PARTS_FRACTION } from '../../broker/limits/ledger.ts'
-import type { Ledger, StateKind } from '../../broker/limits/ledger.ts'
+import { NEW_PARTS_FRACTION } from '../../broker/limits/state-accounts.ts'
+import type { StateAccounts, ChargedStateKind } from '../../broker/limits/state-accounts.ts'
 import type { SharedBudget } from '../../broker/limits/shared-budget.ts'
 import type { UnsentResponses } from '../../broker/limits/unsent-responses.ts'
 
 export interface RegistryShareParts {
-  readonly state: Ledger
+  readonly state: StateAccounts
   /** Keyed by user; the empty name stands for unrestricted clients. */
-  readonly kind: StateKind<string>
+  readonly kind: ChargedStateKind<string>
   readonly requests: SharedBudget
   readonly responses: SharedBudget
   readonly unsent: UnsentResponses

@@ -8,7 +8,7 @@ import { SchemaCoordination, schemasTopicSpec } from './schema-coordination.ts'
 import { SchemaValidation } from './schema-validation.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
-import type { StateKind } from '../../broker/limits/ledger.ts'
+import type { ChargedStateKind } from '../../broker/limits/state-accounts.ts'
 import { registryShares } from './registry-shares.ts'
 
 export const registryService: ServiceDefinition<
@@ -27,7 +27,7 @@ export const registryService: ServiceDefinition<
   create(env, node, recoveryCount) {
     const coordination = new SchemaCoordination(env, { ...node, recoveryCount })
     const schemas = new RegistryServer(env, { ...node, coordination })
-    const kind: StateKind<string> = {
+    const kind: ChargedStateKind<string> = {
       sizeOf: (user) => schemas.bytesByOwner?.get(user) ?? 0,
       keys: () => schemas.bytesByOwner?.keys() ?? [],
     }

@@ -8,9 +8,9 @@ import type { NodeParts } from '../../broker/service.ts'
 import { UNRESTRICTED } from '../../log/cleanup/cleanup-guard.ts'
 import type {
   CleanupGuard,
-  RetentionConsent,
+  RetentionBounds,
   RetentionRule,
-  TombstoneConsent,
+  TombstoneBounds,
 } from '../../log/cleanup/cleanup-guard.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -41,15 +41,21 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
     return (isLeader && this.#unexpired.has(log)) || (log.config.isCompacted && this.#uncompacted.has(log))
   }
 
-  async retain(log: PartitionLog, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number> {
+  async retain(
+    log: PartitionLog,
+    apply: (clusterBounds?: RetentionBounds) => Promise<number>,
+  ): Promise<number> {
     // Skip holds for a tiered log: evicting a local segment that the bucket has deletes no record.
     if (log.config.keepsUncopied === true || !this.#holds.appliesTo(log.topic))
       return this.#confirm(log, apply)
     // The first pass only finds what has expired, so that no request is awaited on the log's maintenance queue.
     let expiredEndOffset = 0
     const applyBelow = (offset: number): Promise<number> =>
-      this.#confirm(log, (consent) =>
-        apply({ ...consent, hold: { offset, onExpired: (endOffset) => (expiredEndOffset = endOffset) } }),
+      this.#confirm(log, (clusterBounds) =>
+        apply({
+          ...clusterBounds,
+          hold: { offset, onExpired: (endOffset) => (expiredEndOffset = endOffset) },
+        }),
       )
     const count = await applyBelow(log.logStartOffset)
     const partition = this.#partitionOf(log)
@@ -57,7 +63,10 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
     return offset > log.logStartOffset ? count + (await applyBelow(offset)) : count
   }
 
-  async #confirm(log: PartitionLog, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number> {
+  async #confirm(
+    log: PartitionLog,
+    apply: (clusterBounds?: RetentionBounds) => Promise<number>,
+  ): Promise<number> {
     if (!this.#witnesses.areNeeded) return apply()
     const { deletesOldSegments, keepsUncopied } = log.config
     if (deletesOldSegments && keepsUncopied !== true && this.#partitionOf(log)?.isLeader === true)
@@ -75,7 +84,7 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
     return count
   }
 
-  async allowCompaction(log: PartitionLog): Promise<TombstoneConsent | null> {
+  async allowCompaction(log: PartitionLog): Promise<TombstoneBounds | null> {
     if (!this.#witnesses.areNeeded) return UNRESTRICTED
     await this.#reports.refresh()
     const agreeing = this.#witnesses

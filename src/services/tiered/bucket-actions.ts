@@ -62,7 +62,7 @@ async function change(parts: ActionParts, { action, pointId }: Request): Promise
   const { owner } = await bucket.check()
   const { standing } = bucket
   if (action === BucketAction.CLAIM && ['conflict', 'displaced', 'ahead', 'behind'].includes(standing)) {
-    if (await keeper.claimant.branch(owner!, true)) return []
+    if (await keeper.bucketLease.branch(owner!, true)) return []
     throw keeper.rejectClaim('claim the bucket')
   }
   if (standing === 'rehearsal') throw invalid(REHEARSAL)

@@ -13,7 +13,7 @@ import { Sweeper } from './store/sweeper.ts'
 import { CutError } from '../cuts/cuts.ts'
 import { NOT_ENABLED } from './bucket.ts'
 import type { TimedView } from './bucket.ts'
-import { Claimant } from './claimant.ts'
+import { BucketLease } from './bucket-lease.ts'
 import type { ProblemKind, RemoteProblems } from './problems.ts'
 import { completeToOf, describeLag, readNewestPoint, storeRestorePoint } from './restore-point-writer.ts'
 import type { StoredPoint, WriterParts } from './restore-point-writer.ts'
@@ -41,7 +41,7 @@ export const REHEARSAL = 'Cannot write to the bucket: this cluster is a rehearsa
 class Lag extends Error {}
 
 export class BucketKeeper {
-  readonly claimant: Claimant
+  readonly bucketLease: BucketLease
   readonly sweeper: Sweeper
   /**
    * The time of the newest restore point in which no partition is behind. Null if there is none, or this node is not the active
@@ -73,7 +73,7 @@ export class BucketKeeper {
     this.#env = env
     this.#parts = parts
     this.sweeper = new Sweeper(parts.bucket.manifests, () => parts.controller.image)
-    this.claimant = new Claimant(env, { ...parts, queue: this.#queue })
+    this.bucketLease = new BucketLease(env, { ...parts, queue: this.#queue })
   }
 
   get keepsBranches(): boolean {
@@ -125,7 +125,7 @@ export class BucketKeeper {
 
   /** Reviews this cluster's claim on the bucket. Call it after each read of the owner object. */
   onView(view: TimedView): void {
-    if (this.findRefusal() === null) this.#inBackground('bucket', () => this.claimant.review(view))
+    if (this.findRefusal() === null) this.#inBackground('bucket', () => this.bucketLease.review(view))
   }
 
   /** Starts a restore point if one is due. Call it periodically. */
@@ -140,7 +140,7 @@ export class BucketKeeper {
     }
     const isRequested = this.#failureCount === 0 && this.#wantedMs > (this.restorePointMs ?? -1)
     const isDue = isRequested || this.#env.clock.monotonicMs() >= this.#nextPointMs
-    if (isDue && this.findRefusal() === null && bucket.isOwned && this.claimant.isCurrent)
+    if (isDue && this.findRefusal() === null && bucket.isOwned && this.bucketLease.isCurrent)
       this.#inBackground('restore-point', () => this.#storePoint(epoch))
   }
 
@@ -186,7 +186,7 @@ export class BucketKeeper {
         generation,
         previous,
         isWanted,
-        nextTick: () => (isWanted() ? this.claimant.advance(generation) : Promise.resolve(null)),
+        nextTick: () => (isWanted() ? this.bucketLease.advance(generation) : Promise.resolve(null)),
         onReplaced: (directory, name) => this.sweeper.consider(directory, name),
       })
     } catch (error) {
@@ -220,7 +220,7 @@ export class BucketKeeper {
   async #sweep(isWanted: () => boolean): Promise<void> {
     const { bucket, controller } = this.#parts
     const [basis, newest] = this.#own
-    if (basis === undefined || newest === undefined || !this.claimant.mayDelete) return
+    if (basis === undefined || newest === undefined || !this.bucketLease.mayDelete) return
     const nowMs = this.#env.clock.monotonicMs()
     if (nowMs >= this.#nextFullSweepMs) {
       this.sweeper.listAll()
@@ -230,7 +230,7 @@ export class BucketKeeper {
     const mayContinue = (): boolean =>
       isWanted() &&
       this.#operationCount === 0 &&
-      this.claimant.mayDelete &&
+      this.bucketLease.mayDelete &&
       controller.image.bucketClaim?.generation === generation
     const rules = await this.keepRules(generation)
     // Check ownership again. After a takeover, the new owner may be using any restore point that was stored before this check.

@@ -9,7 +9,7 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { Manifests } from './store/manifests.ts'
 import { guardWrites, readHeartbeat, readOwner, standingOf } from './store/ownership.ts'
-import type { BucketView, Heartbeat, Standing } from './store/ownership.ts'
+import type { BucketView, Heartbeat, OwnershipState } from './store/ownership.ts'
 import type { RemoteSettings } from '../../broker/config/remote-settings.ts'
 import type { RemoteProblems } from './problems.ts'
 
@@ -31,7 +31,7 @@ export interface MetadataSource {
 }
 
 /** The ownership states that stale local metadata can also cause, if it lacks the cluster's latest heartbeats or claim. */
-const AMBIGUOUS: ReadonlySet<Standing> = new Set(['behind', 'displaced', 'foreign'])
+const AMBIGUOUS: ReadonlySet<OwnershipState> = new Set(['behind', 'displaced', 'foreign'])
 
 export class Bucket {
   /** The object store without the ownership check on writes. */
@@ -77,11 +77,11 @@ export class Bucket {
   }
 
   /** The bucket's ownership state for this cluster, as of the last successful read. */
-  get standing(): Standing {
+  get standing(): OwnershipState {
     return this.#standingIn(this.#view)
   }
 
-  #standingIn(view: BucketView): Standing {
+  #standingIn(view: BucketView): OwnershipState {
     const claim = this.#metadata.image().bucketClaim
     // A heartbeat can appear in the bucket before its tick reaches this broker's metadata, so accept any tick of the confirmed
     // run. A cloned cluster soon starts its own run, which ends this exception.
@@ -130,7 +130,7 @@ export class Bucket {
     const { owner } = this.#view
     const hasOwned = (image.bucketClaim?.generation ?? 0) > 0
     const claim = 'run "millrace cluster claim-bucket"'
-    const causes: Record<Standing, string | null> = {
+    const causes: Record<OwnershipState, string | null> = {
       owner: null,
       rehearsal: null,
       unclaimed: hasOwned

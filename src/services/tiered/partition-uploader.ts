@@ -11,7 +11,7 @@
  */
 import type { Clock, Random } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
-import { eraOf, NO_REMOTE_LOG } from '../../metadata/remote-logs.ts'
+import { writerEpochOf, NO_REMOTE_LOG } from '../../metadata/remote-logs.ts'
 import type { RemoteLogImage } from '../../metadata/remote-logs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { RemoteLogStep } from '../../protocol/messages/remote-logs.ts'
@@ -170,7 +170,7 @@ export class PartitionUploader {
       return isRetentionDue ? () => this.#removeIfConfirmed(remote) : null
     if (kind === null) return () => this.#commit(RemoteLogStep.REMOVE, remote)
     const isCheckDue =
-      this.#checked?.era !== eraOf(remote.version) ||
+      this.#checked?.era !== writerEpochOf(remote.version) ||
       this.#ports.clock.monotonicMs() - this.#checked.atMs >=
         (this.#hasGap ? GAP_CHECK_INTERVALS : CHECK_INTERVALS) * this.#ports.delayMs
     if (kind === 'tiered' && this.#isManifestLost) return () => this.#rebuild(remote, null)
@@ -197,7 +197,7 @@ export class PartitionUploader {
     if (!remote.isTiered && isInherited(remote)) this.#isManifestLost = true
     this.#hasGap = segments.some((part) => isGap(part) && part.endOffset > remote.startOffset)
     if (remote.isTiered && (this.#hasGap || isInherited(remote))) await this.#rebuild(remote, segments)
-    this.#checked = { era: eraOf(remote.version), atMs: clock.monotonicMs() }
+    this.#checked = { era: writerEpochOf(remote.version), atMs: clock.monotonicMs() }
   }
 
   /** @param known - The entries of the manifest, or null if it is lost. */
@@ -224,7 +224,7 @@ export class PartitionUploader {
     this.#hasGap = segments.some(isGap)
     const manifest = { ...EMPTY_MANIFEST, segments }
     await this.#publish(remote, EMPTY_MANIFEST, await this.#store({ log: remote, manifest }, names))
-    this.#checked = { era: eraOf(remote.version), atMs: clock.monotonicMs() }
+    this.#checked = { era: writerEpochOf(remote.version), atMs: clock.monotonicMs() }
     if (!isSame) onRebuilt(partition, gaps)
   }
 
@@ -380,7 +380,7 @@ export class PartitionUploader {
       remote.endOffset < mark.endOffset &&
       this.partition.log.logStartOffset < mark.endOffset
     ) {
-      const names = this.#namesFor(remote, this.#drawToken())
+      const names = this.#namesFor(remote, this.#randomToken())
       const isInDropped = droppedBatchTest(mark.dropped)
       // Keep the abort markers of dropped transactions. Without them, a consumer would also skip the producer's next transaction.
       const isDropped = (batch: Uint8Array): boolean =>
@@ -475,7 +475,7 @@ export class PartitionUploader {
 
   /** @param cut - The token that tags objects used only by a restore point. */
   #namesFor({ directory, version, manifest }: RemoteLogImage, cut = ''): ObjectNames {
-    const suffix = (): string => `${this.leaderEpoch}-${this.#drawToken()}`
+    const suffix = (): string => `${this.leaderEpoch}-${this.#randomToken()}`
     return (this.#names = new ObjectNames(
       directory,
       version + 1,
@@ -484,7 +484,7 @@ export class PartitionUploader {
     ))
   }
 
-  #drawToken(): string {
+  #randomToken(): string {
     return this.#ports.random.below(2 ** 31).toString(36)
   }
 }

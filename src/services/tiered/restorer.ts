@@ -267,8 +267,8 @@ export class Restorer {
     const { url } = bucket.store
     const leaseMs = isForced ? silenceMsFor(await readHeartbeat(bucket.store)) : 0
     // Without an owner object, the restore points still show which generations were used.
-    const generation = Math.max(owner?.generation ?? 0, await keeper.claimant.lastGeneration()) + 1
-    if (!(await keeper.claimant.takeOver(generation))) throw keeper.rejectClaim(`restore from ${url}`)
+    const generation = Math.max(owner?.generation ?? 0, await keeper.bucketLease.lastGeneration()) + 1
+    if (!(await keeper.bucketLease.takeOver(generation))) throw keeper.rejectClaim(`restore from ${url}`)
     if (isForced) await sleep(clock, leaseMs)
   }
 

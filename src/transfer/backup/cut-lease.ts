@@ -1,5 +1,5 @@
 /** Renews the pins that stop compaction from removing records of a backup's cut while the compacted partitions are copied. */
-import { pause } from '../../client/backoff.ts'
+import { pause } from '../../client/abortable-waits.ts'
 import type { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Cut } from '../../client/backup/take-cut.ts'
 import type { Cancel, Clock } from '../../env/clock.ts'

@@ -3,7 +3,7 @@
  * returned once every transaction below that offset has ended. So it includes everything committed before the backup began.
  */
 import type { TopicDescription } from '../../client/admin/admin-types.ts'
-import { pause } from '../../client/backoff.ts'
+import { pause } from '../../client/abortable-waits.ts'
 import type { CutRange } from '../../client/backup/take-cut.ts'
 import type { Client } from '../../client/client.ts'
 import type { TopicPartition } from '../../client/cluster/topic-info.ts'

@@ -1,6 +1,6 @@
 /**
  * Synchronizes the target's items of one kind (such as ACLs) with the source's. It compares both sides with the ledger, which
- * records the values that the mirror has copied (ledger.ts).
+ * records the values that the mirror has copied (mirror-ledger.ts).
  *
  * Invariants:
  * - An item is overwritten or removed only if its value on the target is in the ledger: the mirror wrote it, or it was once equal
@@ -14,10 +14,10 @@ import { ClientError } from '../../client/client-error.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { readFounding } from '../cluster-queries.ts'
 import { codeOf } from '../transfer-error.ts'
-import { Ledger } from './ledger.ts'
+import { MirrorLedger } from './mirror-ledger.ts'
 import type { Round } from './round.ts'
-import { findOtherSource, judgeRemovals } from './source-doubts.ts'
-import type { Removals, SourceEvidence } from './source-doubts.ts'
+import { findOtherSource, judgeRemovals } from './mass-removal-guard.ts'
+import type { Removals, SourceEvidence } from './mass-removal-guard.ts'
 import { Switched } from './switched.ts'
 
 export interface Change<Item> {
@@ -84,7 +84,7 @@ export async function follow<Item>(
   accepted: readonly string[],
 ): Promise<MirrorFinding[]> {
   const { section, source, target } = items
-  const ledger = await Ledger.read(round, section, true)
+  const ledger = await MirrorLedger.read(round, section, true)
   const evidence = await readEvidence(round, items, ledger, !inherited.has(section), accepted)
   const otherSource = findOtherSource(evidence)
   if (otherSource !== null) return [otherSource]
@@ -132,7 +132,7 @@ export async function compare<Item>(
   items: Items<Item>,
   accepted: readonly string[],
 ): Promise<MirrorFinding[]> {
-  const ledger = await Ledger.read(round, items.section, false)
+  const ledger = await MirrorLedger.read(round, items.section, false)
   const evidence = await readEvidence(round, items, ledger, true, accepted)
   const otherSource = findOtherSource(evidence)
   if (otherSource !== null) return [otherSource]
@@ -198,7 +198,7 @@ function winnersOf<Item>(
 async function readEvidence<Item>(
   round: Round,
   items: Items<Item>,
-  ledger: Ledger,
+  ledger: MirrorLedger,
   inherits: boolean,
   accepted: readonly string[],
 ): Promise<SourceEvidence> {
@@ -221,7 +221,7 @@ async function readEvidence<Item>(
 async function splitDifferences<Item>(
   round: Round,
   items: Items<Item>,
-  ledger: Ledger,
+  ledger: MirrorLedger,
 ): Promise<Record<'followed' | 'left', Change<Item>[]>> {
   const differing = differences(items).filter(({ id, to }) => to !== null || ledger.has(id))
   // List the switched topics after the source's items were read, so that deletions made after a switch are never seen without
@@ -235,7 +235,11 @@ async function splitDifferences<Item>(
   return parts
 }
 
-function removalsIn<Item>(items: Items<Item>, changes: readonly Change<Item>[], ledger: Ledger): Removals {
+function removalsIn<Item>(
+  items: Items<Item>,
+  changes: readonly Change<Item>[],
+  ledger: MirrorLedger,
+): Removals {
   const countOf = (some: readonly string[]): number =>
     new Set(some.map((id) => items.unitOf?.(items.target.get(id)!) ?? id)).size
   const ids = changes.filter(({ to }) => to === null).map(({ id }) => id)

@@ -23,7 +23,7 @@ import { findContinuation, guessContinuation, storeContinuation } from './issued
 import type { Series } from './issued-numbers.ts'
 import { isPermanent, keySection, writeKeys } from './key-section.ts'
 import { LastPass } from './last-pass.ts'
-import { digestOf } from './ledger.ts'
+import { digestOf } from './mirror-ledger.ts'
 import type { Round } from './round.ts'
 import { applyChange, itemsOf } from './state-kind.ts'
 import type { FollowedKind, Follower } from './state-kind.ts'

@@ -10,7 +10,7 @@ const SKIPS_MAX = 30
 const SKIPS_AFTER_ERROR_MAX = 2
 
 export class LastPass {
-  #sign: string | null = null
+  #changeIndicator: string | null = null
   #findings: readonly MirrorFinding[] = []
   #skipsLeft = 0
 
@@ -19,15 +19,15 @@ export class LastPass {
    * @returns The previous findings, or null if the comparison must run.
    */
   skip(sign: string | null): MirrorFinding[] | null {
-    if (sign !== null && sign === this.#sign && this.#skipsLeft-- > 0) return [...this.#findings]
-    this.#sign = null
+    if (sign !== null && sign === this.#changeIndicator && this.#skipsLeft-- > 0) return [...this.#findings]
+    this.#changeIndicator = null
     return null
   }
 
   /** @param skipCount - The number of rounds that may skip the comparison. */
   store(sign: string | null, findings: readonly MirrorFinding[], skipCount: number): void {
     const hasError = findings.some(({ severity }) => severity === 'error')
-    this.#sign = sign
+    this.#changeIndicator = sign
     this.#findings = findings
     this.#skipsLeft = Math.min(Math.floor(skipCount), hasError ? SKIPS_AFTER_ERROR_MAX : SKIPS_MAX)
   }

@@ -5,7 +5,7 @@
 import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-types.ts'
 import { applyEach, byId } from './follow.ts'
 import type { Change, Items, Refusals } from './follow.ts'
-import { digestOf } from './ledger.ts'
+import { digestOf } from './mirror-ledger.ts'
 import type { RegistryPair } from './schema-versions.ts'
 
 interface Setting {

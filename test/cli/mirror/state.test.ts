@@ -1,7 +1,7 @@
 /** What a mirror copies besides topics and positions, between embedded brokers. */
 import { expect, it, onTestFinished } from 'vitest'
 import { STATE_NAMES, stateCopiers } from '../../../src/transfer/state/copiers.ts'
-import { digestOf } from '../../../src/transfer/state/ledger.ts'
+import { digestOf } from '../../../src/transfer/state/mirror-ledger.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { recordRequests } from '../../support/record-requests.ts'
 import { overridesOf } from '../backup/support.ts'

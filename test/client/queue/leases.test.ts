@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ClientError } from '../../../src/client/client-error.ts'
 import { readAcquired } from '../../../src/client/queue/acquired-records.ts'
 import { acknowledgementBatches, LeaseTable } from '../../../src/client/queue/lease-table.ts'
-import { Lease, partitionKey } from '../../../src/client/queue/lease.ts'
+import { RecordLease, partitionKey } from '../../../src/client/queue/record-lease.ts'
 import { Client } from '../../../src/index.ts'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { RecordCursor } from '../../../src/records/record-reader.ts'
@@ -14,7 +14,7 @@ const TIMES = { renewAtMs: 10, expiresAtMs: 30 }
 
 function acquire(offsets, table = new LeaseTable(() => undefined)) {
   const outcomes = []
-  const leases = offsets.map((offset) => new Lease(PARTITION, offset, offset, null))
+  const leases = offsets.map((offset) => new RecordLease(PARTITION, offset, offset, null))
   for (const lease of leases) lease.onSettled = (outcome) => outcomes.push(`${lease.firstOffset} ${outcome}`)
   table.add(PARTITION, leases, TIMES)
   return { table, leases, outcomes, due: (nowMs = 0) => table.due(KEYS, nowMs).get(partitionKey(PARTITION)) }

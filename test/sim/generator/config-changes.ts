@@ -1,6 +1,6 @@
 /** An operator changes the settings of topics, also those that would damage an internal topic (docs/development/faults.md K7). */
 import { INTERNAL_TOPICS } from '../../../src/metadata/topic-name.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import type { Fault } from './world.ts'
 
 /** Null removes a setting. */

@@ -1,6 +1,6 @@
 /**
  * What is taken from a disk for good: rot, a lost disk, one restored from an old copy (docs/development/faults.md F-ROT, F-DISK, D3, D5, ST-2
- * to ST-5, ST-14, M10). On one machine at a time, so that good copies stay (atlas.ts); then whoever runs the cluster does what has
+ * to ST-5, ST-14, M10). On one machine at a time, so that good copies stay (damage-policy.ts); then whoever runs the cluster does what has
  * to be done by hand (docs/operations/operations.md):
  *
  *   the broker refuses to start with its metadata  ──►  an empty disk in its place
@@ -12,9 +12,9 @@ import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
-import { directoryId, METADATA_LOG, namesIn } from './atlas.ts'
+import { directoryId, METADATA_LOG, namesIn } from './damage-policy.ts'
 import type { Scene } from './scene.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { aLeader, anyHost } from './world.ts'
 import type { Fault, World } from './world.ts'
 
@@ -57,20 +57,20 @@ export const DAMAGES: Readonly<Record<string, Fault>> = {
     const { random, scene } = world
     const host = random.chance(0.5) ? aLeader(world) : anyHost(world)
     const name = 'rot under a running broker'
-    const isPromised = scene.atlas.isPromised(host)
-    if (!(isPromised || scene.atlas.hasHeirs(host)) || !scene.atlas.claim(name)) return
+    const isPromised = scene.damagePolicy.isPromised(host)
+    if (!(isPromised || scene.damagePolicy.hasHeirs(host)) || !scene.damagePolicy.claim(name)) return
     scene.work(name, async () => {
       try {
         const damages = rot(host, random, closedSegmentsOf(host))
         if (damages.length > 0) {
-          scene.atlas.damages(host, isPromised)
-          scene.atlas.rots(host)
+          scene.damagePolicy.damages(host, isPromised)
+          scene.damagePolicy.rots(host)
           scene.mark(`${name}: made`)
         }
         await repair(world, host, damages)
-        await scene.until(() => scene.atlas.isWhole(host), WHOLE_MS_MAX)
+        await scene.until(() => scene.damagePolicy.isWhole(host), WHOLE_MS_MAX)
       } finally {
-        scene.atlas.giveBack()
+        scene.damagePolicy.giveBack()
       }
     })
   },
@@ -81,7 +81,7 @@ export const DAMAGES: Readonly<Record<string, Fault>> = {
     }),
   oldDisk: (world) => {
     const host = anyHost(world)
-    if (world.scene.atlas.isRotten(host)) return
+    if (world.scene.damagePolicy.isRotten(host)) return
     const backup = host.node.disk.backUp()
     const restore = (): void =>
       damage(
@@ -104,21 +104,21 @@ function damage(
   { host = world.random.chance(0.5) ? aLeader(world) : anyHost(world), isOfMetadata = false } = {},
 ): void {
   const { cluster, random, scene } = world
-  if (scene.isOver || host.broker === null || host.isClosing || !scene.atlas.claim(name)) return
+  if (scene.isOver || host.broker === null || host.isClosing || !scene.damagePolicy.claim(name)) return
   scene.work(name, async () => {
     try {
-      const { atlas } = scene
-      await scene.endLife(host, anyOf(random, ['close', 'crash', 'power cut'] as const))
+      const { damagePolicy } = scene
+      await scene.endIncarnation(host, anyOf(random, ['close', 'crash', 'power cut'] as const))
       const mayDamage = (): boolean =>
-        atlas.isPromised(host)
-          ? !host.node.isUp && (!isOfMetadata || atlas.isMetadataSpare(host))
-          : atlas.isSpare(host) && !atlas.isEligible(host)
+        damagePolicy.isPromised(host)
+          ? !host.node.isUp && (!isOfMetadata || damagePolicy.isMetadataSpare(host))
+          : damagePolicy.isSpare(host) && !damagePolicy.isEligible(host)
       if (await scene.until(mayDamage, SPARE_MS_MAX)) {
-        if (!atlas.isSpare(host)) scene.mark('damage: to a replica that is counted on')
-        atlas.damages(host, atlas.isPromised(host))
+        if (!damagePolicy.isSpare(host)) scene.mark('damage: to a replica that is counted on')
+        damagePolicy.damages(host, damagePolicy.isPromised(host))
         const backup = isOfMetadata ? host.node.disk.backUp() : undefined
         const damages = harm(host)
-        if (damages.length > 0) scene.atlas.rots(host)
+        if (damages.length > 0) scene.damagePolicy.rots(host)
         scene.mark(`${name}: made`)
         void cluster.revive(host)
         await comeBack(scene, host, backup)
@@ -127,9 +127,9 @@ function damage(
         scene.mark(`${name}: called off`)
         if (!host.node.isUp) void cluster.revive(host)
       }
-      await scene.until(() => scene.atlas.isWhole(host), WHOLE_MS_MAX)
+      await scene.until(() => scene.damagePolicy.isWhole(host), WHOLE_MS_MAX)
     } finally {
-      scene.atlas.giveBack()
+      scene.damagePolicy.giveBack()
     }
   })
 }
@@ -137,7 +137,7 @@ function damage(
 /** Everything goes back to the copy. The metadata log and `meta.properties` do so only if the other machines have all of it. */
 export function restoreOldCopy({ scene }: World, host: Host, backup: DirectoryInode): void {
   const { disk } = host.node
-  const present = scene.atlas.isMetadataSpare(host) ? undefined : disk.find(DIRECTORY)
+  const present = scene.damagePolicy.isMetadataSpare(host) ? undefined : disk.find(DIRECTORY)
   disk.restore(backup)
   const restored = disk.find(DIRECTORY)
   if (present?.kind !== 'directory' || restored?.kind !== 'directory') return
@@ -170,20 +170,20 @@ export async function repair(world: World, host: Host, damages: readonly Damage[
     host.broker === null &&
     refusalOf(host) !== null &&
     left().some(({ name }) => name === METADATA_LOG) &&
-    scene.atlas.isMetadataSpare(host)
+    scene.damagePolicy.isMetadataSpare(host)
   if (damages.length === 0) return
   await scene.until(() => left().length === 0 || scene.isOver, random.between(1000, 5000))
   if (left().length === 0) scene.mark('rot: gone by itself')
   while (left().length > 0) {
-    const isDispensable = (): boolean => scene.atlas.isDispensable(host)
+    const isDispensable = (): boolean => scene.damagePolicy.isDispensable(host)
     if (!(await scene.until(() => isDispensable() || isStoppedByMetadata(), WHOLE_MS_MAX))) continue
     if (!isDispensable() && isStoppedByMetadata()) {
       // A partition waits for this disk, so the operator removes only the metadata log (docs/operations/recovery.md).
       cluster.kill(host, 'crash')
       remove(host, METADATA_LOG)
     } else {
-      await scene.endLife(host, 'crash')
-      if (await scene.until(() => scene.atlas.isSpare(host), SPARE_MS_MAX)) {
+      await scene.endIncarnation(host, 'crash')
+      if (await scene.until(() => scene.damagePolicy.isSpare(host), SPARE_MS_MAX)) {
         for (const { name } of left()) {
           if (name === METADATA_LOG) cluster.wipe(host)
           else remove(host, name)
@@ -193,7 +193,7 @@ export async function repair(world: World, host: Host, damages: readonly Damage[
     }
     if (!host.node.isUp) void cluster.revive(host)
     await comeBack(scene, host)
-    await scene.until(() => scene.atlas.isWhole(host), WHOLE_MS_MAX)
+    await scene.until(() => scene.damagePolicy.isWhole(host), WHOLE_MS_MAX)
   }
 }
 
@@ -211,7 +211,7 @@ export async function comeBack(scene: Scene, host: Host, backup?: DirectoryInode
     if (host.broker !== null || code === null) break
     scene.mark(`refused to start: ${code}`)
     cluster.kill(host, 'crash')
-    const mayWipe = (): boolean => scene.atlas.isUnderPromise || scene.atlas.isSpare(host)
+    const mayWipe = (): boolean => scene.damagePolicy.isUnderPromise || scene.damagePolicy.isSpare(host)
     if (await scene.until(mayWipe, SPARE_MS_MAX)) cluster.wipe(host)
     else if (code === 'LOG_DIRECTORY_MISMATCH' && backup !== undefined) restoreIdentity(host, backup)
     if (!host.node.isUp) void cluster.revive(host)

@@ -7,10 +7,10 @@ import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import { JOURNAL_SUFFIX } from '../../../src/log/fs/file-names.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
-import { METADATA_LOG } from './atlas.ts'
+import { METADATA_LOG } from './damage-policy.ts'
 import { WHOLE_MS_MAX } from './damage.ts'
 import type { Scene } from './scene.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { aLeader, anyHost, VOLUME_BYTES } from './world.ts'
 import type { Fault } from './world.ts'
 
@@ -56,7 +56,7 @@ function fails(kinds: readonly DiskOperationKind[]): Fault {
     const isSticky = random.chance(0.4)
     // Asked again for each operation: another machine may have been damaged since the fault was armed.
     const isExempt = (): boolean =>
-      scene.atlas.isNeeded(host) || (kinds.includes('read') && scene.atlas.isSecondDisk(host))
+      scene.damagePolicy.isNeeded(host) || (kinds.includes('read') && scene.damagePolicy.isSecondDisk(host))
     if (isExempt()) return
     const isInPlace = anyOf(random, PLACES)
     const losesJournal = isSticky && (kind === 'read' || kind === 'open')
@@ -76,19 +76,19 @@ function fails(kinds: readonly DiskOperationKind[]): Fault {
   }
 }
 
-/** A journal that stays unreadable is given up, which is damage like any other. @returns Whether the atlas allows it now. */
+/** A journal that stays unreadable is given up, which is damage like any other. @returns Whether the damage policy allows it now. */
 function claimsDamage(scene: Scene, host: Host): boolean {
-  const { atlas, cluster } = scene
+  const { damagePolicy, cluster } = scene
   const name = 'unreadable journal'
   if (cluster.damaged === host) return true
-  if (!atlas.isPromised(host) || !atlas.claim(name)) return false
-  atlas.damages(host, true)
+  if (!damagePolicy.isPromised(host) || !damagePolicy.claim(name)) return false
+  damagePolicy.damages(host, true)
   scene.mark(`${name}: made`)
   scene.work(name, async () => {
     try {
-      await scene.until(() => atlas.isWhole(host), WHOLE_MS_MAX)
+      await scene.until(() => damagePolicy.isWhole(host), WHOLE_MS_MAX)
     } finally {
-      atlas.giveBack()
+      damagePolicy.giveBack()
     }
   })
   return true

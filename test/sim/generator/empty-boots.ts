@@ -3,40 +3,46 @@ import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
 import { SESSION_MS } from '../support/sim-cluster.ts'
 import type { Host, SimCluster } from '../support/sim-cluster.ts'
 import { comeBack, WHOLE_MS_MAX } from './damage.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { aLeader, anyHost } from './world.ts'
 import type { Fault, World } from './world.ts'
 
 export const EMPTY_BOOTS: Readonly<Record<string, Fault>> = {
   emptyBoot: (world) => {
     const { cluster, random, scene } = world
-    const { atlas } = scene
+    const { damagePolicy } = scene
     const host = random.chance(0.5) ? aLeader(world) : anyHost(world)
-    if (scene.isOver || host.broker === null || !atlas.isPromised(host) || !atlas.claim('empty boot')) return
+    if (
+      scene.isOver ||
+      host.broker === null ||
+      !damagePolicy.isPromised(host) ||
+      !damagePolicy.claim('empty boot')
+    )
+      return
     scene.work('empty boot', async () => {
       try {
-        await scene.endLife(host, anyOf(random, ['close', 'crash', 'power cut'] as const))
-        if (atlas.isPromised(host)) {
-          atlas.damages(host, true)
+        await scene.endIncarnation(host, anyOf(random, ['close', 'crash', 'power cut'] as const))
+        if (damagePolicy.isPromised(host)) {
+          damagePolicy.damages(host, true)
           const volume = bootEmpty(cluster, host)
           await scene.sleep(awayMs(world))
           // What the machine has stored meanwhile is lost in turn.
-          if (await scene.until(() => atlas.isPromised(host), WHOLE_MS_MAX)) {
-            atlas.damages(host, true)
+          if (await scene.until(() => damagePolicy.isPromised(host), WHOLE_MS_MAX)) {
+            damagePolicy.damages(host, true)
             returnVolume(cluster, host, volume)
             scene.mark('empty boot: the volume returned')
           }
         } else if (!host.node.isUp) void cluster.revive(host)
         await comeBack(scene, host)
-        await scene.until(() => atlas.isWhole(host), WHOLE_MS_MAX)
+        await scene.until(() => damagePolicy.isWhole(host), WHOLE_MS_MAX)
       } finally {
-        atlas.giveBack()
+        damagePolicy.giveBack()
       }
     })
   },
 }
 
-/** All voters at once. They may found a second cluster, so only recovery-life.ts can judge this. */
+/** All voters at once. They may found a second cluster, so only recovery-run.ts can judge this. */
 export async function bootVotersEmpty(world: World, voters: readonly Host[]): Promise<void> {
   const { cluster, scene } = world
   for (const host of voters) if (host.node.isUp) cluster.kill(host, 'power cut')

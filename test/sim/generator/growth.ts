@@ -5,7 +5,7 @@
 import { PORT } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
 import { changeVoter, WHOLE_MS_MAX } from './damage.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { shuffled } from './world.ts'
 import type { World } from './world.ts'
 
@@ -27,7 +27,7 @@ export function grow(world: World): void {
     host.settings = { ...host.settings, 'controller.quorum.voters': setting }
   }
   // Until it is done the one that votes has the only copy that counts: nobody's disk is harmed.
-  if (!scene.atlas.claim('growth')) throw new Error('Growth is the first that happens')
+  if (!scene.damagePolicy.claim('growth')) throw new Error('Growth is the first that happens')
   scene.work('growth', async () => {
     try {
       await scene.sleep(random.between(0, BEGIN_MS_MAX))
@@ -35,7 +35,7 @@ export function grow(world: World): void {
       else for (const host of hosts) if (host.id !== 1) await changeVoter(scene, host, 'add')
       cluster.hosts.forEach(nameAll)
     } finally {
-      scene.atlas.giveBack()
+      scene.damagePolicy.giveBack()
     }
   })
 }
@@ -48,7 +48,7 @@ async function growBySettings(
 ): Promise<void> {
   for (const host of hosts) {
     nameAll(host)
-    await scene.endLife(host, anyOf(random, ['close', 'crash', 'power cut'] as const))
+    await scene.endIncarnation(host, anyOf(random, ['close', 'crash', 'power cut'] as const))
     if (!host.node.isUp) void cluster.revive(host)
     await scene.sleep(random.between(0, 1000))
   }

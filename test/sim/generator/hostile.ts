@@ -11,7 +11,7 @@ import { batchSizeAt, producerIdAt } from '../../../src/records/batch-header.ts'
 import { PORT } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
 import type { Scene } from './scene.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { aLeader, anyHost } from './world.ts'
 import type { Fault, World } from './world.ts'
 
@@ -186,7 +186,7 @@ async function replay(link: Link, { scene, places }: World, random: Prng): Promi
   }
 }
 
-/** Calls itself a replica, one that has everything, or lives in another epoch (X4). */
+/** Calls itself a replica, one that has everything, or is in another epoch (X4). */
 async function pose(link: Link, scene: Scene, random: Prng): Promise<void> {
   const place = anyOf(random, scene.places)
   const replicaId = 1 + random.below(4)

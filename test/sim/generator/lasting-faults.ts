@@ -9,7 +9,7 @@ import type { Place } from '../support/cluster-clients.ts'
 import type { ClusterLoad } from '../support/cluster-load.ts'
 import { SESSION_MS } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { aLeader } from './world.ts'
 import type { World } from './world.ts'
 

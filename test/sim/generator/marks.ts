@@ -1,5 +1,5 @@
 /**
- * Rare paths that lives must take (docs/development/faults.md section 7, marks): a swarm that never takes one does not test what it says. By
+ * Rare paths that runs must take (docs/development/faults.md section 7, marks): a swarm that never takes one does not test what it says. By
  * what the metadata tells, what nodes log, and how clients' requests end.
  */
 import type { Said } from '../support/sim-cluster.ts'
@@ -10,7 +10,7 @@ export interface Mark {
   readonly withinSeeds: number
   /** And at least so often in each seed on average. Default: once in all. */
   readonly perSeed?: number
-  /** Needs lives with a group, as many as there usually are. */
+  /** Needs runs with a group, as many as there usually are. */
   readonly ofGroups?: boolean
 }
 
@@ -132,7 +132,7 @@ export class MarkCounts {
   readonly #counts = new Map<string, number>()
   #seedCount = 0
 
-  /** Adds one life's, or another run's. */
+  /** Adds the marks of one run, or of another swarm. */
   add(marks: ReadonlyMap<string, number>, seeds = 1): void {
     this.#seedCount += seeds
     for (const [name, count] of marks) this.#counts.set(name, (this.#counts.get(name) ?? 0) + count)
@@ -145,7 +145,7 @@ export class MarkCounts {
   /**
    * Names of those that a run of this length must have taken, and has not.
    *
-   * @param groupChance - How many of its lives had a group. Default: as many as there usually are.
+   * @param groupChance - How many of its runs had a group. Default: as many as there usually are.
    */
   missing(groupChance = USUAL_GROUP_CHANCE): readonly string[] {
     return MARKS.filter(({ name, withinSeeds, perSeed = 0, ofGroups = false }) => {

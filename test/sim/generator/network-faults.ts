@@ -1,6 +1,6 @@
 /** Faults of links (docs/development/faults.md F-PART, F-NET). What is cut heals by itself, at the latest when the storm ends. */
 import { SESSION_MS } from '../support/sim-cluster.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { aLeader, anyHost, healLater, isolate, shuffled } from './world.ts'
 import type { Fault, World } from './world.ts'
 

@@ -1,13 +1,13 @@
 /**
  * What whoever runs a cluster does to it while it is at work (docs/operations/operations.md): brokers join and leave, votes and replicas move,
- * settings change. One thing at a time takes votes away or disks (atlas.ts), the rest goes on beside anything else.
+ * settings change. One thing at a time takes votes away or disks (damage-policy.ts), the rest goes on beside anything else.
  */
 import { ClientError } from '../../../src/client/client-error.ts'
 import { PORT, SESSION_MS } from '../support/sim-cluster.ts'
 import type { Host, Settings } from '../support/sim-cluster.ts'
 import { changeVoter, WHOLE_MS_MAX } from './damage.ts'
 import type { Scene } from './scene.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { anyHost } from './world.ts'
 import type { Fault, World } from './world.ts'
 
@@ -50,16 +50,18 @@ export const OPERATOR_ACTS: Readonly<Record<string, Fault>> = {
     const { topic, partition } = anyOf(random, places)
     const value = 1 + random.below(cluster.partition(topic, partition).replicas.length)
     const set = { 'min.insync.replicas': value }
-    if (!scene.atlas.claim('min.insync.replicas')) return
+    if (!scene.damagePolicy.claim('min.insync.replicas')) return
     cluster.noteMinIsr(topic, value)
     scene.work('change min.insync.replicas', () =>
-      scene.admin.alterConfigs([{ type: 'topic', name: topic, set }]).finally(() => scene.atlas.giveBack()),
+      scene.admin
+        .alterConfigs([{ type: 'topic', name: topic, set }])
+        .finally(() => scene.damagePolicy.giveBack()),
     )
   },
   changeVoters: (world) => {
     const { random, scene } = world
     const host = random.chance(0.4) ? (world.cluster.controller ?? anyHost(world)) : anyHost(world)
-    if (scene.isOver || !scene.atlas.claim('voters')) return
+    if (scene.isOver || !scene.damagePolicy.claim('voters')) return
     scene.work('change voters', async () => {
       try {
         await scene
@@ -68,13 +70,13 @@ export const OPERATOR_ACTS: Readonly<Record<string, Fault>> = {
         await scene.sleep(random.between(0, 2000))
         await changeVoter(scene, host, 'add')
       } finally {
-        scene.atlas.giveBack()
+        scene.damagePolicy.giveBack()
       }
     })
   },
   join: (world) => {
     const { cluster, random, scene } = world
-    if (cluster.hosts.length >= HOSTS_MAX || scene.isOver || !scene.atlas.claim('join')) return
+    if (cluster.hosts.length >= HOSTS_MAX || scene.isOver || !scene.damagePolicy.claim('join')) return
     scene.work('join', async () => {
       try {
         // A node that has never been there finds who leads by the voters that its settings name.
@@ -94,7 +96,7 @@ export const OPERATOR_ACTS: Readonly<Record<string, Fault>> = {
         )
         if (random.chance(0.5)) await changeVoter(scene, host, 'add')
       } finally {
-        scene.atlas.giveBack()
+        scene.damagePolicy.giveBack()
       }
     })
   },
@@ -102,12 +104,12 @@ export const OPERATOR_ACTS: Readonly<Record<string, Fault>> = {
     const { cluster, scene } = world
     const host = anyHost(world)
     if (scene.isOver || !cluster.hasImage || cluster.hosts.length <= replicasMax(world)) return
-    if (!scene.atlas.claim('decommission')) return
+    if (!scene.damagePolicy.claim('decommission')) return
     scene.work('decommission', async () => {
       try {
         await decommission(scene, host)
       } finally {
-        scene.atlas.giveBack()
+        scene.damagePolicy.giveBack()
       }
     })
   },
@@ -120,11 +122,11 @@ export const OPERATOR_ACTS: Readonly<Record<string, Fault>> = {
         if (host.broker === null || host.isClosing || !cluster.hosts.includes(host)) continue
         host.settings = { ...host.settings, ...settings }
         const { generation } = host.node
-        const isClean = random.chance(0.8) || scene.atlas.isNeeded(host)
-        await scene.endLife(host, isClean ? 'close' : 'crash')
+        const isClean = random.chance(0.8) || scene.damagePolicy.isNeeded(host)
+        await scene.endIncarnation(host, isClean ? 'close' : 'crash')
         if (host.node.generation !== generation || host.node.isUp || !cluster.hosts.includes(host)) continue
         void cluster.revive(host)
-        await scene.until(() => scene.atlas.isWhole(host), 3 * SESSION_MS)
+        await scene.until(() => scene.damagePolicy.isWhole(host), 3 * SESSION_MS)
       }
       if (random.chance(0.5)) await moveHouse(world, anyHost(world))
     })
@@ -133,19 +135,19 @@ export const OPERATOR_ACTS: Readonly<Record<string, Fault>> = {
 
 /** To another port and back: the others have to find it there, by what it says itself (KIP-853). */
 async function moveHouse({ cluster, scene }: World, host: Host): Promise<void> {
-  if (scene.isOver || !scene.atlas.claim('move house')) return
+  if (scene.isOver || !scene.damagePolicy.claim('move house')) return
   try {
     const { settings } = host
     const there = { ...settings, listeners: `any://${host.name}:${PORT + host.id}` }
     for (const next of [there, settings]) {
       host.settings = next
-      await scene.endLife(host, 'close')
+      await scene.endIncarnation(host, 'close')
       if (!host.node.isUp) void cluster.revive(host)
-      await scene.until(() => scene.atlas.isWhole(host), WHOLE_MS_MAX)
+      await scene.until(() => scene.damagePolicy.isWhole(host), WHOLE_MS_MAX)
     }
     scene.mark('moved to another port and back')
   } finally {
-    scene.atlas.giveBack()
+    scene.damagePolicy.giveBack()
   }
 }
 
@@ -210,7 +212,7 @@ async function decommission(scene: Scene, host: Host): Promise<void> {
     if (heir !== undefined) await changeVoter(scene, heir, 'add')
     await changeVoter(scene, host, 'remove')
   }
-  await scene.endLife(host, 'close')
+  await scene.endIncarnation(host, 'close')
   // What was put on it meanwhile goes, too; from a machine that is up, if nobody else has it.
   try {
     for (let looks = 0; !((await isEmpty()) && (await isUnregistered(scene, host))); looks++) {

@@ -2,7 +2,7 @@
  * Outages of the whole cluster: all machines lose their power or are stopped cleanly at about the same time, and come back in any order, some much later
  * than others; and what one of them had on its disk is gone or damaged (docs/development/faults.md F-PWR, F-DISK, F-ROT).
  *
- * Whatever is committed was on two disks at least (atlas.ts), and no more than one is harmed, anywhere: so nothing may be lost that
+ * Whatever is committed was on two disks at least (damage-policy.ts), and no more than one is harmed, anywhere: so nothing may be lost that
  * was acknowledged.
  */
 import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
@@ -22,7 +22,7 @@ import {
   WHOLE_MS_MAX,
 } from './damage.ts'
 import type { Damage } from './damage.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import { aLeader, anyHost, shuffled } from './world.ts'
 import type { Fault, World } from './world.ts'
 
@@ -76,26 +76,26 @@ export const OUTAGES: Readonly<Record<string, Fault>> = {
 function outage(world: World, name: string, endAll: (world: World, last: Host) => Promise<void>): void {
   const { random, scene } = world
   const host = random.chance(0.5) ? aLeader(world) : anyHost(world)
-  if (!scene.atlas.isPromised(host) || !scene.atlas.claim(name)) return
+  if (!scene.damagePolicy.isPromised(host) || !scene.damagePolicy.claim(name)) return
   scene.work(name, async () => {
     try {
       const kind = anyOf(random, Object.keys(HARMS))
       const backup = host.node.disk.backUp()
       if (kind.startsWith('an old copy')) await scene.sleep(random.between(50, 1500))
-      if (scene.isOver || !scene.atlas.isPromised(host)) return
+      if (scene.isOver || !scene.damagePolicy.isPromised(host)) return
       await endAll(world, host)
-      scene.atlas.damages(host, true)
+      scene.damagePolicy.damages(host, true)
       // Another volume, as the oracle sees it: what is missing there concerns nobody before the broker has registered with it.
       host.node.disk.restore(host.node.disk.backUp())
       const damages = HARMS[kind]!(world, host, backup)
-      if (damages.length > 0) scene.atlas.rots(host)
+      if (damages.length > 0) scene.damagePolicy.rots(host)
       scene.mark(`outage: ${kind}`)
       comeBackInTime(world)
       await comeBack(scene, host)
       await repair(world, host, damages)
-      await scene.until(() => scene.atlas.isWhole(host), WHOLE_MS_MAX)
+      await scene.until(() => scene.damagePolicy.isWhole(host), WHOLE_MS_MAX)
     } finally {
-      scene.atlas.giveBack()
+      scene.damagePolicy.giveBack()
     }
   })
 }
@@ -106,7 +106,7 @@ async function stopAll(world: World, last: Host): Promise<void> {
   const order = shuffled(world)
   if (random.chance(0.7)) order.push(...order.splice(order.indexOf(last), 1))
   const stop = async (host: Host): Promise<void> => {
-    if (host.broker !== null && !host.isClosing) await scene.endLife(host, 'close')
+    if (host.broker !== null && !host.isClosing) await scene.endIncarnation(host, 'close')
   }
   if (random.chance(0.3)) await Promise.all(order.map(stop))
   else for (const host of order) await stop(host)

@@ -10,7 +10,7 @@ import type { Admin } from '../../../src/client/admin/admin.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { Place } from '../support/cluster-clients.ts'
 import type { Death, Host, SimCluster } from '../support/sim-cluster.ts'
-import { Atlas } from './atlas.ts'
+import { DamagePolicy } from './damage-policy.ts'
 
 /** After the storm every work that was begun is done within this, in virtual ms. */
 const WORK_MS_MAX = 120_000
@@ -20,7 +20,7 @@ const LOOK_MS = 50
 export class Scene {
   readonly cluster: SimCluster
   readonly places: readonly Place[]
-  readonly atlas: Atlas
+  readonly damagePolicy: DamagePolicy
   /** How often each path was taken. */
   readonly marks = new Map<string, number>()
   /** The storm is over: faults that go on by themselves must not. */
@@ -35,14 +35,14 @@ export class Scene {
   constructor(cluster: SimCluster, places: readonly Place[]) {
     this.cluster = cluster
     this.places = places
-    this.atlas = new Atlas(cluster)
+    this.damagePolicy = new DamagePolicy(cluster)
   }
 
   mark(name: string, count = 1): void {
     this.marks.set(name, (this.marks.get(name) ?? 0) + count)
   }
 
-  /** A number that no other fault of this life has. */
+  /** A number that no other fault of this run has. */
   nextNumber(): number {
     return this.#count++
   }
@@ -57,7 +57,7 @@ export class Scene {
     this.#afterwards.push({ name, task })
   }
 
-  /** Something that takes its time, once at a time. What a client is refused ends it; any other error fails the life. */
+  /** Something that takes its time, once at a time. What a client is refused ends it; any other error fails the run. */
   work(name: string, task: () => Promise<void>, counts = true): void {
     if (this.#works.has(name)) return
     this.#works.add(name)
@@ -98,8 +98,8 @@ export class Scene {
     return true
   }
 
-  /** Ends a life of a broker. A clean stop that something else cuts short never says so: its machine shows it. */
-  async endLife(host: Host, how: Death): Promise<void> {
+  /** Ends an incarnation of a broker. A clean stop that something else cuts short never says so: its machine shows it. */
+  async endIncarnation(host: Host, how: Death): Promise<void> {
     const { generation } = host.node
     let isOver = false
     void this.cluster.end(host, how).then(() => (isOver = true))

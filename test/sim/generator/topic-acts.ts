@@ -9,12 +9,12 @@ import { readAll } from '../support/cluster-clients.ts'
 import type { ReadRecord } from '../../support/log-checker.ts'
 import type { SimCluster } from '../support/sim-cluster.ts'
 import type { Scene } from './scene.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 import type { Fault, World } from './world.ts'
 
 const PATIENCE_MS = 10_000
 const LONG_MS = 100_000
-/** Topics with a fate of their own in one life: each costs time to simulate. */
+/** Topics with a fate of their own in one run: each costs time to simulate. */
 const LOTS_MAX = 4
 const LOTS = new WeakMap<Scene, number>()
 const PADDING = 'x'.repeat(120)
@@ -126,7 +126,7 @@ export const TOPIC_ACTS: Readonly<Record<string, Fault>> = {
   },
 }
 
-/** The life of one such topic, and the verdict on it when the storm is over. */
+/** The lifecycle of one such topic, and the verdict on it when the storm is over. */
 function live(
   { scene }: World,
   kind: string,

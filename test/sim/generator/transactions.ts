@@ -3,7 +3,7 @@ import type { Client } from '../../../src/client/client.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import { TransactionLoad, transactionTopics } from '../../support/transaction-load.ts'
 import type { Settings, SimCluster } from '../support/sim-cluster.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 
 export const TRANSACTION_SETTINGS: Settings = {
   'transaction.state.log.num.partitions': '2',

@@ -6,7 +6,7 @@ import type { SimNode } from '../../../src/env/sim/sim-node.ts'
 import { text } from '../../../src/index.ts'
 import { GROUP_SESSION_MS } from '../support/group-members.ts'
 import type { SimCluster } from '../support/sim-cluster.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 
 const GROUP = 'job'
 const INPUT = 'job-input'

@@ -1,10 +1,10 @@
-/** A life under way, and the hands that faults are made with. */
+/** A run under way, and the hands that faults are made with. */
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import type { Place } from '../support/cluster-clients.ts'
 import { SESSION_MS } from '../support/sim-cluster.ts'
 import type { Host, SimCluster } from '../support/sim-cluster.ts'
 import type { Scene } from './scene.ts'
-import { anyOf } from './weather.ts'
+import { anyOf } from './fault-schedule.ts'
 
 /** Room on every disk, but while a fault takes it. */
 export const VOLUME_BYTES = 2 ** 40
@@ -45,7 +45,7 @@ export function aLeader(world: World): Host {
 }
 
 export function die(world: World, host: Host, how: 'crash' | 'power cut'): void {
-  if (!host.node.isUp || world.scene.atlas.isNeeded(host)) return
+  if (!host.node.isUp || world.scene.damagePolicy.isNeeded(host)) return
   world.cluster.kill(host, how)
   reviveLater(world, host, 2.5 * SESSION_MS)
 }

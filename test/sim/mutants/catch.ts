@@ -10,21 +10,21 @@ import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import type { PlantedBug, TestName } from './planted-bug.ts'
 import { plant } from './planted-bug.ts'
-import type { LifeLine, LivesOrder } from './planted-lives.ts'
+import type { RunLine, RunsOrder } from './planted-runs.ts'
 
 export interface Outcome {
   readonly bug: PlantedBug
   /** What the check said; null: nothing noticed the bug. */
   readonly message: string | null
-  /** Of the life that failed; null: none did, it was a test. */
+  /** Of the run that failed; null: none did, it was a test. */
   readonly seed: number | null
-  /** Lives that were lived. */
+  /** The number of runs. */
   readonly seedCount: number
   readonly ms: number
 }
 
-/** A life takes 1 to 4 s of a core, which may be shared by many; with a bug it may end only at the bound of events. */
-const LIFE_MS_MAX = 120_000
+/** A run takes 1 to 4 s of a core, which may be shared by many; with a bug it may end only at the bound of events. */
+const RUN_MS_MAX = 120_000
 const TEST_MS_MAX = 600_000
 /** How vitest's JSON report shows a timeout, which a busy machine causes without any mutant. */
 const TIMEOUT_MESSAGE = 'Error: STACK_TRACE_ERROR'
@@ -52,7 +52,7 @@ export function compile(bug: PlantedBug, directory: string): string {
   return path
 }
 
-/** @param seeds - For random lives, in this order; none: the test alone is tried. */
+/** @param seeds - For random runs, in this order; none: the test alone is tried. */
 export async function catchBug(
   bug: PlantedBug,
   seeds: readonly number[],
@@ -64,7 +64,7 @@ export async function catchBug(
   let found: Found = { message: null, seed: null, seedCount: 0 }
   if (seeds.length > 0) {
     const planted = { file, sourcePath }
-    found = lastOf(await runLives({ seeds, hasGroup: catcher.hasGroup ?? false, planted }))
+    found = lastOf(await simulateRuns({ seeds, hasGroup: catcher.hasGroup ?? false, planted }))
   }
   if (found.message === null && catcher.test !== null)
     found = { ...found, message: await runTest(bug, catcher.test, sourcePath, directory) }
@@ -73,23 +73,23 @@ export async function catchBug(
 
 type Found = Pick<Outcome, 'message' | 'seed' | 'seedCount'>
 
-function lastOf(lines: readonly LifeLine[]): Found {
+function lastOf(lines: readonly RunLine[]): Found {
   const { seed, failure } = lines.at(-1)!
   return { message: failure, seed: failure === null ? null : seed, seedCount: lines.length }
 }
 
-/** Lives with a bug, until one fails, or all without. @throws {Error} The process ended without a word, or not at all. */
-export async function runLives(order: LivesOrder): Promise<LifeLine[]> {
-  const script = fileURLToPath(new URL('./planted-lives.js', import.meta.url))
+/** Runs with a bug, until one fails, or all without. @throws {Error} The process ended without a word, or not at all. */
+export async function simulateRuns(order: RunsOrder): Promise<RunLine[]> {
+  const script = fileURLToPath(new URL('./planted-runs.js', import.meta.url))
   const { stdout, stderr, isTimeUp } = await run(
     [script, JSON.stringify(order)],
     {},
-    LIFE_MS_MAX * order.seeds.length,
+    RUN_MS_MAX * order.seeds.length,
   )
   const lines = stdout
     .split('\n')
     .filter((line) => line.startsWith('{'))
-    .map((line) => JSON.parse(line) as LifeLine)
+    .map((line) => JSON.parse(line) as RunLine)
   const isWhole = lines.length === order.seeds.length || lines.some(({ failure }) => failure !== null)
   if (!isWhole || isTimeUp) {
     const why = isTimeUp ? 'it took too long' : stderr.slice(-2000)

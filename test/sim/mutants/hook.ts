@@ -1,4 +1,4 @@
-/** Loads one module of the product with a planted bug in it. Runs in the thread of Node's module hooks (planted-life.ts). */
+/** Loads one module of the product with a planted bug in it. Runs in the thread of Node's module hooks (planted-runs.ts). */
 import type { LoadHook } from 'node:module'
 
 export interface PlantedModule {

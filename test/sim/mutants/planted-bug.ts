@@ -20,11 +20,11 @@ export interface PlantedBug {
   readonly catcher: Catcher
 }
 
-/** Random lives go first, where a search has found a seed at which they catch the bug (`from-seeds.json`). */
+/** Random runs go first, where a search has found a seed at which they catch the bug (`from-seeds.json`). */
 export interface Catcher {
-  /** Each life has a group, not one in five. */
+  /** Each run has a group, not one in five. */
   readonly hasGroup?: true
-  /** For bugs that no random life comes upon in reasonable time. Null: there is none, and lives alone must do. */
+  /** For bugs that no random run comes upon in reasonable time. Null: there is none, and runs alone must do. */
   readonly test: TestName | null
 }
 

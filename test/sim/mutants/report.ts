@@ -10,34 +10,34 @@ const MESSAGE_LENGTH_MAX = 160
 export interface PlantedRun {
   readonly bugs: readonly PlantedBug[]
   readonly outcomes: readonly Outcome[]
-  /** Seeds that lives from the first on need, by bug. */
+  /** Seeds that runs from the first on need, by bug. */
   readonly known: ReadonlyMap<string, number>
-  /** Lives that fail without a bug. */
+  /** Runs that fail without a bug. */
   readonly broken: readonly string[]
   readonly errorCount: number
   readonly ms: number
 }
 
 export function describeBug({ id, file, what, breaks, scenarios, catcher }: PlantedBug): string {
-  const lives = `random runs${catcher.hasGroup === true ? ' with a group' : ''}`
-  const by = catcher.test === null ? lives : `${lives}, or “${catcher.test.name}” of ${catcher.test.file}`
+  const runs = `random runs${catcher.hasGroup === true ? ' with a group' : ''}`
+  const by = catcher.test === null ? runs : `${runs}, or “${catcher.test.name}” of ${catcher.test.file}`
   return `${id}\n    ${what}\n    ${file}; breaks ${[...breaks, ...scenarios].join(', ')}; caught by ${by}`
 }
 
-/** @param firstSeed - The first at which lives were ever seen to catch it. */
+/** @param firstSeed - The first at which runs were ever seen to catch it. */
 export function describeOutcome(
   { bug, message, seed, seedCount, ms }: Outcome,
   firstSeed: number | null,
 ): string {
   const seconds = `${(ms / 1000).toFixed(1)} s`
   const shift = firstSeed === null || firstSeed === seed ? '' : `, known was ${firstSeed}`
-  const lives = `${seedCount} ${seedCount === 1 ? 'run' : 'runs'}`
+  const runs = `${seedCount} ${seedCount === 1 ? 'run' : 'runs'}`
   const how =
     seed !== null
-      ? `in ${lives} (seed ${seed}${shift})`
+      ? `in ${runs} (seed ${seed}${shift})`
       : seedCount === 0
         ? 'by test'
-        : `by test after ${lives}`
+        : `by test after ${runs}`
   if (message === null) return `NOT CAUGHT  ${bug.id} ${how}, ${seconds}: ${bug.what}`
   const expected = isAsExpected(message, bug) ? 'as expected' : `not of ${bug.breaks.join()}`
   return `caught      ${bug.id} ${how}, ${seconds}, ${expected}: ${shortened(message)}`
@@ -45,14 +45,14 @@ export function describeOutcome(
 
 export function describeRun({ bugs, outcomes, known, broken, errorCount, ms }: PlantedRun): string[] {
   const caught = outcomes.filter(({ message }) => message !== null)
-  const byLives = caught.filter(({ seed }) => seed !== null)
+  const byRuns = caught.filter(({ seed }) => seed !== null)
   const expected = caught.filter(({ bug, message }) => isAsExpected(message!, bug))
-  const seeds = byLives.map(({ bug, seed }) => known.get(bug.id) ?? seed!).sort((a, b) => a - b)
+  const seeds = byRuns.map(({ bug, seed }) => known.get(bug.id) ?? seed!).sort((a, b) => a - b)
   const violated = new Set(caught.flatMap(({ bug }) => bug.breaks))
   const reached = new Set(caught.flatMap(({ bug }) => bug.scenarios))
   const lines = [
     '',
-    `${caught.length} of ${bugs.length} mutants caught in ${Math.round(ms / 1000)} s: ${byLives.length} by random runs, ${caught.length - byLives.length} by tests of one scenario`,
+    `${caught.length} of ${bugs.length} mutants caught in ${Math.round(ms / 1000)} s: ${byRuns.length} by random runs, ${caught.length - byRuns.length} by tests of one scenario`,
     `${expected.length} of ${caught.length} by a message that names what was broken`,
     `Seeds needed to catch one: median ${seeds[Math.floor(seeds.length / 2)] ?? 0}, most ${seeds.at(-1) ?? 0}`,
     `Invariants that no caught bug breaks, so that their checks are untested: ${listed(INVARIANTS, violated)}`,

@@ -5,15 +5,15 @@
  *   --only <ids>      these alone, by commas
  *   --share <k/n>     every nth bug, from the kth
  *   --jobs <count>    processes at once; default one for each core
- *   --search <count>  tries seeds 1 to count for each bug that random lives are to catch, and writes down where they did
+ *   --search <count>  tries seeds 1 to count for each bug that random runs are to catch, and writes down where they did
  *
- * The run fails if a bug is not caught, and if a life without any bug fails at a seed at which a bug was caught: then the check may
+ * The run fails if a bug is not caught, and if a run without any bug fails at a seed at which a bug was caught: then the check may
  * have found something else.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { PLANTED_BUGS } from './bugs/index.ts'
-import { catchBug, runLives } from './catch.ts'
+import { catchBug, simulateRuns } from './catch.ts'
 import type { Outcome } from './catch.ts'
 import type { PlantedBug } from './planted-bug.ts'
 import { describeBug, describeOutcome, describeRun } from './report.ts'
@@ -136,17 +136,17 @@ function learned(known: ReadonlyMap<string, number>, outcomes: readonly Outcome[
   return seeds
 }
 
-/** Seeds at which a bug was caught, and a life without any fails, too. */
+/** Seeds at which a bug was caught, and a run without any fails, too. */
 async function findBroken(outcomes: readonly Outcome[], jobs: number): Promise<string[]> {
-  const lives = new Map<string, { seed: number; hasGroup: boolean }>()
+  const runs = new Map<string, { seed: number; hasGroup: boolean }>()
   for (const { bug, seed } of outcomes) {
     if (seed === null) continue
     const hasGroup = bug.catcher.hasGroup ?? false
-    lives.set(`${seed} ${hasGroup}`, { seed, hasGroup })
+    runs.set(`${seed} ${hasGroup}`, { seed, hasGroup })
   }
   const broken: string[] = []
   const orders = [false, true].flatMap((hasGroup) => {
-    const seeds = [...lives.values()].filter((life) => life.hasGroup === hasGroup).map(({ seed }) => seed)
+    const seeds = [...runs.values()].filter((simRun) => simRun.hasGroup === hasGroup).map(({ seed }) => seed)
     const shares = Array.from({ length: jobs }, (_, share) =>
       seeds.filter((_seed, index) => index % jobs === share),
     )
@@ -154,7 +154,7 @@ async function findBroken(outcomes: readonly Outcome[], jobs: number): Promise<s
   })
   await inParallel(orders, jobs, async (order) => {
     try {
-      for (const { seed, failure } of await runLives(order))
+      for (const { seed, failure } of await simulateRuns(order))
         if (failure !== null) broken.push(`seed ${seed}${order.hasGroup ? ' with a group' : ''}: ${failure}`)
     } catch (error) {
       broken.push((error as Error).message)

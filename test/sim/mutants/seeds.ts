@@ -1,5 +1,5 @@
 /**
- * The first seed from 1 at which random lives caught each planted bug, as `--planted --search` found it. It goes stale with every
+ * The first seed from 1 at which random runs caught each planted bug, as `--planted --search` found it. It goes stale with every
  * change of what a seed draws; a run therefore goes on from it for some seeds, and only then gives up.
  */
 import { readFileSync, writeFileSync } from 'node:fs'

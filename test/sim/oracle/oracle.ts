@@ -12,8 +12,8 @@
  */
 import { configsOf, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import type { Partition } from '../../../src/replication/partition.ts'
-import { isNothingLeft, leavingsOf } from '../../../src/sim/leavings.ts'
-import type { Leavings } from '../../../src/sim/leavings.ts'
+import { isNothingLeft, leakedResourcesOf } from '../../../src/sim/leaked-resources.ts'
+import type { LeakedResources } from '../../../src/sim/leaked-resources.ts'
 import type { Ledger } from '../support/cluster-clients.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
 import type { Host, SimCluster } from '../support/sim-cluster.ts'
@@ -27,7 +27,7 @@ import { isPromisedOnDisk, MetadataRules } from './metadata.ts'
 import { METADATA_LOG, QUORUM_STATE_PATH, QuorumRules } from './quorum.ts'
 import type { QuorumLike, QuorumMember } from './quorum.ts'
 import { ReplicaRules } from './replicas.ts'
-import type { Life } from './replicas.ts'
+import type { Incarnation } from './replicas.ts'
 import { checkNobodyWaits, checkNothingLeft, checkStill, STILL_MS } from './rest.ts'
 import type { Stillness } from './rest.ts'
 import { checkCheckpoints, checkTailCache, inodeOf, LeftoverRule, partsOf } from './storage.ts'
@@ -51,7 +51,7 @@ interface Watched {
   readonly leftovers: LeftoverRule
   readonly logs: Map<string, Readonly<Record<Layer, DiskLog>>>
   generation: number
-  life: Life
+  life: Incarnation
   /** The last life that was seen with a broker epoch, and which. */
   registered: { readonly generation: number; readonly brokerEpoch: number } | null
   member: QuorumMember
@@ -191,22 +191,22 @@ export class Oracle {
   async checkClosed(): Promise<void> {
     // Nothing can happen any more once nothing is left, so that need not be waited for.
     const endMs = this.#cluster.simulation.nowMs + LETTING_GO_MS
-    while (this.#cluster.simulation.nowMs < endMs && !this.#leavings().every(isNothingLeft))
+    while (this.#cluster.simulation.nowMs < endMs && !this.#leaks().every(isNothingLeft))
       await this.#cluster.pass(LETTING_GO_STEP_MS)
-    for (const leavings of this.#leavings()) checkNothingLeft(leavings)
+    for (const leaked of this.#leaks()) checkNothingLeft(leaked)
     this.#defects.check()
   }
 
   /** What each machine has open. */
-  #leavings(): readonly Leavings[] {
-    return Array.from(this.#cluster.simulation.nodes, leavingsOf)
+  #leaks(): readonly LeakedResources[] {
+    return Array.from(this.#cluster.simulation.nodes, leakedResourcesOf)
   }
 
   #afterEvent(): void {
     const { actor } = this.#cluster.simulation
     if (this.#violation !== null) throw this.#violation
     this.#defects.check()
-    for (const leavings of this.#cluster.held) checkNothingLeft(leavings)
+    for (const leaked of this.#cluster.held) checkNothingLeft(leaked)
     for (const host of this.#cluster.hosts) if (actor === null || host.node === actor) this.#look(host)
     if (this.#ledger.answers.length > this.#ackedCount) this.#checkAnswers()
   }
@@ -404,7 +404,7 @@ function isAtRest({ topic }: { readonly topic: string }): boolean {
   return !topic.startsWith('__')
 }
 
-function lifeOf({ id, name, node }: Host): Life {
+function lifeOf({ id, name, node }: Host): Incarnation {
   return { id, name: `${name}#${node.generation}` }
 }
 

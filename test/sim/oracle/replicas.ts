@@ -37,7 +37,7 @@ export type ReplicaLike = Pick<
 }
 
 /** A broker in one life of its process. */
-export interface Life {
+export interface Incarnation {
   readonly id: number
   /** `b1#3`. */
   readonly name: string
@@ -79,7 +79,7 @@ export class ReplicaRules {
   }
 
   /** Called in the turn in which a replica's high watermark rises. @throws Violation */
-  advanced(life: Life, replica: ReplicaLike): void {
+  advanced(life: Incarnation, replica: ReplicaLike): void {
     const truth = this.#truths.of(replica.topic, replica.topicId, replica.index)
     if (replica.leaderState !== null && !truth.isUnclean)
       this.#checkCommit(life, replica, truth, replica.leaderState)
@@ -87,7 +87,7 @@ export class ReplicaRules {
   }
 
   /** Looks at one replica. @throws Violation */
-  look(life: Life, replica: ReplicaLike): void {
+  look(life: Incarnation, replica: ReplicaLike): void {
     const { log, highWatermark, leaderEpoch } = replica
     const { logEndOffset, logStartOffset } = log
     const state = replica.leaderState
@@ -114,7 +114,7 @@ export class ReplicaRules {
     seen.maximalIsr = state?.maximalIsr ?? null
   }
 
-  #first(life: Life, replica: ReplicaLike): void {
+  #first(life: Incarnation, replica: ReplicaLike): void {
     const { topic, topicId, index, log, leaderEpoch, leaderState, highWatermark } = replica
     const truth = this.#truths.of(topic, topicId, index)
     const seen: Seen = {
@@ -136,7 +136,7 @@ export class ReplicaRules {
     truth.checkCommitPoint()
   }
 
-  #check(life: Life, replica: ReplicaLike, seen: Seen): void {
+  #check(life: Incarnation, replica: ReplicaLike, seen: Seen): void {
     const { truth } = seen
     const { log, leaderState: state } = replica
     this.#checkMarks(life, replica, seen)
@@ -147,7 +147,7 @@ export class ReplicaRules {
   }
 
   /** R7, R12. */
-  #checkMarks(life: Life, replica: ReplicaLike, seen: Seen): void {
+  #checkMarks(life: Incarnation, replica: ReplicaLike, seen: Seen): void {
     const { log, highWatermark } = replica
     const where = whereOf(life, seen.truth)
     if (highWatermark > log.logEndOffset)
@@ -169,7 +169,7 @@ export class ReplicaRules {
   }
 
   /** R1, R3: of the leader that the newest state names. */
-  #checkLeader(life: Life, replica: ReplicaLike, truth: PartitionTruth, state: LeaderLike): void {
+  #checkLeader(life: Incarnation, replica: ReplicaLike, truth: PartitionTruth, state: LeaderLike): void {
     const { image } = truth
     if (image === null || image.leader !== life.id || image.leaderEpoch !== replica.leaderEpoch) return
     const { logEndOffset } = replica.log
@@ -192,7 +192,7 @@ export class ReplicaRules {
   }
 
   /** R7, D1: everybody who counts has it. */
-  #checkCommit(life: Life, replica: ReplicaLike, truth: PartitionTruth, state: LeaderLike): void {
+  #checkCommit(life: Incarnation, replica: ReplicaLike, truth: PartitionTruth, state: LeaderLike): void {
     const { highWatermark, log, leaderEpoch } = replica
     const where = whereOf(life, truth)
     const minIsr = this.#around.minIsr(truth)
@@ -231,7 +231,7 @@ export class ReplicaRules {
   }
 
   /** R6. */
-  #wrote(life: Life, { leaderEpoch }: ReplicaLike, truth: PartitionTruth): void {
+  #wrote(life: Incarnation, { leaderEpoch }: ReplicaLike, truth: PartitionTruth): void {
     const writer = truth.writers.get(leaderEpoch)
     if (writer === undefined) truth.writers.set(leaderEpoch, life.name)
     else if (writer !== life.name)
@@ -242,7 +242,7 @@ export class ReplicaRules {
   }
 
   /** R11. */
-  #checkCut(life: Life, { log }: ReplicaLike, { truth, logEndOffset }: Seen): void {
+  #checkCut(life: Incarnation, { log }: ReplicaLike, { truth, logEndOffset }: Seen): void {
     if (log.logEndOffset >= truth.trueHighWatermark || !truth.isCandidate(life.id)) return
     if (this.#around.isDamaged(life.id)) return
     const what = `${whereOf(life, truth)} is truncated from ${logEndOffset} to ${log.logEndOffset}; committed is ${truth.trueHighWatermark}`
@@ -254,6 +254,6 @@ function began(truth: PartitionTruth, { leaderEpoch, epochStartOffset }: LeaderL
   truth.epochStarts.set(leaderEpoch, epochStartOffset)
 }
 
-function whereOf(life: Life, truth: PartitionTruth): string {
+function whereOf(life: Incarnation, truth: PartitionTruth): string {
   return `${truth.name} of ${life.name}`
 }

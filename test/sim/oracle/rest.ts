@@ -6,7 +6,7 @@
  *   S1   what was closed has no timer, no file and no connection left
  */
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
-import type { Leavings } from '../../../src/sim/leavings.ts'
+import type { LeakedResources } from '../../../src/sim/leaked-resources.ts'
 import { fail } from './violation.ts'
 
 /**
@@ -73,7 +73,7 @@ export function checkNobodyWaits(
 }
 
 /** S1. @throws Violation */
-export function checkNothingLeft({ name, openFiles, connections, timers }: Leavings): void {
+export function checkNothingLeft({ name, openFiles, connections, timers }: LeakedResources): void {
   if (openFiles.length > 0) fail('S1', `${name} was closed and has ${openFiles.join(', ')} open`)
   if (connections.length > 0)
     fail('S1', `${name} was closed and has the connections ${connections.join(', ')}`)

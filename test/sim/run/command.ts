@@ -1,8 +1,8 @@
-/** The command that lives a life again. */
-import type { LifeTask } from './lives.ts'
+/** The command that repeats a run. */
+import type { RunTask } from './run-messages.ts'
 import { formatNumbers } from './number-list.ts'
 
-export function commandFor(task: LifeTask): string {
+export function commandFor(task: RunTask): string {
   const { seed, groupChance, without, producers, consumers, hasGroup, hasOperator, stormMs } = task
   const words = [`npm run sim -- --seed ${seed}`]
   if (task.isCalm === true) words.push('--calm')

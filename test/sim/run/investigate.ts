@@ -1,13 +1,13 @@
-/** What is found out about a life that has failed, before anybody looks at it. */
+/** What is found out about a run that has failed, before anybody looks at it. */
 import { counted, humanDuration } from '../../../cli/terminal/format.ts'
 import { commandFor } from './command.ts'
-import type { LifeSummary, LifeTask, LiveLife } from './lives.ts'
-import { symptomOf } from './lives.ts'
+import type { RunSummary, RunTask, ExecuteRun } from './run-messages.ts'
+import { symptomOf } from './run-messages.ts'
 import { shrink } from './shrink.ts'
 import { wrapText } from './wrap.ts'
 
 export interface InvestigateOptions {
-  readonly live: LiveLife
+  readonly live: ExecuteRun
   /** Monotonic, in ms. */
   readonly now: () => number
   /** For making it small. */
@@ -21,8 +21,8 @@ const TIMELINE_LINES = 150
 
 /** @returns What to print of it. */
 export async function investigate(
-  task: LifeTask,
-  first: LifeSummary,
+  task: RunTask,
+  first: RunSummary,
   { live, now, shrinkMs, isStopped }: InvestigateOptions,
 ): Promise<string> {
   const symptom = symptomOf(first)
@@ -64,7 +64,7 @@ export async function investigate(
     `  smallest  ${commandFor(smallest)}`,
     `            ${effort}`,
     '',
-    ...indented(story.weather),
+    ...indented(story.faultSchedule),
     '',
     ...(shown.length < lines.length ? [`  … ${counted(lines.length - shown.length, 'line')} before`] : []),
     ...shown,
@@ -74,8 +74,8 @@ export async function investigate(
   ].join('\n')
 }
 
-/** One line for a life that failed. */
-export function headline({ seed, failure, phase }: LifeSummary): string {
+/** One line for a run that failed. */
+export function headline({ seed, failure, phase }: RunSummary): string {
   const [first = ''] = (failure ?? '').split('\n')
   return wrapText(`Seed ${seed} FAILED in phase ${phase}: ${first}`, 4).join('\n')
 }

@@ -1,8 +1,8 @@
-/** `npm run sim`: lives of simulated clusters, many or one (docs/development/simulation.md). */
+/** `npm run sim`: runs of simulated clusters, many or one (docs/development/simulation.md). */
 import { fileURLToPath } from 'node:url'
 import type { SwarmOrder } from './options.ts'
 import { parseOrder } from './options.ts'
-import { LifePool } from './pool.ts'
+import { RunPool } from './pool.ts'
 import { Progress } from './progress.ts'
 import { replay } from './replay.ts'
 import { describeResult, isWell } from './result.ts'
@@ -33,7 +33,7 @@ async function main(words: readonly string[]): Promise<number> {
 
 async function swarm(order: SwarmOrder): Promise<number> {
   const workerPath = fileURLToPath(new URL('./worker.js', import.meta.url))
-  const pool = new LifePool({ jobs: order.jobs, workerPath })
+  const pool = new RunPool({ jobs: order.jobs, workerPath })
   const { stderr } = process
   const progress = new Progress({
     write: (text) => void stderr.write(text),
@@ -50,7 +50,7 @@ async function swarm(order: SwarmOrder): Promise<number> {
     live: pool.run,
     now: () => performance.now(),
     signal: interrupted.signal,
-    onLife: (tally) => progress.update(tally, order.seeds),
+    onRun: (tally) => progress.update(tally, order.seeds),
     onFailure: (text) => {
       progress.clear()
       console.log(`${text}\n`)

@@ -1,10 +1,10 @@
 /** The command line of `npm run sim`. */
 import { availableParallelism } from 'node:os'
 import { Command, CommanderError, InvalidArgumentError } from 'commander'
-import type { LifeTask } from './lives.ts'
+import type { RunTask } from './run-messages.ts'
 import { parseNumbers } from './number-list.ts'
 
-/** Many lives. */
+/** Many runs. */
 export interface SwarmOrder {
   readonly kind: 'swarm'
   readonly from: number
@@ -19,10 +19,10 @@ export interface SwarmOrder {
   readonly isVerbose: boolean
 }
 
-/** One life, to be looked at. */
+/** One run, to be looked at. */
 export interface ReplayOrder {
   readonly kind: 'replay'
-  readonly task: LifeTask
+  readonly task: RunTask
   readonly isVerbose: boolean
   readonly tracePath: string | null
 }
@@ -37,7 +37,7 @@ export interface TellOrder {
 export type Order = SwarmOrder | ReplayOrder | TellOrder
 
 const SEEDS = 200
-/** Seeds are drawn by people and by CI from dates; a life takes any whole number. */
+/** Seeds are drawn by people and by CI from dates; a run takes any whole number. */
 const SEED_MAX = 2 ** 48
 const JOBS_MAX = 256
 
@@ -135,7 +135,7 @@ function toOrder(parsed: Parsed, cores: number): Order {
   const stray = given(OF_MANY)
   if (stray !== undefined) throw new RangeError(`${flag(stray)} is for many runs: --seed names one`)
   const { without, producers, consumers, stormMs } = parsed
-  const task: LifeTask = {
+  const task: RunTask = {
     seed,
     ...calm,
     ...(groupChance === undefined ? {} : { groupChance }),

@@ -1,25 +1,25 @@
 /**
- * Processes that run lives: each one life at a time, and after some hundred a fresh one takes its place, so that memory stays
- * bounded and no life depends on thousands before it. One that dies or stands still costs the life that it was at.
+ * Processes that execute runs: each one run at a time, and after some hundred a fresh one takes its place, so that memory stays
+ * bounded and no run depends on thousands before it. One that dies or stands still costs the run that it was at.
  */
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import type { LifeSummary, LifeTask } from './lives.ts'
-import { lostLife } from './lives.ts'
+import type { RunSummary, RunTask } from './run-messages.ts'
+import { lostRun } from './run-messages.ts'
 
 export interface PoolOptions {
   /** How many processes at once. */
   readonly jobs: number
   /** What they run. */
   readonly workerPath: string
-  readonly livesPerProcess?: number
-  /** A life that takes longer, in real ms, stands still. */
-  readonly lifeMsMax?: number
+  readonly runsPerProcess?: number
+  /** A run that takes longer, in real ms, stands still. */
+  readonly runMsMax?: number
 }
 
-const LIVES_PER_PROCESS = 300
-/** A life takes a second or two; on a machine that others use, ten times that. */
-const LIFE_MS_MAX = 180_000
+const RUNS_PER_PROCESS = 300
+/** A run takes a second or two; on a machine that others use, ten times that. */
+const RUN_MS_MAX = 180_000
 /** A run allocates many short-lived objects. These flags save a sixth of its time compared with a 32 MB young generation. */
 const NODE_FLAGS = [
   '--enable-source-maps',
@@ -30,13 +30,13 @@ const NODE_FLAGS = [
 ]
 
 interface Job {
-  readonly task: LifeTask
-  readonly resolve: (summary: LifeSummary) => void
+  readonly task: RunTask
+  readonly resolve: (summary: RunSummary) => void
 }
 
 class Worker {
   readonly process: ChildProcess
-  lives = 0
+  runs = 0
   job: Job | null = null
   timer: NodeJS.Timeout | null = null
 
@@ -45,7 +45,7 @@ class Worker {
   }
 }
 
-export class LifePool {
+export class RunPool {
   readonly #options: Required<PoolOptions>
   readonly #idle: Worker[] = []
   readonly #all = new Set<Worker>()
@@ -53,22 +53,22 @@ export class LifePool {
   #isClosed = false
 
   constructor(options: PoolOptions) {
-    this.#options = { livesPerProcess: LIVES_PER_PROCESS, lifeMsMax: LIFE_MS_MAX, ...options }
+    this.#options = { runsPerProcess: RUNS_PER_PROCESS, runMsMax: RUN_MS_MAX, ...options }
   }
 
-  /** Runs a life as soon as a process is free; those that were asked for first come first. */
-  run = (task: LifeTask): Promise<LifeSummary> => {
-    if (this.#isClosed) return Promise.resolve(lostLife(task, 'The run has ended'))
+  /** Executes a run as soon as a process is free; those that were asked for first come first. */
+  run = (task: RunTask): Promise<RunSummary> => {
+    if (this.#isClosed) return Promise.resolve(lostRun(task, 'The run has ended'))
     return new Promise((resolve) => {
       this.#waiting.push({ task, resolve })
       this.#assign()
     })
   }
 
-  /** Ends all processes. Lives under way are lost. */
+  /** Ends all processes. Runs under way are lost. */
   close(): void {
     this.#isClosed = true
-    for (const { task, resolve } of this.#waiting.splice(0)) resolve(lostLife(task, 'The run has ended'))
+    for (const { task, resolve } of this.#waiting.splice(0)) resolve(lostRun(task, 'The run has ended'))
     for (const worker of [...this.#all]) this.#retire(worker, 'The run has ended')
   }
 
@@ -78,11 +78,11 @@ export class LifePool {
       if (worker === null) return
       const job = this.#waiting.shift()!
       worker.job = job
-      worker.lives++
+      worker.runs++
       worker.timer = setTimeout(() => {
-        const seconds = this.#options.lifeMsMax / 1000
+        const seconds = this.#options.runMsMax / 1000
         this.#retire(worker, `S5: the run has not ended within ${seconds} s of real time`)
-      }, this.#options.lifeMsMax)
+      }, this.#options.runMsMax)
       worker.process.send(job.task)
     }
   }
@@ -95,7 +95,7 @@ export class LifePool {
     })
     const worker = new Worker(child)
     this.#all.add(worker)
-    child.on('message', (summary: LifeSummary) => this.#finish(worker, summary))
+    child.on('message', (summary: RunSummary) => this.#finish(worker, summary))
     child.on('error', (error) => this.#retire(worker, `S4: the process of the run failed: ${error.message}`))
     child.on('exit', (code, signal) =>
       this.#retire(worker, `S4: the process of the run ended with ${signal ?? `code ${code}`}`),
@@ -103,18 +103,18 @@ export class LifePool {
     return worker
   }
 
-  #finish(worker: Worker, summary: LifeSummary): void {
+  #finish(worker: Worker, summary: RunSummary): void {
     const { job } = worker
     if (job === null) return
     worker.job = null
     clearTimeout(worker.timer!)
-    if (worker.lives >= this.#options.livesPerProcess) this.#retire(worker, '')
+    if (worker.runs >= this.#options.runsPerProcess) this.#retire(worker, '')
     else if (!this.#isClosed) this.#idle.push(worker)
     job.resolve(summary)
     this.#assign()
   }
 
-  /** Ends a process; its life, if it is at one, is lost for this reason. */
+  /** Ends a process; its run, if it is at one, is lost for this reason. */
   #retire(worker: Worker, why: string): void {
     if (!this.#all.delete(worker)) return
     const index = this.#idle.indexOf(worker)
@@ -123,7 +123,7 @@ export class LifePool {
     worker.process.kill('SIGKILL')
     const { job } = worker
     worker.job = null
-    job?.resolve(lostLife(job.task, why))
+    job?.resolve(lostRun(job.task, why))
     if (!this.#isClosed) this.#assign()
   }
 }

@@ -1,7 +1,7 @@
 /** What a run shows while it is under way. */
 import { describe, expect, it } from 'vitest'
 import { Progress } from './progress.ts'
-import { aFailure, aLife } from './support.ts'
+import { aFailure, aRun } from './support.ts'
 import { Tally } from './tally.ts'
 
 function shown(isTty: boolean, columns = 120) {
@@ -12,10 +12,10 @@ function shown(isTty: boolean, columns = 120) {
   return {
     written,
     progress,
-    /** A life that took so long. */
-    live: (ms: number, life = aLife(1)) => {
+    /** A run that took so long. */
+    live: (ms: number, simRun = aRun(1)) => {
       nowMs += ms
-      tally.add(life)
+      tally.add(simRun)
       progress.update(tally, 10)
     },
   }

@@ -47,14 +47,14 @@ export class Progress {
 }
 
 export function describeProgress(tally: Tally, seeds: number | null, realMs: number): string {
-  const { lives, failed, virtualMs } = tally
+  const { runs, failed, virtualMs } = tally
   const parts = [
-    seeds === null ? `${humanCount(lives)} runs` : `${humanCount(lives)} of ${humanCount(seeds)} runs`,
+    seeds === null ? `${humanCount(runs)} runs` : `${humanCount(runs)} of ${humanCount(seeds)} runs`,
   ]
   parts.push(failed === 0 ? 'none failed' : `${humanCount(failed)} FAILED`)
   parts.push(`${(virtualMs / 3_600_000).toFixed(2)} h simulated`)
   parts.push(`${Math.round(virtualMs / Math.max(1, realMs))}× real time`)
-  if (seeds !== null && lives > 0 && lives < seeds)
-    parts.push(`${humanDuration(((seeds - lives) * realMs) / lives)} left`)
+  if (seeds !== null && runs > 0 && runs < seeds)
+    parts.push(`${humanDuration(((seeds - runs) * realMs) / runs)} left`)
   return parts.join(', ')
 }

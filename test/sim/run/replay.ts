@@ -1,31 +1,31 @@
-/** One life, with what happens in it. */
+/** One run, with what happens in it. */
 import { writeFileSync } from 'node:fs'
 import { counted } from '../../../cli/terminal/format.ts'
 import { humanCount } from '../../../src/base/human-count.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
-import { drawCalmWeather } from '../generator/calm-life.ts'
+import { drawCalmSchedule } from '../generator/calm-run.ts'
 import { FAULTS } from '../generator/faults.ts'
-import { drawWeather } from '../generator/weather.ts'
+import { drawFaultSchedule } from '../generator/fault-schedule.ts'
 import { commandFor } from './command.ts'
-import { liveHere } from './one-life.ts'
+import { runHere } from './one-run.ts'
 import type { ReplayOrder } from './options.ts'
-import { describeWeather } from './weather-text.ts'
+import { describeFaultSchedule } from './fault-schedule-text.ts'
 import { wrapText } from './wrap.ts'
 
 /** @returns Whether it went well. */
 export async function replay(order: ReplayOrder, print: (line: string) => void): Promise<boolean> {
   const { task, isVerbose, tracePath } = order
   print(commandFor(task))
-  const weather = task.isCalm
-    ? drawCalmWeather(task.seed)
-    : drawWeather(new Prng(`swarm ${task.seed}`, 'weather'), {
+  const faultSchedule = task.isCalm
+    ? drawCalmSchedule(task.seed)
+    : drawFaultSchedule(new Prng(`swarm ${task.seed}`, 'weather'), {
         faults: Object.keys(FAULTS),
         ...(task.groupChance === undefined ? {} : { groupChance: task.groupChance }),
       })
-  print(describeWeather(weather))
+  print(describeFaultSchedule(faultSchedule))
   print('')
   print('   time s  who       what')
-  const summary = await liveHere(task, {
+  const summary = await runHere(task, {
     timeline: { print, isVerbose },
     ...(tracePath === null ? {} : { onTrace: (lines) => writeFileSync(tracePath, `${lines.join('\n')}\n`) }),
   })

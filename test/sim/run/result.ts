@@ -5,7 +5,7 @@ import type { SwarmOrder } from './options.ts'
 import type { SwarmResult } from './swarm.ts'
 
 export function isWell({ tally, missingMarks, endedBy }: SwarmResult): boolean {
-  return tally.failed === 0 && missingMarks.length === 0 && endedBy !== 'interrupt' && tally.lives > 0
+  return tally.failed === 0 && missingMarks.length === 0 && endedBy !== 'interrupt' && tally.runs > 0
 }
 
 export function describeResult(order: SwarmOrder, result: SwarmResult): string {
@@ -26,7 +26,7 @@ export function describeResult(order: SwarmOrder, result: SwarmResult): string {
   for (const name of missingMarks) lines.push(`  NEVER, or too seldom for a run of this length: ${name}`)
   const wanted = order.seeds === null ? '' : ` of ${humanCount(order.seeds)}`
   const ended = endings[result.endedBy ?? 'all']
-  lines.push(`${verdictOf(result)}: ${humanCount(tally.lives)}${wanted} runs from seed ${order.from}${ended}`)
+  lines.push(`${verdictOf(result)}: ${humanCount(tally.runs)}${wanted} runs from seed ${order.from}${ended}`)
   return lines.join('\n')
 }
 

@@ -1,16 +1,16 @@
 /**
- * Makes a failing life small: leaves out clients and acts as long as it still fails the same way. Acts go by ddmin (Zeller and
+ * Makes a failing run small: leaves out clients and acts as long as it still fails the same way. Acts go by ddmin (Zeller and
  * Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002): halves, then smaller and smaller parts.
  *
- * A life is chaotic: with less in it everything after goes another way, and it may not fail although what was left out had no part
+ * A run is chaotic: with less in it everything after goes another way, and it may not fail although what was left out had no part
  * in it. So what is found is small, not smallest; a step that does not fail is just not taken.
  */
-import type { Cuts } from '../generator/life.ts'
+import type { Cuts } from '../generator/cluster-run.ts'
 
 export interface Failing {
   /** Numbers of the acts that happened. */
   readonly acts: readonly number[]
-  /** How many acts the weather has. */
+  /** How many acts the fault schedule has. */
   readonly actCount: number
   readonly producers: number
   readonly consumers: number
@@ -20,7 +20,7 @@ export interface Failing {
 }
 
 export interface ShrinkOptions {
-  /** Numbers of the acts that happened in a life with these cuts, if it fails in the same way; else null. */
+  /** Numbers of the acts that happened in a run with these cuts, if it fails in the same way; else null. */
   readonly fails: (cuts: Cuts) => Promise<readonly number[] | null>
   /** What is found by then has to do. */
   readonly isTimeUp: () => boolean
@@ -29,7 +29,7 @@ export interface ShrinkOptions {
 export interface Shrunk {
   readonly cuts: Cuts
   readonly actsLeft: readonly number[]
-  /** Lives that were tried. */
+  /** Runs that were tried. */
   readonly tries: number
   /** It ended because there was nothing more to leave out, not for lack of time. */
   readonly isDone: boolean
@@ -38,23 +38,23 @@ export interface Shrunk {
 /** Of the storm; the first that will do is taken. */
 const STORM_SHARES = [0.25, 0.5, 0.75] as const
 
-export async function shrink(life: Failing, already: Cuts, options: ShrinkOptions): Promise<Shrunk> {
-  return new Shrinker(life, already, options).run()
+export async function shrink(simRun: Failing, already: Cuts, options: ShrinkOptions): Promise<Shrunk> {
+  return new Shrinker(simRun, already, options).run()
 }
 
 class Shrinker {
   readonly #options: ShrinkOptions
-  readonly #life: Failing
+  readonly #simRun: Failing
   readonly #tried = new Set<string>()
   #cuts: Cuts
   #acts: readonly number[]
   #tries = 0
 
-  constructor(life: Failing, already: Cuts, options: ShrinkOptions) {
-    this.#life = life
+  constructor(simRun: Failing, already: Cuts, options: ShrinkOptions) {
+    this.#simRun = simRun
     this.#options = options
     this.#cuts = already
-    this.#acts = life.acts
+    this.#acts = simRun.acts
   }
 
   async run(): Promise<Shrunk> {
@@ -69,7 +69,7 @@ class Shrinker {
   }
 
   async #withoutClients(): Promise<void> {
-    const { hasGroup, producers, consumers } = this.#life
+    const { hasGroup, producers, consumers } = this.#simRun
     if (hasGroup && this.#cuts.hasGroup !== false) await this.#take({ hasGroup: false })
     if (this.#cuts.hasOperator !== false) await this.#take({ hasOperator: false })
     const consumersNow = this.#cuts.consumers ?? consumers
@@ -105,16 +105,16 @@ class Shrinker {
   }
 
   async #takeActs(acts: readonly number[]): Promise<boolean> {
-    const all = Array.from({ length: this.#life.actCount }, (_, index) => index)
+    const all = Array.from({ length: this.#simRun.actCount }, (_, index) => index)
     return this.#take({ without: new Set(all.filter((act) => !acts.includes(act))) })
   }
 
   async #withoutTime(): Promise<void> {
-    const stormMs = this.#cuts.stormMs ?? this.#life.stormMs
+    const stormMs = this.#cuts.stormMs ?? this.#simRun.stormMs
     for (const share of STORM_SHARES) if (await this.#take({ stormMs: Math.ceil(stormMs * share) })) return
   }
 
-  /** Keeps the cut if the life still fails with it. */
+  /** Keeps the cut if the run still fails with it. */
   async #take(cut: Cuts): Promise<boolean> {
     if (this.#options.isTimeUp()) return false
     const cuts = { ...this.#cuts, ...cut }

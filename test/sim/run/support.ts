@@ -1,7 +1,7 @@
-/** Lives that were never lived, for tests of what is told of lives. */
-import type { LifeSummary } from './lives.ts'
+/** Invented run summaries, for the tests of reports. */
+import type { RunSummary } from './run-messages.ts'
 
-export function aLife(seed: number, changes: Partial<LifeSummary> = {}): LifeSummary {
+export function aRun(seed: number, changes: Partial<RunSummary> = {}): RunSummary {
   return {
     seed,
     failure: null,
@@ -20,12 +20,12 @@ export function aLife(seed: number, changes: Partial<LifeSummary> = {}): LifeSum
   }
 }
 
-export function aFailure(seed: number, failure: string, changes: Partial<LifeSummary> = {}): LifeSummary {
-  return aLife(seed, {
+export function aFailure(seed: number, failure: string, changes: Partial<RunSummary> = {}): RunSummary {
+  return aRun(seed, {
     failure,
     phase: 'faults',
     story: {
-      weather: `weather of ${seed}`,
+      faultSchedule: `weather of ${seed}`,
       acts: Array.from({ length: 20 }, (_, index) => index),
       producers: 2,
       consumers: 1,

@@ -1,11 +1,11 @@
-/** Runs of lives that are made up: what is counted, what is looked into, how a run ends and what is said of it. */
+/** Swarms of runs that are made up: what is counted, what is looked into, how a run ends and what is said of it. */
 import { describe, expect, it } from 'vitest'
 import { MARKS } from '../generator/marks.ts'
 import { describeResult, isWell } from './result.ts'
-import type { LifeSummary, LifeTask } from './lives.ts'
-import { symptomOf } from './lives.ts'
+import type { RunSummary, RunTask } from './run-messages.ts'
+import { symptomOf } from './run-messages.ts'
 import type { SwarmOrder } from './options.ts'
-import { aFailure, aLife } from './support.ts'
+import { aFailure, aRun } from './support.ts'
 import { runSwarm } from './swarm.ts'
 
 const ORDER: SwarmOrder = {
@@ -22,13 +22,13 @@ const ORDER: SwarmOrder = {
 }
 
 interface Run {
-  readonly live: (task: LifeTask) => LifeSummary
+  readonly live: (task: RunTask) => RunSummary
   readonly order?: Partial<SwarmOrder>
   readonly signal?: AbortSignal
   readonly failuresMax?: number
 }
 
-/** @returns The result, all that was printed of failures, the seeds in the order in which they were lived, and the last words. */
+/** @returns The result, all that was printed of failures, the seeds in the order in which they were run, and the last words. */
 async function run({ live, order = {}, ...ports }: Run) {
   const printed: string[] = []
   const seeds: number[] = []
@@ -49,7 +49,7 @@ async function run({ live, order = {}, ...ports }: Run) {
 
 describe('A run of lives', () => {
   it('lives every seed once, and adds up what came of them', async () => {
-    const { result, seeds, text } = await run({ live: ({ seed }) => aLife(seed, { cpuMs: 100 * seed }) })
+    const { result, seeds, text } = await run({ live: ({ seed }) => aRun(seed, { cpuMs: 100 * seed }) })
     expect(seeds.toSorted((a, b) => a - b)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9])
     expect(isWell(result)).toBe(true)
     expect(text).toContain('9 in 9 s by 2 processes')
@@ -64,7 +64,7 @@ describe('A run of lives', () => {
 
   it('fails with a life that fails, and goes on after it', async () => {
     const { result, seeds, text } = await run({
-      live: ({ seed }) => (seed === 3 ? aFailure(3, 'R2: something is lacking') : aLife(seed)),
+      live: ({ seed }) => (seed === 3 ? aFailure(3, 'R2: something is lacking') : aRun(seed)),
     })
     expect(new Set(seeds).size).toBe(9)
     expect(isWell(result)).toBe(false)
@@ -78,7 +78,7 @@ describe('A run of lives', () => {
           (act) => task.without?.has(act) !== true,
         )
         const fails = task.seed === 3 && acts.includes(4) && acts.includes(9)
-        if (!fails) return aLife(task.seed)
+        if (!fails) return aRun(task.seed)
         const failure = aFailure(3, 'R2: t0-0 lacks 7 records')
         return { ...failure, story: { ...failure.story!, acts } }
       },
@@ -94,25 +94,25 @@ describe('A run of lives', () => {
   })
 
   it('looks into a symptom once', async () => {
-    let lives = 0
+    let runs = 0
     const { printed, result } = await run({
       live: (task) => {
-        lives++
-        return task.seed < 3 ? aFailure(task.seed, `R2: ${task.seed} records are lacking`) : aLife(task.seed)
+        runs++
+        return task.seed < 3 ? aFailure(task.seed, `R2: ${task.seed} records are lacking`) : aRun(task.seed)
       },
     })
     expect(result.tally.failed).toBe(2)
     expect(printed.match(/smallest/g)).toHaveLength(1)
     expect(printed).toContain('The symptom is one that was looked into already')
-    expect(lives).toBeGreaterThan(9)
+    expect(runs).toBeGreaterThan(9)
   })
 
   it('says so when a life that failed does not fail again', async () => {
-    const lived = new Set<number>()
+    const ran = new Set<number>()
     const { printed } = await run({
       live: ({ seed }) => {
-        if (seed !== 3 || lived.has(seed)) return aLife(seed)
-        lived.add(seed)
+        if (seed !== 3 || ran.has(seed)) return aRun(seed)
+        ran.add(seed)
         return aFailure(3, 'R2: something is lacking')
       },
     })
@@ -121,9 +121,9 @@ describe('A run of lives', () => {
   })
 
   it('S7: finds a seed that gives two lives', async () => {
-    let lives = 0
+    let runs = 0
     const { result, printed, text } = await run({
-      live: ({ seed }) => aLife(seed, { hash: seed === 2 ? `hash ${lives++}` : 'same' }),
+      live: ({ seed }) => aRun(seed, { hash: seed === 2 ? `hash ${runs++}` : 'same' }),
       order: { twice: 3 },
     })
     expect(result.comparedCount).toBe(3)
@@ -145,11 +145,11 @@ describe('A run of lives', () => {
 
   it('begins no life when the minutes are over, and says so', async () => {
     const { result, text } = await run({
-      live: ({ seed }) => aLife(seed),
+      live: ({ seed }) => aRun(seed),
       order: { seeds: 1000, minutes: 0.1 },
     })
     expect(result.endedBy).toBe('time')
-    expect(result.tally.lives).toBe(6)
+    expect(result.tally.runs).toBe(6)
     expect(isWell(result)).toBe(true)
     expect(text).toMatch(/All passed: 6 of 1,000 runs from seed 1, then time was up$/)
   })
@@ -159,12 +159,12 @@ describe('A run of lives', () => {
     const { result, text } = await run({
       live: ({ seed }) => {
         if (seed === 5) interrupt.abort()
-        return aLife(seed)
+        return aRun(seed)
       },
       signal: interrupt.signal,
       order: { jobs: 1 },
     })
-    expect(result.tally.lives).toBe(4)
+    expect(result.tally.runs).toBe(4)
     expect(isWell(result)).toBe(false)
     expect(text).toMatch(/None has failed: 4 of 9 runs from seed 1, then it was interrupted$/)
   })
@@ -172,11 +172,11 @@ describe('A run of lives', () => {
   it('fails when a path was never taken that a run of this length must have taken', async () => {
     const all = new Map(MARKS.map(({ name, perSeed = 0 }) => [name, Math.max(1, perSeed)]))
     const order = { seeds: 100 }
-    const well = await run({ live: ({ seed }) => aLife(seed, { marks: all }), order })
+    const well = await run({ live: ({ seed }) => aRun(seed, { marks: all }), order })
     expect(well.result.missingMarks).toEqual([])
     const { name } = MARKS[0]!
     const lacking = new Map([...all].filter(([each]) => each !== name))
-    const { result, text } = await run({ live: ({ seed }) => aLife(seed, { marks: lacking }), order })
+    const { result, text } = await run({ live: ({ seed }) => aRun(seed, { marks: lacking }), order })
     expect(isWell(result)).toBe(false)
     expect(text).toContain(`NEVER, or too seldom for a run of this length: ${name}`)
     expect(text).toMatch(/FAILED: 100 of 100 runs from seed 1$/)
@@ -188,7 +188,7 @@ describe('A run of lives', () => {
         ofGroups === true ? [] : [[name, Math.max(1, perSeed)]],
       ),
     )
-    const live = ({ seed }: LifeTask): LifeSummary => aLife(seed, { marks })
+    const live = ({ seed }: RunTask): RunSummary => aRun(seed, { marks })
     expect((await run({ live, order: { seeds: 100, groupChance: 0 } })).result.missingMarks).toEqual([])
     expect((await run({ live, order: { seeds: 100 } })).result.missingMarks).not.toEqual([])
   })

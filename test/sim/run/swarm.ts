@@ -1,20 +1,20 @@
 /**
- * A run: many lives, a few at a time, and what is found out about those that fail. It goes on after a failure, to tell whether it
+ * A swarm: many runs, a few at a time, and what is found out about those that fail. It goes on after a failure, to tell whether it
  * is one bug or many; of failures with the same symptom only the first is looked into.
  */
-import type { LifeSummary, LifeTask, LiveLife } from './lives.ts'
-import { symptomOf } from './lives.ts'
+import type { RunSummary, RunTask, ExecuteRun } from './run-messages.ts'
+import { symptomOf } from './run-messages.ts'
 import { commandFor } from './command.ts'
 import { headline, investigate } from './investigate.ts'
 import type { SwarmOrder } from './options.ts'
 import { Tally } from './tally.ts'
 
 export interface SwarmPorts {
-  readonly live: LiveLife
+  readonly live: ExecuteRun
   /** Monotonic, in ms. */
   readonly now: () => number
-  /** After each life. */
-  readonly onLife?: (tally: Tally) => void
+  /** After each run. */
+  readonly onRun?: (tally: Tally) => void
   /** Gets what was found out about a failure, as soon as it is known. */
   readonly onFailure: (text: string) => void
   /** Ctrl-C. */
@@ -26,17 +26,17 @@ export interface SwarmPorts {
 export interface SwarmResult {
   readonly tally: Tally
   readonly realMs: number
-  /** Pairs of lives that were compared (S7). */
+  /** Pairs of runs that were compared (S7). */
   readonly comparedCount: number
   /** Marks that a run of this length must have, and has not. */
   readonly missingMarks: readonly string[]
-  /** Why it ended before all seeds were lived; null: it did not. */
+  /** Why it ended before all seeds were run; null: it did not. */
   readonly endedBy: 'interrupt' | 'time' | 'failures' | null
 }
 
-/** One bug shows itself in many lives. */
+/** One bug shows itself in many runs. */
 const FAILURES_MAX = 5
-/** For making one failing life small: some hundred lives. */
+/** For making one failing run small: some hundred runs. */
 const SHRINK_MS = 90_000
 
 export async function runSwarm(order: SwarmOrder, ports: SwarmPorts): Promise<SwarmResult> {
@@ -49,7 +49,7 @@ class Swarm {
   readonly #tally = new Tally()
   readonly #startMs: number
   readonly #symptoms = new Set<string>()
-  /** One after the other: other lives go on beside it. */
+  /** One after the other: other runs go on beside it. */
   #investigation: Promise<void> = Promise.resolve()
   #next: number
   #comparedCount = 0
@@ -101,7 +101,7 @@ class Swarm {
 
   async #liveOne(seed: number): Promise<void> {
     const { groupChance, isCalm, from, twice } = this.#order
-    const task: LifeTask = {
+    const task: RunTask = {
       seed,
       ...(groupChance === undefined ? {} : { groupChance }),
       ...(isCalm && { isCalm }),
@@ -113,14 +113,14 @@ class Swarm {
       this.#comparedCount++
       if (second.hash !== summary.hash) summary = { ...summary, failure: describeDifference(summary, second) }
     }
-    // What came of a life that was cut off says nothing about it.
+    // What came of a run that was cut off says nothing about it.
     if (this.#isStopped) return
     this.#tally.add(summary)
     if (summary.failure !== null) this.#failed(task, summary)
-    this.#ports.onLife?.(this.#tally)
+    this.#ports.onRun?.(this.#tally)
   }
 
-  #failed(task: LifeTask, summary: LifeSummary): void {
+  #failed(task: RunTask, summary: RunSummary): void {
     const symptom = symptomOf(summary)!
     const { live, now, onFailure, shrinkMs = SHRINK_MS } = this.#ports
     if (this.#symptoms.has(symptom)) {
@@ -137,7 +137,7 @@ class Swarm {
   }
 }
 
-function describeDifference(first: LifeSummary, second: LifeSummary): string {
-  const what = (life: LifeSummary): string => `${life.events} events with hash ${life.hash}`
+function describeDifference(first: RunSummary, second: RunSummary): string {
+  const what = (simRun: RunSummary): string => `${simRun.events} events with hash ${simRun.hash}`
   return `S7: the same seed gave two runs: ${what(first)}, then ${what(second)}`
 }

@@ -2,7 +2,7 @@
 import { counted, humanDuration } from '../../../cli/terminal/format.ts'
 import { humanCount } from '../../../src/base/human-count.ts'
 import { MarkCounts } from '../generator/marks.ts'
-import type { LifeSummary } from './lives.ts'
+import type { RunSummary } from './run-messages.ts'
 import { wrapText } from './wrap.ts'
 
 const HOUR_MS = 3_600_000
@@ -17,7 +17,7 @@ interface Costly {
 export class Tally {
   readonly marks = new MarkCounts()
   readonly faults = new Map<string, number>()
-  lives = 0
+  runs = 0
   failed = 0
   events = 0
   acked = 0
@@ -25,9 +25,9 @@ export class Tally {
   cpuMs = 0
   readonly #costs: Costly[] = []
 
-  add(summary: LifeSummary): void {
+  add(summary: RunSummary): void {
     const { seed, cpuMs } = summary
-    this.lives++
+    this.runs++
     if (summary.failure !== null) this.failed++
     this.events += summary.events
     this.acked += summary.ackedCount
@@ -44,20 +44,17 @@ export class Tally {
 
   /** @param realMs - How long the run took. @param jobs - How many processes it had. */
   format(realMs: number, jobs: number): string {
-    const { lives } = this
+    const { runs } = this
     const rows: [string, string][] = [
-      [
-        'runs',
-        `${humanCount(lives)} in ${humanDuration(realMs)} by ${counted(jobs, 'process', 'processes')}`,
-      ],
+      ['runs', `${humanCount(runs)} in ${humanDuration(realMs)} by ${counted(jobs, 'process', 'processes')}`],
     ]
-    if (lives > 0)
+    if (runs > 0)
       rows.push(
         [
           'simulated',
           `${hours(this.virtualMs)}; ${times(this.virtualMs, this.cpuMs)} real time a core, ${times(this.virtualMs, realMs)} in all`,
         ],
-        ['a run', this.#describeLife()],
+        ['a run', this.#describeRun()],
         ['cost of one', this.#describeCosts()],
         ['events', humanCount(this.events)],
         ['records', `${humanCount(this.acked)} acknowledged and checked`],
@@ -66,8 +63,8 @@ export class Tally {
     return rows.flatMap(([name, text]) => wrapText(`  ${name.padEnd(INDENT - 2)}${text}`, INDENT)).join('\n')
   }
 
-  #describeLife(): string {
-    const each = (sum: number): number => sum / this.lives
+  #describeRun(): string {
+    const each = (sum: number): number => sum / this.runs
     const seconds = (each(this.virtualMs) / 1000).toFixed(1)
     return [
       `${seconds} s simulated`,
@@ -84,7 +81,7 @@ export class Tally {
     const ms = (value: number): string => `${humanCount(Math.round(value))} ms`
     const slowest = costs.at(-1)!
     return [
-      `${ms(this.cpuMs / this.lives)} of a core`,
+      `${ms(this.cpuMs / this.runs)} of a core`,
       `half below ${ms(at(0.5).cpuMs)}`,
       `nine in ten below ${ms(at(0.9).cpuMs)}`,
       `at most ${ms(slowest.cpuMs)} (seed ${slowest.seed})`,

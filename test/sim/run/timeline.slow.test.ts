@@ -1,10 +1,10 @@
-/** The timeline of a real life: it can be read, and whoever reads it does not change what happens. */
+/** The timeline of a real run: it can be read, and whoever reads it does not change what happens. */
 import { describe, expect, it } from 'vitest'
-import { liveHere } from './one-life.ts'
+import { runHere } from './one-run.ts'
 import { replay } from './replay.ts'
 import { wrapText } from './wrap.ts'
 
-/** A short life: all clients, and the first seconds of a storm. */
+/** A short run: all clients, and the first seconds of a storm. */
 const TASK = { seed: 3, stormMs: 4000, producers: 1, hasGroup: false }
 
 describe('The timeline of a life', () => {
@@ -29,10 +29,10 @@ describe('The timeline of a life', () => {
   })
 
   it('S7: is of the same life as without it, verbose or not, and with its trace kept', async () => {
-    const plain = await liveHere(TASK)
+    const plain = await runHere(TASK)
     const lines: string[] = []
     const traces: (readonly string[])[] = []
-    const watched = await liveHere(TASK, {
+    const watched = await runHere(TASK, {
       timeline: { print: (line) => lines.push(line), isVerbose: true },
       onTrace: (trace) => traces.push(trace),
     })
@@ -45,7 +45,7 @@ describe('The timeline of a life', () => {
 
 describe('A life with something left out', () => {
   it('has none of the clients, acts and faults that it is to be without', async () => {
-    const summary = await liveHere({
+    const summary = await runHere({
       seed: 3,
       stormMs: 0,
       producers: 1,

@@ -1,5 +1,5 @@
 /**
- * What happened in a life, in the order of virtual time, as lines that a person can read:
+ * What happened in a run, in the order of virtual time, as lines that a person can read:
  *
  *       time s  who     what
  *       12.345  b2      dies
@@ -7,12 +7,12 @@
  *
  * Shown are the acts of the storm, deaths and returns of nodes, changes of leaders and in-sync sets as the first broker to know them
  * has them, and what nodes log: warnings and errors, of the rest what tells of elections, controllers and cuts. Lines of one node
- * that differ in numbers alone are shown once in a while. Everything is only read: a life that is watched is the same life.
+ * that differ in numbers alone are shown once in a while. Everything is only read: a run that is watched is the same run.
  */
 import type { ClusterImage, PartitionImage } from '../../../src/metadata/cluster-image.ts'
 import type { Said, SimCluster } from '../support/sim-cluster.ts'
-import type { LifePhase, LifeWatcher } from '../generator/life.ts'
-import type { Act } from '../generator/weather.ts'
+import type { RunPhase, RunWatcher } from '../generator/cluster-run.ts'
+import type { Act } from '../generator/fault-schedule.ts'
 import { wrapText } from './wrap.ts'
 
 export interface TimelineOptions {
@@ -48,7 +48,7 @@ interface NodeState {
   readonly isPaused: boolean
 }
 
-export class Timeline implements LifeWatcher {
+export class Timeline implements RunWatcher {
   readonly #print: (line: string) => void
   readonly #isVerbose: boolean
   readonly #nodes = new Map<string, NodeState>()
@@ -72,7 +72,7 @@ export class Timeline implements LifeWatcher {
     this.#show('fault', `#${index} ${fault}`)
   }
 
-  phase(name: LifePhase): void {
+  phase(name: RunPhase): void {
     this.#show('run', `--- ${name} ---`)
   }
 

@@ -11,7 +11,7 @@ import type {
 } from '../../../protocol/messages/describe-log-dirs.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
-import { findDefeatedLimits } from '../../partitions/defeated-limits.ts'
+import { findIneffectiveLimits } from '../../partitions/ineffective-limits.ts'
 import { KEPT_COUNT_MAX } from '../../partitions/kept-data.ts'
 import { findNearlyFull } from '../../limits/budget-use.ts'
 import type { BrokerServices } from '../../services.ts'
@@ -113,7 +113,7 @@ export async function handleDescribeLogDirs(
     fullBudgets: findNearlyFull(services.limits.measure(), services.heapLimitBytes),
     retentionNotes: [
       ...(await services.retention.describe()),
-      ...findDefeatedLimits(services.partitions.partitions(), services.clock, spaceState),
+      ...findIneffectiveLimits(services.partitions.partitions(), services.clock, spaceState),
     ],
     appendNotes: [
       ...services.deduplication.describe(services.config.nodeId),

@@ -49,7 +49,7 @@ export interface OpenedFetch {
 
 /** The first Fetch version that has sessions. */
 const SESSIONS_SINCE_VERSION = 7
-const NOT_TOLD = -1
+const NOT_SENT = -1
 
 export class ConsumerSession implements FetchSession {
   readonly isPrivileged = false
@@ -100,7 +100,7 @@ export class ConsumerSession implements FetchSession {
   told(wanted: Wanted, answer: PartitionResponse, bytes: number): boolean {
     const isNews = bytes > 0 || isNotable(answer) || hasMoved(wanted, answer)
     wanted.highWatermark = answer.highWatermark
-    wanted.logStartOffset = answer.logStartOffset ?? NOT_TOLD
+    wanted.logStartOffset = answer.logStartOffset ?? NOT_SENT
     if (bytes > 0 && this.size > 1 && this.#wanted.get(wanted.key) === wanted) this.changed.moveToEnd(wanted)
     return isNews
   }
@@ -168,8 +168,8 @@ function allOf(request: Request): Wanted[] {
         topicId,
         key: '',
         request: partition,
-        highWatermark: NOT_TOLD,
-        logStartOffset: NOT_TOLD,
+        highWatermark: NOT_SENT,
+        logStartOffset: NOT_SENT,
         watched: null,
         watcher: null,
       })

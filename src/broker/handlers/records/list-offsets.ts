@@ -45,7 +45,7 @@ const EARLIEST_LOCAL = -4
 const LATEST_TIERED = -5
 const EARLIEST_PENDING_UPLOAD = -6
 /** The first version that supports each special timestamp. */
-const PLACES: ReadonlyMap<number, number> = new Map([
+const SPECIAL_TIMESTAMP_VERSIONS: ReadonlyMap<number, number> = new Map([
   [LATEST, 1],
   [EARLIEST, 1],
   [MAX_TIMESTAMP, 7],
@@ -142,7 +142,7 @@ async function answer(
   deadlineMs: number,
 ): Promise<PartitionResponse> {
   const { partitionIndex, timestamp: asked } = wanted
-  if (asked < 0 && (PLACES.get(asked) ?? Infinity) > apiVersion)
+  if (asked < 0 && (SPECIAL_TIMESTAMP_VERSIONS.get(asked) ?? Infinity) > apiVersion)
     return refused(partitionIndex, 'UNSUPPORTED_VERSION')
   const partition = services.partitions.lookupReplica(topic, partitionIndex)
   if (typeof partition === 'string') return refused(partitionIndex, partition)

@@ -13,7 +13,7 @@
 import type { ApiName, RequestInputOf, ResponseOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import { groupBy } from '../../../base/group-by.ts'
-import { pause } from '../../backoff.ts'
+import { pause } from '../../abortable-waits.ts'
 import { brokerError, ClientError, locationOf } from '../../client-error.ts'
 import { SOFTWARE } from '../../cluster/broker-link.ts'
 import type { Cluster } from '../../cluster/cluster.ts'

@@ -10,7 +10,7 @@ import { createInterface } from 'node:readline'
 import type { Settings } from './cluster-settings.ts'
 import { PARENT_VARIABLE, PORT_TAKEN, STATUS, STOP, STOP_ALL } from './parent-channel.ts'
 import type { ProbeStatus } from './parent-channel.ts'
-import type { Place } from './place.ts'
+import type { StartedBroker } from './started-broker.ts'
 
 export interface LaunchOptions {
   /** The `main.js` of the build to run. */
@@ -68,7 +68,7 @@ export class BrokerChild {
     readonly end: (status: ProbeStatus | null) => void
   } | null = null
   /** Resolves when the broker serves. Rejects with a `LaunchError`. */
-  readonly ready: Promise<Place>
+  readonly ready: Promise<StartedBroker>
   /** Resolves when the process has exited and its log has been read. */
   readonly exited: Promise<Exit>
 
@@ -113,7 +113,7 @@ export class BrokerChild {
       createInterface({ input: child.stderr! }).on('line', log)
       // Look for the JSON line, because a module that NODE_OPTIONS preloads may print first.
       createInterface({ input: child.stdout! }).on('line', (line) => {
-        if (/^\{.*"listeners":.*\}$/.test(line)) resolve(JSON.parse(line) as Place)
+        if (/^\{.*"listeners":.*\}$/.test(line)) resolve(JSON.parse(line) as StartedBroker)
       })
     })
     this.ready.catch(() => undefined) // Avoid an unhandled rejection: a caller that kills the broker during startup does not await `ready`.

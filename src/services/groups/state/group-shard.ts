@@ -38,7 +38,7 @@ import type { CommittedPartition, CommittingMember, Group } from './group.ts'
 import { GroupRegistry } from './group-registry.ts'
 import { Housekeeping, writeInPieces } from './housekeeping.ts'
 import { existingPartitions, OFFSETS_BYTES_MAX, OffsetStore, rejectCommit } from './offset-store.ts'
-import type { CommittedPlace, FetchedTopic, FetchTopic } from './offset-store.ts'
+import type { CommittedPosition, FetchedTopic, FetchTopic } from './offset-store.ts'
 import { RetentionClock } from '../../../coordinator/retention-clock.ts'
 import type { VisibleTopics } from './consumer/pattern-visibility.ts'
 import { GROUP_BYTES, GroupSizes } from './group-sizes.ts'
@@ -171,7 +171,7 @@ export class GroupShard {
   }
 
   /** The offsets of all groups, for metrics. They include writes that are not committed to the log yet. */
-  committedOffsets(): IterableIterator<CommittedPlace> {
+  committedOffsets(): IterableIterator<CommittedPosition> {
     return this.#offsets.places(this.#context.image())
   }
 

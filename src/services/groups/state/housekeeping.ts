@@ -43,7 +43,7 @@ export class Housekeeping {
   start(): void {
     const { config } = this.#context
     this.#cancel = scheduleExpiryCheck(this.#context, config.offsetsRetentionCheckMs, (confirm) =>
-      this.#goOn(this.#groupIds(), confirm),
+      this.#cleanSlice(this.#groupIds(), confirm),
     )
   }
 
@@ -52,7 +52,7 @@ export class Housekeeping {
     this.#cancel = null
   }
 
-  #goOn(groupIds: Iterator<string>, confirm: ConfirmExpiry): void {
+  #cleanSlice(groupIds: Iterator<string>, confirm: ConfirmExpiry): void {
     for (let count = 0; count < GROUPS_PER_TURN; count++) {
       const next = groupIds.next()
       if (next.done === true) {
@@ -61,7 +61,7 @@ export class Housekeeping {
       }
       this.#clean(next.value, confirm)
     }
-    this.#cancel = this.#context.clock.after(0, () => this.#goOn(groupIds, confirm))
+    this.#cancel = this.#context.clock.after(0, () => this.#cleanSlice(groupIds, confirm))
   }
 
   #clean(groupId: string, confirm: ConfirmExpiry): void {

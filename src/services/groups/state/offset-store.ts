@@ -38,7 +38,7 @@ export type FetchTopic = RequestOf<'OffsetFetch'>['groups'][number]['topics'] ex
 export type FetchedTopic = ResponseOf<'OffsetFetch'>['groups'][number]['topics'][number]
 
 /** A group's committed offset in one partition. */
-export interface CommittedPlace {
+export interface CommittedPosition {
   readonly groupId: string
   readonly topic: string
   readonly partition: number
@@ -203,7 +203,7 @@ export class OffsetStore {
   }
 
   /** All committed offsets in existing topics. Negative offsets, which kafkajs commits to reset a position, are skipped. */
-  *places(image: ClusterImage): IterableIterator<CommittedPlace> {
+  *places(image: ClusterImage): IterableIterator<CommittedPosition> {
     for (const [groupId, topics] of this.#groups) {
       for (const [topic, partitions] of topics) {
         const current = image.topicsByName.get(topic)

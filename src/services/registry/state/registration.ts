@@ -237,13 +237,13 @@ function toStored(candidate: Candidate, input: Registration, isImport: boolean):
     metadata: candidate.metadata ?? undefined,
     ruleSet: candidate.ruleSet ?? undefined,
   }
-  const novelty = noveltyOf(schema) ?? parsed.novelty
+  const novelty = newFeatureOf(schema) ?? parsed.novelty
   if (missingUpgrade !== null && novelty !== null)
     throw refusal(input.subject, `it has ${novelty}, so ${missingUpgrade}`)
   return schema
 }
 
-function noveltyOf({ unchecked, messageIndexes, metadata, ruleSet }: StoredSchema): string | null {
+function newFeatureOf({ unchecked, messageIndexes, metadata, ruleSet }: StoredSchema): string | null {
   if (unchecked !== undefined) return `a text that cannot be parsed (${unchecked})`
   if (messageIndexes !== undefined) return 'a message after a map field'
   return (metadata ?? ruleSet) === undefined ? null : 'metadata or rules'

@@ -5,7 +5,7 @@
  * manifest adds only objects of its own version to those of its predecessor. So once the basis has passed an object's version, an
  * object that no root uses will never be used again. Each era (writer epoch) has its own writer, and is judged separately.
  */
-import { eraOf } from '../../../metadata/remote-logs.ts'
+import { writerEpochOf } from '../../../metadata/remote-logs.ts'
 import { isGap } from './find-segments.ts'
 import type { Root } from './kept-points.ts'
 import { parseSegmentName, parseVersion } from './layout.ts'
@@ -70,7 +70,8 @@ export class DirectoryUsers {
     const released = [name, liveManifest].map((each): [string, number] => [each, Infinity])
     // A tiered copy loses segments only at its start.
     const successor = this.#roots.find(
-      (root) => root.isTiered && eraOf(root.version) === eraOf(version) && root.version >= version,
+      (root) =>
+        root.isTiered && writerEpochOf(root.version) === writerEpochOf(version) && root.version >= version,
     )
     if (successor?.startOffset === startOffset && name === liveManifest) return released
     const isReleased = (part: Part): boolean =>
@@ -87,10 +88,11 @@ export class DirectoryUsers {
 
   #isSettled(version: number): boolean {
     const { basis, later, lastEra } = this.#users
-    const era = eraOf(version)
-    const isInEra = (root: Root): boolean => eraOf(root.version) === era
-    const writers = [...basis, ...later].filter(isInEra)
-    if (writers.length > 0) return basis.some(isInEra) && writers.every((root) => version <= root.version)
+    const era = writerEpochOf(version)
+    const isInWriterEpoch = (root: Root): boolean => writerEpochOf(root.version) === era
+    const writers = [...basis, ...later].filter(isInWriterEpoch)
+    if (writers.length > 0)
+      return basis.some(isInWriterEpoch) && writers.every((root) => version <= root.version)
     const isPassed = this.isEmpty || this.#roots.some((root) => root.version >= version)
     return isPassed || (basis.length > 0 && era <= lastEra)
   }

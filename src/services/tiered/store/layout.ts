@@ -14,7 +14,7 @@
  * was written, and `<suffix>` is the leader epoch and a random number, so no object is ever overwritten. The marks of
  * lineage.ts may follow it.
  */
-import { eraOf } from '../../../metadata/remote-logs.ts'
+import { writerEpochOf } from '../../../metadata/remote-logs.ts'
 import type { RemoteLogImage } from '../../../metadata/remote-logs.ts'
 
 export const OWNERS = 'owners/'
@@ -93,7 +93,7 @@ export function parseVersion(name: string): number | null {
 
 /** Whether a copy was restored or has entered a new generation, and no manifest was written for it since. */
 export function isInherited({ manifest, version }: RemoteLogImage): boolean {
-  return eraOf(parseVersion(manifest) ?? version) < eraOf(version)
+  return writerEpochOf(parseVersion(manifest) ?? version) < writerEpochOf(version)
 }
 
 /** @param name - The directory name as a listing returns it, with the trailing slash. */

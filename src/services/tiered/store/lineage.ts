@@ -10,7 +10,7 @@
  *
  * Earlier releases read the marks as part of the suffix.
  */
-import { eraOf } from '../../../metadata/remote-logs.ts'
+import { writerEpochOf } from '../../../metadata/remote-logs.ts'
 import { parseVersion } from './layout.ts'
 import type { NameMarks } from './layout.ts'
 
@@ -32,7 +32,9 @@ interface Ancestor {
  * @param cut - The restore point's token, of lowercase letters and digits.
  */
 export function marksAfter(manifest: string, version: number, cut = ''): NameMarks {
-  const earlier = lineageOf(manifest).filter((ancestor) => eraOf(ancestor.version) < eraOf(version))
+  const earlier = lineageOf(manifest).filter(
+    (ancestor) => writerEpochOf(ancestor.version) < writerEpochOf(version),
+  )
   const marks = earlier.map((each) => `-from_${each.version}${each.cut === '' ? '' : `_${each.cut}`}`)
   return { all: cut === '' ? '' : `-cut_${cut}`, manifest: marks.slice(-ANCESTORS_MAX).join('') }
 }
@@ -47,7 +49,7 @@ export function lineageTest(manifest: string): (segment: string) => boolean {
   const lineage = lineageOf(manifest)
   return (segment) => {
     const version = parseVersion(segment)!
-    const last = lineage.find((ancestor) => eraOf(ancestor.version) === eraOf(version))
+    const last = lineage.find((ancestor) => writerEpochOf(ancestor.version) === writerEpochOf(version))
     if (last === undefined) return version < lineage[0]!.version
     return version <= last.version && cutOf(segment) === (version === last.version ? last.cut : '')
   }

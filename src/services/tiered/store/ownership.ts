@@ -17,7 +17,7 @@ import { encodeObject, FORMAT, readObject, unlessLost } from './object-format.ts
 
 export const historyShape = { generation: int32(), runId: uuid(), tick: int64() }
 /** A position in a cluster's history. Objects that were written below feature level 4 have none. */
-export type HistoryPlace = Infer<{ readonly shape: typeof historyShape }>
+export type HistoryPosition = Infer<{ readonly shape: typeof historyShape }>
 
 const OwnerObject = message('BucketOwner', FORMAT, {
   ownerId: uuid(),
@@ -43,7 +43,7 @@ export interface Heartbeat {
   readonly id: string
   readonly timestampMs: number
   readonly periodMs: number
-  readonly place: HistoryPlace | null
+  readonly place: HistoryPosition | null
 }
 
 export interface BucketView {
@@ -59,10 +59,10 @@ export interface BucketView {
  * - `displaced`: an operator chose that other cluster as the owner.
  * - `ahead`: the bucket lacks this cluster's newest owner object.
  */
-export type Standing =
+export type OwnershipState =
   'owner' | 'unclaimed' | 'foreign' | 'behind' | 'conflict' | 'displaced' | 'ahead' | 'rehearsal'
 
-export function standingOf({ owner, heartbeat }: BucketView, claim: BucketClaim | null): Standing {
+export function standingOf({ owner, heartbeat }: BucketView, claim: BucketClaim | null): OwnershipState {
   if (claim?.isRehearsal === true) return 'rehearsal'
   if (owner === null) return 'unclaimed'
   if (owner.ownerId !== claim?.ownerId || claim.generation === 0) return 'foreign'
@@ -78,7 +78,7 @@ export function standingOf({ owner, heartbeat }: BucketView, claim: BucketClaim 
  * them any more.
  */
 export function isInHistory(
-  place: HistoryPlace | null,
+  place: HistoryPosition | null,
   { generation, runs = [], tick = 0 }: BucketClaim,
 ): boolean {
   if (place === null || place.generation < generation) return true
@@ -86,7 +86,7 @@ export function isInHistory(
   return index >= 0 && place.tick < (runs[index + 1]?.firstTick ?? tick + 1)
 }
 
-export function placeOf({ generation, runs = [], tick = 0 }: BucketClaim): HistoryPlace | null {
+export function placeOf({ generation, runs = [], tick = 0 }: BucketClaim): HistoryPosition | null {
   const run = runs.at(-1)
   return run === undefined ? null : { generation, runId: run.id, tick }
 }

@@ -13,7 +13,7 @@ import { groupBy } from '../../../base/group-by.ts'
 import type { ObjectStore } from '../../../env/object-store.ts'
 import { forEachInParallel } from '../../../log/fs/parallel.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
-import { ERA_VERSIONS, GENERATION_ERAS } from '../../../metadata/remote-logs.ts'
+import { VERSIONS_PER_WRITER_EPOCH, WRITER_EPOCHS_PER_GENERATION } from '../../../metadata/remote-logs.ts'
 import { DirectoryUsers } from './directory-users.ts'
 import { findKept, PointCatalog, rootOf, summarize } from './kept-points.ts'
 import type { KeepRules, ListedPoint, Root } from './kept-points.ts'
@@ -177,7 +177,9 @@ export class Sweeper {
         basis: rootsIn([basis]),
         later: [...rootsIn(later), ...(live.get(directory) ?? []).map((log) => rootOf(log))],
         older: rootsIn(older),
-        firstVersion: isInBranch ? (branch + 1) * GENERATION_ERAS * ERA_VERSIONS : 0,
+        firstVersion: isInBranch
+          ? (branch + 1) * WRITER_EPOCHS_PER_GENERATION * VERSIONS_PER_WRITER_EPOCH
+          : 0,
         lastEra: bucketClaim?.era ?? 0,
       })
     }

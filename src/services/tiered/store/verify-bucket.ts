@@ -57,7 +57,7 @@ export interface VerifyStoreOptions {
 /** @throws {ObjectStoreError} If the store cannot be used. */
 export async function verifyStore(store: ObjectStore, options: VerifyStoreOptions): Promise<BucketReport> {
   const problems: string[] = []
-  const owner = await noting(problems, readOwner(store))
+  const owner = await catchDamage(problems, readOwner(store))
   const { names: all } = await listRestorePoints(store)
   const names = all.filter(({ id }) => (options.point ?? id) === id)
   if (names.length === 0) problems.push(`${store.url} has no restore point ${options.point ?? ''}`.trimEnd())
@@ -66,10 +66,10 @@ export async function verifyStore(store: ObjectStore, options: VerifyStoreOption
   const seen = new Set<string>()
   for (const ofGeneration of [...groupBy(names, ({ generation }) => generation).values()].reverse()) {
     const points = new MovingPoint(store, ofGeneration.at(-1)!)
-    const first = await noting(problems, points.current())
+    const first = await catchDamage(problems, points.current())
     const image =
       first &&
-      (await noting(
+      (await catchDamage(
         problems,
         Promise.resolve().then(() => imageOf(first.point, first.url)),
       ))
@@ -182,7 +182,8 @@ async function verifyCopy(
       const found: string[] = []
       const key = logKey(directory, segment.name)
       if (isGap(segment)) found.push('their objects were missing when the manifest was rebuilt')
-      else if (!sound.has(key)) await noting(found, verifySegment(manifests, directory, segment, isQuick))
+      else if (!sound.has(key))
+        await catchDamage(found, verifySegment(manifests, directory, segment, isQuick))
       if (found.length === 0) sound.add(key)
       for (const problem of found)
         problems.push(`Offsets ${segment.baseOffset} to ${segment.endOffset - 1}: ${problem}`)
@@ -191,7 +192,7 @@ async function verifyCopy(
     }
     if (offset < endOffset) problems.push(`Offsets ${offset} to ${endOffset - 1} were never copied`)
   }
-  await noting(problems, walk())
+  await catchDamage(problems, walk())
   const found = { problemCount: problems.length, problems: problems.slice(0, PROBLEMS_MAX) }
   return { partition, startOffset, endOffset, objectCount, sizeBytes, ...found }
 }
@@ -216,7 +217,7 @@ async function verifySegment(
 }
 
 /** Turns a missing or corrupt object into a problem. */
-async function noting<T>(problems: string[], work: Promise<T>): Promise<T | null> {
+async function catchDamage<T>(problems: string[], work: Promise<T>): Promise<T | null> {
   try {
     return await work
   } catch (error) {

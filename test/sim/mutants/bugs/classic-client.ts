@@ -20,7 +20,7 @@ export const CLASSIC_CLIENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'sticky-assignor-skips-revocation',
     file: 'src/client/group/classic-assignors.ts',
-    find: 'claimant !== undefined && claimant !== owner',
+    find: 'claimer !== undefined && claimer !== owner',
     replace: 'false',
     what: 'the cooperative assignor moves a partition that its owner has not revoked',
     breaks: ['G1'],

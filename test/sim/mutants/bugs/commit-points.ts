@@ -83,8 +83,8 @@ export const COMMIT_POINT_BUGS: readonly PlantedBug[] = [
   {
     id: 'point-overrides-claims',
     file: 'src/controller/log-comparison.ts',
-    find: 'holdsClaim(report, claimant)',
-    replace: 'claimant !== null',
+    find: 'holdsClaim(report, reporter)',
+    replace: 'reporter !== null',
     what: 'A log that lacks a claim is elected by the point.',
     breaks: ['R25'],
     scenarios: [],
@@ -92,7 +92,7 @@ export const COMMIT_POINT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'point-survives-loss',
-    file: 'src/metadata/partition-fold.ts',
+    file: 'src/metadata/partition-replay.ts',
     find: 'change.lossEpoch >= 0 || change.isDisputed',
     replace: 'change.isDisputed',
     what: 'An accepted loss keeps the point.',

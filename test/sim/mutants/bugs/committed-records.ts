@@ -125,8 +125,8 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
   {
     id: 'comparison-ignores-committed-records',
     file: 'src/controller/log-comparison.ts',
-    find: 'const claimant = reports.find((report) => lacksCommitted(winner, report))',
-    replace: 'const claimant = reports.find(() => false)',
+    find: 'const reporter = reports.find((report) => lacksCommitted(winner, report))',
+    replace: 'const reporter = reports.find(() => false)',
     what: 'An old copy wins by uncommitted records of a later epoch.',
     breaks: ['R22'],
     scenarios: [],

@@ -98,7 +98,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'mirror-follows-new-source',
-    file: 'src/transfer/state/source-doubts.ts',
+    file: 'src/transfer/state/mass-removal-guard.ts',
     find: 'if (accepted.includes(token)) return null',
     replace: 'if (!accepted.includes(token)) return null',
     what: 'a source that restarts empty changes the copy',
@@ -108,7 +108,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'mirror-forgets-its-doubt',
-    file: 'src/transfer/state/source-doubts.ts',
+    file: 'src/transfer/state/mass-removal-guard.ts',
     find: '|| known === DOUBTED',
     replace: '',
     what: 'a mass removal passes once the source has filled up again',

@@ -10,7 +10,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
   {
     id: 'foreign-founding-followed',
     file: 'src/raft/raft-core.ts',
-    find: 'if (this.#isOfAnotherFounding(message)) {',
+    find: 'if (this.#hasOtherQuorumIdentity(message)) {',
     replace: 'if (message.epoch < 0) {',
     what: 'messages from another founding count like any others',
     breaks: ['M14'],
@@ -22,7 +22,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
   {
     id: 'empty-voters-found-at-once',
     file: 'src/raft/core-state.ts',
-    find: 'return waits ? [...this.#historyHolders] : []',
+    find: 'return waits ? [...this.#nodesWithMetadata] : []',
     replace: 'return []',
     what: 'empty voters found a cluster although a broker holds metadata',
     breaks: ['M14'],

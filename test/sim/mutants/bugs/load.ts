@@ -14,7 +14,7 @@ export const LOAD_BUGS: readonly PlantedBug[] = [
     {
       id: 'cut-off-follower-rejoins',
       file: 'src/replication/leader-state.ts',
-      find: 'if (this.#isCutOff(brokerId, nowMs)) return false',
+      find: 'if (this.#isDisconnectedAndLagging(brokerId, nowMs)) return false',
       replace: '',
       what: 'a follower without a connection is put back into the ISR by its last position',
       breaks: ['R28'],

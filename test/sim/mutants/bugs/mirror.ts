@@ -351,9 +351,9 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'cut-splits-entangled-topics',
-    file: 'src/mirror/entangled-topics.ts',
-    find: 'const name of entangled',
-    replace: 'const name of [...entangled]',
+    file: 'src/mirror/blocked-topics.ts',
+    find: 'const name of blocked',
+    replace: 'const name of [...blocked]',
     what: 'a cut splits a transaction with a topic that waits',
     breaks: ['MR5'],
     scenarios: [],

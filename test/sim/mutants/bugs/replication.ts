@@ -284,9 +284,9 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'asks-again-in-five-seconds',
-    file: 'src/broker/partitions/partition-upkeep.ts',
+    file: 'src/broker/partitions/partition-maintenance.ts',
     find: 'const PAUSE = { initialMs: 100,',
-    replace: 'const PAUSE = { initialMs: LOOK_MS,',
+    replace: 'const PAUSE = { initialMs: ROUND_INTERVAL_MS,',
     what: 'a leader that was refused a new epoch asks again only when it looks at everything, and takes no records until then',
     breaks: ['S3'],
     scenarios: ['ST-8'],

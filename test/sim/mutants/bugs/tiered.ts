@@ -151,7 +151,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'newest-point-is-not-compared',
-    file: 'src/services/tiered/claimant.ts',
+    file: 'src/services/tiered/bucket-lease.ts',
     find: 'isInHistory(point?.place ?? null, claim)',
     replace: 'true',
     what: 'a new controller checks the heartbeat, but not the newest restore point',
@@ -161,7 +161,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'new-controller-deletes-at-once',
-    file: 'src/services/tiered/claimant.ts',
+    file: 'src/services/tiered/bucket-lease.ts',
     find: 'this.#run.heartbeatCount >= HEARTBEATS_BEFORE_DELETION',
     replace: 'true',
     what: 'a copy deletes before its original can have noticed it',
@@ -211,7 +211,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'branch-is-not-kept',
-    file: 'src/services/tiered/claimant.ts',
+    file: 'src/services/tiered/bucket-lease.ts',
     find: 'await keepBranch(bucket.unguarded, generation - 1, clock.wallTimeMs())',
     replace: '',
     what: 'a new generation sweeps the other history',
@@ -351,7 +351,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'slow-commit-counts-as-silence',
-    file: 'src/services/tiered/claimant.ts',
+    file: 'src/services/tiered/bucket-lease.ts',
     find: 'view.startMs +',
     replace: 'clock.monotonicMs() +',
     what: 'a copy starts a generation after a single read of the heartbeat',
@@ -361,7 +361,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'conflict-keeps-no-branch',
-    file: 'src/services/tiered/claimant.ts',
+    file: 'src/services/tiered/bucket-lease.ts',
     find: 'await keepBranch(bucket.unguarded, owner!.generation, clock.wallTimeMs())',
     replace: '',
     what: "a restore from a copy's point sweeps the topics of the original",

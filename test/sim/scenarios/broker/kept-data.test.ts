@@ -1,7 +1,7 @@
 /** What brokers keep for an operator is reported and bounded, and the bound removes no only copy (docs/development/faults.md ST-5). */
 import { expect, it } from 'vitest'
 import { findKeptData } from '../../../../src/health/disk-findings.ts'
-import { namesIn } from '../../generator/atlas.ts'
+import { namesIn } from '../../generator/damage-policy.ts'
 import { restoreOldLogs } from '../../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'

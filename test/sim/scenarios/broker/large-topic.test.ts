@@ -1,7 +1,7 @@
 /** Creating a topic with many partitions on slow disks. */
 import { expect, it } from 'vitest'
 import { USUAL_LATENCY } from '../../../../src/env/sim/sim-disk.ts'
-import { namesIn } from '../../generator/atlas.ts'
+import { namesIn } from '../../generator/damage-policy.ts'
 import { sendEach } from '../../support/records.ts'
 import { SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
 

@@ -1,6 +1,6 @@
 /** An outage of all brokers together with one damaged disk (docs/development/faults.md R20, R21). */
 import { describe, expect, it } from 'vitest'
-import { namesIn } from '../../generator/atlas.ts'
+import { namesIn } from '../../generator/damage-policy.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
 import type { Host } from '../../support/sim-cluster.ts'

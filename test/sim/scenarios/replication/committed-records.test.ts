@@ -1,7 +1,7 @@
 /** No replica drops committed records on the word of one damaged party (docs/development/faults.md R20, R22, R24). */
 import { describe, expect, it } from 'vitest'
 import { findSuccessorOfLoneCandidate } from '../../../../src/controller/log-comparison.ts'
-import { namesIn } from '../../generator/atlas.ts'
+import { namesIn } from '../../generator/damage-policy.ts'
 import { remove, restoreOldLogs } from '../../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'

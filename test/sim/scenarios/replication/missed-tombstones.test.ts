@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { BackupClient } from '../../../../src/client/backup/backup-client.ts'
 import { filterBatch } from '../../../../src/records/batch-filter.ts'
 import { CodecSet } from '../../../../src/records/compression/codec-set.ts'
-import { namesIn } from '../../generator/atlas.ts'
+import { namesIn } from '../../generator/damage-policy.ts'
 import { numbered } from '../../support/records.ts'
 import { DIRECTORY, SimCluster } from '../../support/sim-cluster.ts'
 

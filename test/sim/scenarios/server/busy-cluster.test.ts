@@ -4,8 +4,8 @@ import { DiskWatchdog } from '../../../../src/broker/disk/disk-watchdog.ts'
 import { isFarSlower } from '../../../../src/controller/disk-conditions.ts'
 import { Simulation } from '../../../../src/env/sim/simulation.ts'
 import { USUAL_LATENCY } from '../../../../src/env/sim/sim-disk.ts'
-import { CALM_SETTINGS, CalmCluster } from '../../generator/calm-life.ts'
-import { formatFailure, runLife } from '../../generator/life.ts'
+import { CALM_SETTINGS, CalmCluster } from '../../generator/calm-run.ts'
+import { formatFailure, simulateRun } from '../../generator/cluster-run.ts'
 
 async function start(seed, { settings = {} } = {}) {
   const cluster = new CalmCluster({ seed, settings: { ...CALM_SETTINGS, ...settings } })
@@ -45,7 +45,7 @@ function sendBulk(cluster, topic, partitions, bytes) {
 const eventsOf = (cluster, event) => cluster.said.filter(({ fields }) => fields.event === event)
 
 it.each([3, 61])('S10, S11: run %d without faults', async (seed) => {
-  const report = await runLife(seed, { isCalm: true })
+  const report = await simulateRun(seed, { isCalm: true })
   if (report.failure !== null) expect.fail(formatFailure(report))
   expect(report.ackedCount).toBeGreaterThan(100)
 })

@@ -6,7 +6,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { seedFromEnv } from '../../../support/seed.ts'
-import { formatFailure, runLife } from '../../generator/life.ts'
+import { formatFailure, simulateRun } from '../../generator/cluster-run.ts'
 import { MarkCounts } from '../../generator/marks.ts'
 
 const FIRST_SEED = seedFromEnv('cluster swarm')
@@ -22,7 +22,7 @@ describe('A cluster under random faults', () => {
     const failures: string[] = []
     const marks = new MarkCounts()
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEED_COUNT && failures.length < FAILURES_MAX; seed++) {
-      const report = await runLife(seed, OPTIONS)
+      const report = await simulateRun(seed, OPTIONS)
       if (seed === FIRST_SEED) firstHash = report.hash
       if (report.failure !== null) failures.push(formatFailure(report))
       marks.add(report.marks)
@@ -33,7 +33,7 @@ describe('A cluster under random faults', () => {
   }, 3_600_000)
 
   it('S7: is deterministic for a seed', async () => {
-    firstHash ??= (await runLife(FIRST_SEED, OPTIONS)).hash
-    expect((await runLife(FIRST_SEED, OPTIONS)).hash).toBe(firstHash)
+    firstHash ??= (await simulateRun(FIRST_SEED, OPTIONS)).hash
+    expect((await simulateRun(FIRST_SEED, OPTIONS)).hash).toBe(firstHash)
   })
 })

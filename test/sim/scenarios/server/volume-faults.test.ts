@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest'
 import { seedFromEnv } from '../../../support/seed.ts'
-import { anyOf } from '../../generator/weather.ts'
+import { anyOf } from '../../generator/fault-schedule.ts'
 import { ClusterLoad } from '../../support/cluster-load.ts'
 import { SimCluster } from '../../support/sim-cluster.ts'
 import {

@@ -36,7 +36,7 @@ import {
   syncFault,
 } from './answers.ts'
 import { NOTHING_ASSIGNED } from './classic-member.ts'
-import type { ClassicPresent, ReadonlyMember } from './classic-member.ts'
+import type { ClassicGroupState, ReadonlyMember } from './classic-member.ts'
 import { waitFor, whenCommitted } from './deferred-response.ts'
 import { GroupLifecycle } from './group-lifecycle.ts'
 import { groupRecord } from './group-record.ts'
@@ -52,51 +52,52 @@ export class ClassicGroup implements Group {
   readonly groupId: string
   readonly kind = 'classic'
   readonly #context: GroupContext
-  readonly #life: GroupLifecycle
+  readonly #lifecycle: GroupLifecycle
   readonly #joins: JoinHandler
   readonly #topics = new TopicsOfMembers()
 
   constructor(context: GroupContext, groupId: string) {
     this.groupId = groupId
     this.#context = context
-    this.#life = new GroupLifecycle(context, groupId)
-    this.#joins = new JoinHandler(context, this.#life)
+    this.#lifecycle = new GroupLifecycle(context, groupId)
+    this.#joins = new JoinHandler(context, this.#lifecycle)
   }
 
   get stateName(): string {
-    return this.#life.state
+    return this.#lifecycle.state
   }
 
   get protocolType(): string {
-    return this.#life.protocolType
+    return this.#lifecycle.protocolType
   }
 
   get generation(): number {
-    return this.#life.generation
+    return this.#lifecycle.generation
   }
 
   get isEmpty(): boolean {
-    return this.#life.members.size === 0
+    return this.#lifecycle.members.size === 0
   }
 
   get emptySinceMs(): number | null {
-    return this.#life.state === 'Empty' ? this.#life.stateSinceMs : null
+    return this.#lifecycle.state === 'Empty' ? this.#lifecycle.stateSinceMs : null
   }
 
   /** The estimated memory of its members. */
   get memoryBytes(): number {
-    return this.#life.memoryBytes
+    return this.#lifecycle.memoryBytes
   }
 
   /** The group's current state, from which it is migrated to the consumer protocol. */
-  get present(): ClassicPresent {
-    return this.#life
+  get present(): ClassicGroupState {
+    return this.#lifecycle
   }
 
   /** The member IDs that were issued but are not used yet, and those of dynamic members still waiting for their first generation. */
   *newcomerIds(): IterableIterator<string> {
-    yield* this.#life.pendingIds
-    for (const { id, isNew, instanceId } of this.#life.members) if (isNew && instanceId === null) yield id
+    yield* this.#lifecycle.pendingIds
+    for (const { id, isNew, instanceId } of this.#lifecycle.members)
+      if (isNew && instanceId === null) yield id
   }
 
   /**
@@ -105,24 +106,24 @@ export class ClassicGroup implements Group {
    * @param timeoutMs - How long the ID stays valid.
    */
   expect(memberId: string, timeoutMs: number): void {
-    this.#life.addPending(memberId, timeoutMs)
+    this.#lifecycle.addPending(memberId, timeoutMs)
   }
 
   /** Applies a record of this group. Each record holds the group's whole state. Null is a tombstone. */
   replay(value: CoordinatorRecordOf<'GroupMetadata'>['value']): void {
-    this.#life.replay(value)
+    this.#lifecycle.replay(value)
   }
 
   loaded(): void {
-    this.#life.load()
+    this.#lifecycle.load()
   }
 
   close(error: ErrorName): void {
-    this.#life.close(error)
+    this.#lifecycle.close(error)
   }
 
   tombstones(): CoordinatorRecord[] {
-    return this.#life.record === null ? [] : [groupRecord(this.groupId, null)]
+    return this.#lifecycle.record === null ? [] : [groupRecord(this.groupId, null)]
   }
 
   /**
@@ -131,7 +132,7 @@ export class ClassicGroup implements Group {
    * @param reason - The reason to log.
    */
   rebalance(reason: string): void {
-    this.#life.rebalance(reason)
+    this.#lifecycle.rebalance(reason)
   }
 
   // Requests
@@ -144,8 +145,8 @@ export class ClassicGroup implements Group {
   /** Handles SyncGroup. The response has the assignment, once the leader has supplied it and it is committed. */
   sync(request: SyncGroupRequest, apiVersion: number): Promise<SyncGroupResponse> {
     const refuse = (error: ErrorName) => Promise.resolve(syncFault(error))
-    const life = this.#life
-    const member = this.#findSpeaker(request)
+    const life = this.#lifecycle
+    const member = this.#findSender(request)
     if (typeof member === 'string') return refuse(member)
     if (request.generationId !== life.generation) return refuse('ILLEGAL_GENERATION')
     if (
@@ -181,8 +182,8 @@ export class ClassicGroup implements Group {
 
   /** Handles Heartbeat: renews the member's session, and tells the member to rejoin if the group is rebalancing. */
   heartbeat(request: HeartbeatRequest): Promise<HeartbeatResponse> {
-    const life = this.#life
-    const member = this.#findSpeaker(request)
+    const life = this.#lifecycle
+    const member = this.#findSender(request)
     if (typeof member === 'string') return Promise.resolve(heartbeatAnswer(member))
     if (request.generationId !== life.generation) {
       return Promise.resolve(heartbeatAnswer('ILLEGAL_GENERATION'))
@@ -194,7 +195,7 @@ export class ClassicGroup implements Group {
 
   /** Handles LeaveGroup: removes each named member that exists, then starts a single rebalance for the remaining members. */
   leave(request: LeaveGroupRequest, apiVersion: number): Promise<LeaveGroupResponse> {
-    const life = this.#life
+    const life = this.#lifecycle
     if (life.state === 'Dead') return Promise.resolve(leaveAnswer(life.closedWith, []))
     const isMany = apiVersion >= LEAVE_MANY_VERSION
     const leaving = isMany ? request.members : [{ memberId: request.memberId, groupInstanceId: null }]
@@ -221,7 +222,7 @@ export class ClassicGroup implements Group {
 
   /** Describes the group's current state. The caller must send it only after all writes so far are committed. */
   describe(): ClassicDescription {
-    const { state, members, protocolType, protocolName } = this.#life
+    const { state, members, protocolType, protocolName } = this.#lifecycle
     const isStable = state === 'Stable'
     return {
       errorCode: 0,
@@ -244,11 +245,11 @@ export class ClassicGroup implements Group {
   // Offsets
 
   isSubscribedTo(topic: string): boolean {
-    return this.#topics.has(this.#life, topic)
+    return this.#topics.has(this.#lifecycle, topic)
   }
 
   findCommitFault(member: CommittingMember, _apiVersion: number, isTransactional: boolean): ErrorName | null {
-    const life = this.#life
+    const life = this.#lifecycle
     if (life.state === 'Dead') return life.closedWith
     const { memberId, groupInstanceId, generationIdOrMemberEpoch: generation } = member
     // Admin tools and consumers with manually assigned partitions may commit without a generation, but only while the group is empty.
@@ -263,34 +264,34 @@ export class ClassicGroup implements Group {
   }
 
   findFetchFault(): ErrorName | null {
-    return this.#life.state === 'Dead' ? this.#life.closedWith : null
+    return this.#lifecycle.state === 'Dead' ? this.#lifecycle.closedWith : null
   }
 
   findDeleteFault(): ErrorName | null {
-    const { state, closedWith } = this.#life
+    const { state, closedWith } = this.#lifecycle
     if (state === 'Dead') return closedWith
     return state === 'Empty' ? null : 'NON_EMPTY_GROUP'
   }
 
   /** Renews a member's session. An offset commit proves liveness just as a heartbeat does. */
   keepAlive(memberId: string): void {
-    const member = this.#life.members.find(memberId)
-    if (member !== undefined) this.#life.touch(member)
+    const member = this.#lifecycle.members.find(memberId)
+    if (member !== undefined) this.#lifecycle.touch(member)
   }
 
   // Helpers
 
   /** Returns the member that sent a SyncGroup or Heartbeat, or the error that rejects the request. */
-  #findSpeaker(request: { memberId: string; groupInstanceId: string | null }): ReadonlyMember | ErrorName {
-    const { state, closedWith, members } = this.#life
+  #findSender(request: { memberId: string; groupInstanceId: string | null }): ReadonlyMember | ErrorName {
+    const { state, closedWith, members } = this.#lifecycle
     return state === 'Dead' ? closedWith : members.identify(request.memberId, request.groupInstanceId)
   }
 
   /** Adds the leaving member to `gone`, or drops its ID if that is still pending. Returns the error code for that member. */
   #findLeaving(memberId: string, instanceId: string | null, gone: Set<ReadonlyMember>): ErrorName {
-    const { members, pendingIds } = this.#life
+    const { members, pendingIds } = this.#lifecycle
     if (instanceId === null && pendingIds.has(memberId)) {
-      this.#life.removePending(memberId)
+      this.#lifecycle.removePending(memberId)
       return 'NONE'
     }
     const found =

@@ -60,7 +60,7 @@ export class ClassicMember {
 export type ReadonlyMember = Readonly<ClassicMember>
 
 /** The state of a classic group that is needed to migrate it to or from the consumer protocol. */
-export interface ClassicPresent {
+export interface ClassicGroupState {
   readonly members: Iterable<
     Readonly<
       Pick<ClassicMember, 'id' | 'instanceId' | 'claim' | 'assignment' | 'previousAssignment' | 'isNew'>

@@ -68,7 +68,7 @@ export class JoinHandler {
       life.removePending(memberId)
       return refuse('GROUP_MAX_SIZE_REACHED', '')
     }
-    if (!this.#canSpeak(request)) return refuse('INCONSISTENT_GROUP_PROTOCOL')
+    if (!this.#sharesProtocol(request)) return refuse('INCONSISTENT_GROUP_PROTOCOL')
 
     if (known === null) {
       const id = memberId === '' ? this.#newId(groupInstanceId ?? client.clientId) : memberId
@@ -114,7 +114,7 @@ export class JoinHandler {
     return taken + promised < this.#context.config.groupSizeMax
   }
 
-  #canSpeak({ protocolType, protocols }: JoinGroupRequest): boolean {
+  #sharesProtocol({ protocolType, protocols }: JoinGroupRequest): boolean {
     const { members } = this.#life
     if (members.size === 0) return true
     const names = new Map(protocols.map(({ name }) => [name, null]))

@@ -67,7 +67,7 @@ export function withClaim(
     pattern: null,
     rebalanceTimeoutMs: claim.rebalanceTimeoutMs,
     assignorName: null,
-    classicMetadata: isSameAsSaid(base, claim)
+    classicMetadata: isSameAsClaimed(base, claim)
       ? base.classicMetadata
       : {
           sessionTimeoutMs: claim.sessionTimeoutMs,
@@ -77,7 +77,7 @@ export function withClaim(
   return isSameMetadata(base, updated) ? base : updated
 }
 
-function isSameAsSaid(member: ConsumerMember, claim: MemberClaim): boolean {
+function isSameAsClaimed(member: ConsumerMember, claim: MemberClaim): boolean {
   if (!speaksClassic(member)) return false
   const before = claimOfMember(member)
   return before.sessionTimeoutMs === claim.sessionTimeoutMs && hasSameProtocols(before, claim)

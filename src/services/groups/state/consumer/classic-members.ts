@@ -47,9 +47,9 @@ import { newMember } from './consumer-member.ts'
 import type { ConsumerMember } from './consumer-member.ts'
 import type { LeaveReason } from './group-events.ts'
 import { decideStep } from './group-step.ts'
-import type { StepDecision, StepGround } from './group-step.ts'
+import type { StepDecision, StepEnvironment } from './group-step.ts'
 import type { GroupState } from './group-state.ts'
-import { atTheDoor } from './heartbeat-decision.ts'
+import { asRejoining } from './heartbeat-decision.ts'
 import type { HeartbeatClient } from './heartbeat-decision.ts'
 import type { MemberDeadlines } from './member-deadlines.ts'
 import { toAssignment, toNamed } from './named-partitions.ts'
@@ -67,7 +67,7 @@ export interface Written {
 export interface ClassicHost {
   readonly groupId: string
   readonly state: GroupState
-  readonly ground: () => StepGround
+  readonly ground: () => StepEnvironment
   readonly deadlines: MemberDeadlines
   /** Writes a decision's records and updates the group. Returns null if the records exceed the batch size limit. */
   readonly apply: (decision: StepDecision) => Written | null
@@ -135,7 +135,7 @@ export class ClassicMembers {
     if (isNew && state.members.size >= this.#context.config.consumerGroupSizeMax) {
       return refuse('GROUP_MAX_SIZE_REACHED', '')
     }
-    if (!this.#canSpeak(replaced ?? base, claim)) return refuse('INCONSISTENT_GROUP_PROTOCOL')
+    if (!this.#sharesProtocol(replaced ?? base, claim)) return refuse('INCONSISTENT_GROUP_PROTOCOL')
     if (isNew && request.memberId === '' && request.groupInstanceId === null) {
       if (apiVersion >= MEMBER_ID_REQUIRED_VERSION) {
         this.expect(base.memberId, claim.sessionTimeoutMs)
@@ -194,7 +194,7 @@ export class ClassicMembers {
   /** Handles SyncGroup: returns the member's current assignment. */
   sync(request: SyncGroupRequest): Promise<SyncGroupResponse> {
     const refuse = (error: ErrorName) => Promise.resolve(syncFault(error))
-    const member = this.#findSpeaker(request)
+    const member = this.#findSender(request)
     if (typeof member === 'string') return refuse(member)
     const protocolName = member.classicMetadata.supportedProtocols[0]!.name
     if (
@@ -226,7 +226,7 @@ export class ClassicMembers {
 
   /** Handles Heartbeat: renews the session, and tells the member to rejoin if its epoch or assignment must change. */
   heartbeat(request: HeartbeatRequest): Promise<HeartbeatResponse> {
-    const member = this.#findSpeaker(request)
+    const member = this.#findSender(request)
     if (typeof member === 'string') return Promise.resolve(heartbeatAnswer(member))
     this.touch(member)
     const ground = this.#host.ground()
@@ -289,7 +289,7 @@ export class ClassicMembers {
       const id = newMemberId(instanceId ?? client.clientId, this.#context.random)
       const holder = instanceId === null ? null : state.findStaticMember(instanceId)
       if (holder === null) return { base: newMember(id), replaced: null }
-      return { base: { ...atTheDoor(holder), memberId: id }, replaced: holder }
+      return { base: { ...asRejoining(holder), memberId: id }, replaced: holder }
     }
     if (instanceId === null && this.#isPending(memberId)) return { base: newMember(memberId), replaced: null }
     const member = this.#identify(memberId, instanceId)
@@ -302,7 +302,7 @@ export class ClassicMembers {
   }
 
   /** Whether all classic members would still share an assignment strategy after this join. Without one, the group could not be downgraded. */
-  #canSpeak(place: ConsumerMember, claim: MemberClaim): boolean {
+  #sharesProtocol(place: ConsumerMember, claim: MemberClaim): boolean {
     const { state } = this.#host
     const own = speaksClassic(place) && state.members.has(place.memberId) ? place.classicMetadata : null
     const ownNames = new Set(own?.supportedProtocols.map(({ name }) => name))
@@ -314,7 +314,7 @@ export class ClassicMembers {
   }
 
   /** Returns the member that sent a SyncGroup or Heartbeat, or an error if the member or its generation is invalid. */
-  #findSpeaker(request: {
+  #findSender(request: {
     readonly memberId: string
     readonly groupInstanceId: string | null
     readonly generationId: number

@@ -38,7 +38,7 @@ import type { DescribedConsumerGroup } from './describe-group.ts'
 import { GroupEvents } from './group-events.ts'
 import type { LeaveReason } from './group-events.ts'
 import { groupTombstones, planRemoval } from './group-removal.ts'
-import type { StepDecision, StepGround } from './group-step.ts'
+import type { StepDecision, StepEnvironment } from './group-step.ts'
 import { GroupState, isConsumerGroupRecord } from './group-state.ts'
 import type { ConsumerGroupRecord } from './group-state.ts'
 import { GroupTiming } from './group-timing.ts'
@@ -244,7 +244,7 @@ export class ConsumerGroup implements Group {
     const pattern = request.subscribedTopicRegex ?? this.state.members.get(request.memberId)?.pattern ?? null
     this.#visibility.keepOnly(this.state.patterns)
     if (this.#visibility.noteHeartbeat(pattern, client.visibleTopics)) this.#isRefreshDue = true
-    const ground = this.#ground(upgrade.length === 0 ? this.state : this.#foresee(upgrade))
+    const ground = this.#ground(upgrade.length === 0 ? this.state : this.#stateAfter(upgrade))
     const memberId = request.memberId === '' ? this.#context.random.uuid() : request.memberId
     let decision = decideHeartbeat({ ...ground, request, memberId, client })
     if ('error' in decision) return this.#refuse(decision)
@@ -274,7 +274,7 @@ export class ConsumerGroup implements Group {
     return answer
   }
 
-  #ground(state: GroupState): StepGround {
+  #ground(state: GroupState): StepEnvironment {
     return {
       context: this.#context,
       groupId: this.groupId,
@@ -287,7 +287,7 @@ export class ConsumerGroup implements Group {
   }
 
   /** Returns a copy of the state with these records applied. */
-  #foresee(records: readonly CoordinatorRecord[]): GroupState {
+  #stateAfter(records: readonly CoordinatorRecord[]): GroupState {
     const state = this.state.fork()
     for (const record of records) if (isConsumerGroupRecord(record)) state.replay(record)
     return state

@@ -18,7 +18,7 @@ import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import type { Assignment } from '../assignors/assignor.ts'
 import { ClassicMember } from '../classic/classic-member.ts'
-import type { ClassicPresent } from '../classic/classic-member.ts'
+import type { ClassicGroupState } from '../classic/classic-member.ts'
 import { isStickyState, readAssignment, readUserData, writeAssignment } from '../classic/consumer-protocol.ts'
 import { groupRecord, groupRecordValue } from '../classic/group-record.ts'
 import type { GroupRecordValue } from '../classic/group-record.ts'
@@ -50,7 +50,7 @@ interface Convert {
  */
 export function upgradeRecords(
   groupId: string,
-  present: ClassicPresent,
+  present: ClassicGroupState,
   epochMin: number,
   { image, wallTimeMs }: { readonly image: ClusterImage; readonly wallTimeMs: number },
 ): CoordinatorRecord[] | string {
@@ -95,7 +95,7 @@ export function upgradeRecords(
  * assignments are still pending. And it ignores the state that the sticky assignors of librdkafka and Sarama store there, because
  * their members work without it.
  */
-function findAssignorWithUserData({ members, protocolName }: ClassicPresent): string | null {
+function findAssignorWithUserData({ members, protocolName }: ClassicGroupState): string | null {
   for (const { claim, assignment, previousAssignment } of members) {
     if (claim.protocols.has(STREAMS_ASSIGNOR)) return STREAMS_ASSIGNOR
     const userData = readUserData(assignment.length > 0 ? assignment : previousAssignment)

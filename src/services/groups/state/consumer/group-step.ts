@@ -28,7 +28,7 @@ import type { PatternVisibility } from './pattern-visibility.ts'
 const FIRST_MEMBER_EPOCH = 2
 
 /** The inputs of a step that do not depend on the member that makes it. */
-export interface StepGround {
+export interface StepEnvironment {
   readonly context: GroupContext
   readonly groupId: string
   readonly state: GroupState
@@ -40,7 +40,7 @@ export interface StepGround {
   readonly mustDeferTarget: boolean
 }
 
-export interface StepInput extends StepGround {
+export interface StepInput extends StepEnvironment {
   /** The member before this step. For a new or replacing member, it has no member-supplied data yet. */
   readonly base: ConsumerMember
   /** The static member that this member replaces, or null. */
@@ -220,7 +220,7 @@ interface Resolution {
   readonly isComplete: boolean
 }
 
-function resolvePatterns(input: StepGround, members: ReadonlyMap<string, ConsumerMember>): Resolution {
+function resolvePatterns(input: StepEnvironment, members: ReadonlyMap<string, ConsumerMember>): Resolution {
   const { groupId, state, context } = input
   const wanted = new Set<string>()
   for (const { pattern } of members.values()) if (pattern !== null) wanted.add(pattern)

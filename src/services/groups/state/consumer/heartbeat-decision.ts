@@ -9,7 +9,7 @@ import { isSameAssignment } from './assignment-sets.ts'
 import { JOIN_EPOCH, STATIC_LEAVE_EPOCH, newMember } from './consumer-member.ts'
 import type { ConsumerMember } from './consumer-member.ts'
 import { decideStep, isSameMetadata } from './group-step.ts'
-import type { StepDecision, StepGround } from './group-step.ts'
+import type { StepDecision, StepEnvironment } from './group-step.ts'
 import type { GroupState } from './group-state.ts'
 import { findEpochFault } from './heartbeat-checks.ts'
 import type { Refusal } from './heartbeat-checks.ts'
@@ -27,7 +27,7 @@ export interface HeartbeatClient {
   readonly visibleTopics?: VisibleTopics
 }
 
-export interface HeartbeatInput extends StepGround {
+export interface HeartbeatInput extends StepEnvironment {
   readonly request: ConsumerGroupHeartbeatRequest
   /** The member ID from the request, or a generated one. */
   readonly memberId: string
@@ -48,7 +48,7 @@ export function decideHeartbeat(input: HeartbeatInput): StepDecision | Refusal {
   const isNew = replaced === null && !state.members.has(base.memberId)
   const isFull = state.members.size >= input.context.config.consumerGroupSizeMax
   if (isNew && isFull) return fullGroup(groupId, state)
-  const updated = describeItself(base, request, input.client)
+  const updated = applyRequestFields(base, request, input.client)
   const fault = findPatternFault(state, base, updated)
   if (fault !== null) return fault
   return decideStep({ ...input, base, replaced, updated, owned: request.topicPartitions, isListening: true })
@@ -68,7 +68,7 @@ function findMember({ state, request, memberId }: HeartbeatInput): Found | Refus
     // Kafka responds that the instance ID is taken. But processes generate their own member IDs (KIP-1082),
     // so the same ID proves that it is the same process.
     const known = state.members.get(memberId)
-    return { base: known === undefined ? newMember(memberId) : atTheDoor(known), replaced: null }
+    return { base: known === undefined ? newMember(memberId) : asRejoining(known), replaced: null }
   }
   if (holder.epoch !== STATIC_LEAVE_EPOCH) {
     return {
@@ -76,7 +76,7 @@ function findMember({ state, request, memberId }: HeartbeatInput): Found | Refus
       message: `Cannot join as instance ${JSON.stringify(instanceId)}: member ${holder.memberId} still uses that group.instance.id`,
     }
   }
-  return { base: { ...atTheDoor(holder), memberId }, replaced: holder }
+  return { base: { ...asRejoining(holder), memberId }, replaced: holder }
 }
 
 function findPresent(
@@ -98,7 +98,7 @@ function findPresent(
  * Prepares a returning static member to join: it keeps its reserved partitions, and its epoch is reset. Other members are
  * returned unchanged.
  */
-export function atTheDoor(member: ConsumerMember): ConsumerMember {
+export function asRejoining(member: ConsumerMember): ConsumerMember {
   if (member.epoch !== STATIC_LEAVE_EPOCH) return member
   return { ...member, epoch: JOIN_EPOCH, previousEpoch: JOIN_EPOCH, state: 'stable' }
 }
@@ -120,7 +120,7 @@ export function fencedInstance(memberId: string, holder: ConsumerMember): Refusa
 }
 
 /** Applies the request's fields to the member. Null and -1 mean that a field is unchanged. */
-function describeItself(
+function applyRequestFields(
   base: ConsumerMember,
   request: ConsumerGroupHeartbeatRequest,
   client: HeartbeatClient,

@@ -7,7 +7,7 @@ import type { BackoffOptions } from '../base/backoff.ts'
 import { backoffMs } from '../base/backoff.ts'
 import type { Cancel, Env } from '../env/index.ts'
 
-export interface InsistentCallOptions {
+export interface RetriedCallOptions {
   /** The backoff between failed calls, in ms. */
   readonly pause: BackoffOptions
   /** Performs the pending work, if there is any. @returns The name of the error that it failed with, or null on success. */
@@ -17,9 +17,9 @@ export interface InsistentCallOptions {
   readonly onDefect: (error: Error) => void
 }
 
-export class InsistentCall {
+export class RetriedCall {
   readonly #env: Pick<Env, 'clock' | 'random'>
-  readonly #options: InsistentCallOptions
+  readonly #options: RetriedCallOptions
   #isUnderWay = false
   /** Whether another call was requested after the call in progress began. */
   #isWanted = false
@@ -27,7 +27,7 @@ export class InsistentCall {
   #failureCount = 0
   #cancel: Cancel = () => undefined
 
-  constructor(env: Pick<Env, 'clock' | 'random'>, options: InsistentCallOptions) {
+  constructor(env: Pick<Env, 'clock' | 'random'>, options: RetriedCallOptions) {
     this.#env = env
     this.#options = options
   }

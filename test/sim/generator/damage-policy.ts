@@ -1,5 +1,5 @@
 /**
- * The fault atlas: whose disk may be damaged now (docs/development/faults.md F-ROT, F-DISK). docs/development/simulation.md lists every precondition.
+ * The damage policy: whose disk may be damaged now (docs/development/faults.md F-ROT, F-DISK). docs/development/simulation.md lists every precondition.
  *
  * Invariants:
  * - One machine at a time is damaged: the next only when the last holds everything again, and votes again. The same claim keeps
@@ -20,7 +20,7 @@ const HEADER_BYTES = 61
 const MIN_ISR = 'min.insync.replicas'
 export const METADATA_LOG = '__cluster_metadata-0'
 
-export class Atlas {
+export class DamagePolicy {
   readonly #cluster: SimCluster
   #claimedBy: string | null = null
   #rotten: Host | null = null
@@ -44,7 +44,7 @@ export class Atlas {
     this.#cluster.damaged = null
   }
 
-  /** The disk of the machine that has claimed the atlas is damaged now, until it is given back. */
+  /** The disk of the machine that has claimed the damage policy is damaged now, until it is given back. */
   damages(host: Host, isPromised: boolean): void {
     this.#cluster.beforeDamage(host)
     this.#cluster.damaged = host
@@ -106,7 +106,7 @@ export class Atlas {
   }
 
   /**
-   * Serves, so its present life has registered. One that has only begun may be in sync by the life before it, of which a broker
+   * Serves, so its present incarnation has registered. One that has only begun may be in sync by its previous incarnation, of which a broker
    * that died says with its registration that it may have lost something: it leaves the set then. So does one whose disk is about to
    * fail.
    */

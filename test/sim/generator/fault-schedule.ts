@@ -1,7 +1,7 @@
 /**
- * What a seed draws, all of it before the life begins: how large the cluster is, which kinds of faults there are at all and how
+ * What a seed draws, all of it before the run begins: how large the cluster is, which kinds of faults there are at all and how
  * often (a swarm, docs/development/faults.md), and for each single fault its time, its kind and the name of its own stream of draws. So one
- * fault can be left out, and the others stay what they were: that is what makes a failing life shrink.
+ * fault can be left out, and the others stay what they were: that is what makes a failing run shrink.
  */
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import type { Settings } from '../support/sim-cluster.ts'
@@ -17,7 +17,7 @@ export interface Act {
   readonly fault: string
 }
 
-export interface Weather {
+export interface FaultSchedule {
   readonly brokers: number
   /** How many of them vote on the metadata at first: all, or one, and the others get votes in the storm. */
   readonly founders: number
@@ -38,7 +38,7 @@ export interface Weather {
   readonly batchBytesMax: number
   readonly hasGroup: boolean
   readonly settings: Settings
-  /** Of a run without faults (calm-life.ts). */
+  /** Of a run without faults (calm-run.ts). */
   readonly calm?: {
     readonly roundTripMs: number
     readonly syncMs: number
@@ -51,10 +51,10 @@ export interface Weather {
   readonly acts: readonly Act[]
 }
 
-export interface WeatherOptions {
+export interface FaultScheduleOptions {
   /** Kinds of faults that there are. */
   readonly faults: readonly string[]
-  /** How many lives have a group: it costs as much as all the rest. Default 0.2. */
+  /** How many runs have a group: it costs as much as all the rest. Default 0.2. */
   readonly groupChance?: number
 }
 
@@ -62,12 +62,15 @@ export function anyOf<T>(random: Prng, items: readonly T[]): T {
   return items[random.below(items.length)]!
 }
 
-export function drawWeather(random: Prng, { faults: known, groupChance = 0.2 }: WeatherOptions): Weather {
+export function drawFaultSchedule(
+  random: Prng,
+  { faults: known, groupChance = 0.2 }: FaultScheduleOptions,
+): FaultSchedule {
   const brokers = anyOf(random, [3, 3, 4, 5])
   const replicationFactor = anyOf(random, [2, 3, 3, brokers])
   const faults = drawKinds(random, known)
   const everyMs = anyOf(random, [[28, 330], [110, 820], [280, 1650]] as const) // prettier-ignore
-  const weather: Weather = {
+  const faultSchedule: FaultSchedule = {
     brokers,
     replicationFactor,
     minIsr: Math.min(replicationFactor, anyOf(random, [1, 2, 2])),
@@ -102,7 +105,7 @@ export function drawWeather(random: Prng, { faults: known, groupChance = 0.2 }: 
     batchBytesMax: anyOf(random, [1_000_000, 300]),
     founders: random.chance(0.2) ? 1 : brokers,
   }
-  return { ...weather, settings: { ...weather.settings, ...drawJournal(random) } }
+  return { ...faultSchedule, settings: { ...faultSchedule.settings, ...drawJournal(random) } }
 }
 
 /** Runs have few partitions, so most lower the threshold. A small journal changes files often and fills up. */

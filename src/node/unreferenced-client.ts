@@ -1,5 +1,5 @@
 /**
- * Clients of brokers that run inside a test's process (see `held.ts`). An open consumer prefetches forever, and an idle
+ * Clients of brokers that run inside a test's process (see `keep-process-alive.ts`). An open consumer prefetches forever, and an idle
  * producer has timers, but neither keeps the process alive. Only a pending promise that one of their methods has
  * returned does.
  */
@@ -11,7 +11,7 @@ import { NodeClock } from '../env/node/node-clock.ts'
 import { lineLogger, writeToStandardError } from '../env/node/node-logger.ts'
 import { Client } from './client.ts'
 import type { NodeClientOptions } from './client.ts'
-import { held } from './held.ts'
+import { keepProcessAlive } from './keep-process-alive.ts'
 
 /** The client methods that return a sub-client, such as a producer, whose own methods return promises. */
 const PARTS: ReadonlySet<PropertyKey> = new Set([
@@ -33,8 +33,8 @@ export interface TestClientOptions extends Omit<NodeClientOptions, 'bootstrap'> 
 }
 
 /** The open clients of one test broker or cluster. */
-export class GuestClients {
-  readonly #open = new Set<GuestClient>()
+export class UnreferencedClients {
+  readonly #open = new Set<UnreferencedClient>()
   #isClosed = false
 
   create(options: ClientArguments<NodeClientOptions>): Client {
@@ -42,7 +42,7 @@ export class GuestClients {
     const method = (level: keyof Logger) => (message: string, fields?: LogFields) => {
       if (!this.#isClosed) logger[level](message, fields)
     }
-    const client = new GuestClient(
+    const client = new UnreferencedClient(
       {
         ...options,
         logger: {
@@ -71,7 +71,7 @@ export class GuestClients {
   }
 }
 
-export class GuestClient extends Client {
+export class UnreferencedClient extends Client {
   protected static override readonly isGuest = true
 
   readonly #onClosed: (() => void) | undefined
@@ -101,7 +101,7 @@ function holding<T extends object>(owner: T): T {
       seen.add(name)
       const value = (...args: unknown[]): unknown => {
         const result: unknown = Reflect.apply(method, owner, args)
-        if (result instanceof Promise) return held(result)
+        if (result instanceof Promise) return keepProcessAlive(result)
         const isPart = PARTS.has(name) || (isIterator(result) && result !== owner)
         return isPart ? holding(result as object) : result
       }

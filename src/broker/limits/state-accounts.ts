@@ -26,7 +26,7 @@ const SWEEP_INTERVAL_MS_MIN = 1000
 /** In a shard that is nearly full, a user who already holds this many bytes of one kind of state cannot add more. */
 const CROWDED_BYTES_MAX = 16 * 1024 * 1024
 
-export interface StateKind<Key> {
+export interface ChargedStateKind<Key> {
   /** The estimated memory of an item; 0 if this broker does not hold it. */
   sizeOf(key: Key): number
   /** Lists the items that can exist without a request, such as those loaded from a log. */
@@ -47,24 +47,24 @@ interface Item {
   maker: Owner
   makerBytes: number
   /** The bytes that each other writer has added. No entry is 0. */
-  guests: Map<Owner, number> | null
-  /** The item's total size: `makerBytes` plus the bytes in `guests`. */
+  otherUsers: Map<Owner, number> | null
+  /** The item's total size: `makerBytes` plus the bytes in `otherUsers`. */
   bytes: number
   lastWriter: Owner
   /** True if the item was loaded instead of created by a request, and no restricted user has written it yet. */
   isLoaded: boolean
 }
 
-interface Book {
+interface KindAccounts {
   readonly items: Map<unknown, Item>
   readonly totals: Map<Owner, { count: number; bytes: number }>
 }
 
-export class Ledger {
+export class StateAccounts {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #budget: SharedBudget
   readonly #setting: string
-  readonly #books: ReadonlyMap<StateKind<unknown>, Book>
+  readonly #books: ReadonlyMap<ChargedStateKind<unknown>, KindAccounts>
   /** The bytes that each owner who is beyond its share may still add. */
   readonly #overdrafts = new Map<Owner, number>()
   #sweptAtMs = -Infinity
@@ -74,7 +74,7 @@ export class Ledger {
     clock: Pick<Clock, 'monotonicMs'>,
     budget: SharedBudget,
     setting: string,
-    kinds: readonly StateKind<unknown>[],
+    kinds: readonly ChargedStateKind<unknown>[],
   ) {
     this.#clock = clock
     this.#budget = budget
@@ -87,7 +87,7 @@ export class Ledger {
    *
    * @param addsPart - Whether the request adds something to an existing item, such as a member to a group.
    */
-  findLimit<Key>(owner: Owner, kind: StateKind<Key>, key: Key, addsPart: boolean): string | null {
+  findLimit<Key>(owner: Owner, kind: ChargedStateKind<Key>, key: Key, addsPart: boolean): string | null {
     const ageMs = this.#clock.monotonicMs() - this.#sweptAtMs
     if (ageMs < SWEEP_INTERVAL_MS) {
       const limit = this.#check(owner, kind, key, addsPart)
@@ -97,12 +97,12 @@ export class Ledger {
     return this.#check(owner, kind, key, addsPart)
   }
 
-  lastWriterOf<Key>(kind: StateKind<Key>, key: Key): Owner {
+  lastWriterOf<Key>(kind: ChargedStateKind<Key>, key: Key): Owner {
     return this.#books.get(kind)!.items.get(key)?.lastWriter ?? null
   }
 
   /** Measures an item that the owner has written, and charges it for the change. */
-  charge<Key>(owner: Owner, kind: StateKind<Key>, key: Key): void {
+  charge<Key>(owner: Owner, kind: ChargedStateKind<Key>, key: Key): void {
     const book = this.#books.get(kind)!
     const bytes = kind.sizeOf(key)
     const item = book.items.get(key) ?? (bytes === 0 ? null : this.#open(book, key, owner, 0))
@@ -123,7 +123,7 @@ export class Ledger {
     return this.#budget
   }
 
-  #check<Key>(owner: Owner, kind: StateKind<Key>, key: Key, addsPart: boolean): string | null {
+  #check<Key>(owner: Owner, kind: ChargedStateKind<Key>, key: Key, addsPart: boolean): string | null {
     const book = this.#books.get(kind)!
     const isNew = !this.#discover(book, kind, key)
     const total = owner === null ? undefined : book.totals.get(owner)
@@ -160,18 +160,18 @@ export class Ledger {
   }
 
   /** Starts to track an item that exists without a request. Returns whether the item exists. */
-  #discover<Key>(book: Book, kind: StateKind<Key>, key: Key): boolean {
+  #discover<Key>(book: KindAccounts, kind: ChargedStateKind<Key>, key: Key): boolean {
     if (book.items.has(key)) return true
     const bytes = kind.sizeOf(key)
     if (bytes > 0) this.#open(book, key, null, bytes)
     return bytes > 0
   }
 
-  #open(book: Book, key: unknown, maker: Owner, loadedBytes: number): Item {
+  #open(book: KindAccounts, key: unknown, maker: Owner, loadedBytes: number): Item {
     const item: Item = {
       maker,
       makerBytes: loadedBytes,
-      guests: null,
+      otherUsers: null,
       bytes: loadedBytes,
       lastWriter: maker,
       isLoaded: loadedBytes > 0,
@@ -185,11 +185,11 @@ export class Ledger {
    * Updates an item's size. A decrease is credited first to the last writer, so that adding and then removing something shifts no
    * charge to another user.
    */
-  #resize(book: Book, key: unknown, item: Item, bytes: number): void {
+  #resize(book: KindAccounts, key: unknown, item: Item, bytes: number): void {
     if (bytes === item.bytes) return
     this.#change(book, item, item.lastWriter, bytes - item.bytes)
     if (bytes < item.bytes)
-      for (const owner of [item.maker, ...(item.guests?.keys() ?? [])])
+      for (const owner of [item.maker, ...(item.otherUsers?.keys() ?? [])])
         this.#change(book, item, owner, bytes - item.bytes)
     if (bytes > 0) return
     book.items.delete(key)
@@ -197,20 +197,20 @@ export class Ledger {
   }
 
   /** Changes the owner's part of an item, but not below 0. */
-  #change(book: Book, item: Item, owner: Owner, wantedBytes: number): void {
-    const heldBytes = owner === item.maker ? item.makerBytes : (item.guests?.get(owner) ?? 0)
+  #change(book: KindAccounts, item: Item, owner: Owner, wantedBytes: number): void {
+    const heldBytes = owner === item.maker ? item.makerBytes : (item.otherUsers?.get(owner) ?? 0)
     const bytes = Math.max(wantedBytes, -heldBytes)
     if (bytes === 0) return
     if (owner === item.maker) item.makerBytes += bytes
-    else if (heldBytes + bytes === 0) item.guests?.delete(owner)
-    else (item.guests ??= new Map()).set(owner, heldBytes + bytes)
+    else if (heldBytes + bytes === 0) item.otherUsers?.delete(owner)
+    else (item.otherUsers ??= new Map()).set(owner, heldBytes + bytes)
     item.bytes += bytes
     this.#add(book, owner, 0, bytes)
     const overdraft = this.#overdrafts.get(owner)
     if (overdraft !== undefined) this.#overdrafts.set(owner, overdraft - bytes)
   }
 
-  #add({ totals }: Book, owner: Owner, count: number, bytes: number): void {
+  #add({ totals }: KindAccounts, owner: Owner, count: number, bytes: number): void {
     const total = totals.get(owner) ?? { count: 0, bytes: 0 }
     total.count += count
     total.bytes += bytes

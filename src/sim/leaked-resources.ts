@@ -4,7 +4,7 @@
  */
 import type { SimNode } from '../env/sim/sim-node.ts'
 
-export interface Leavings {
+export interface LeakedResources {
   readonly name: string
   readonly openFiles: readonly string[]
   readonly connections: readonly string[]
@@ -12,7 +12,7 @@ export interface Leavings {
   readonly timers: readonly string[]
 }
 
-export function leavingsOf({ name, generation, openFiles, simulation }: SimNode): Leavings {
+export function leakedResourcesOf({ name, generation, openFiles, simulation }: SimNode): LeakedResources {
   const ends = simulation.network.openEnds()
   const timers: string[] = []
   for (const { label, timeMs } of simulation.pending())
@@ -26,6 +26,6 @@ export function leavingsOf({ name, generation, openFiles, simulation }: SimNode)
   }
 }
 
-export function isNothingLeft({ openFiles, connections, timers }: Leavings): boolean {
+export function isNothingLeft({ openFiles, connections, timers }: LeakedResources): boolean {
   return openFiles.length + connections.length + timers.length === 0
 }

@@ -11,7 +11,7 @@ import type { RenewLeaderEpochs } from '../../controller/leader-epochs.ts'
 import { FileError } from '../../env/index.ts'
 import type { Cancel, Env } from '../../env/index.ts'
 import { LogError } from '../../log/log-error.ts'
-import { InsistentCall } from '../insistent-call.ts'
+import { RetriedCall } from '../retried-call.ts'
 import type { MetadataFollower } from '../cluster/metadata-follower.ts'
 import { boundKeptData } from './kept-data.ts'
 import type { KeptDataSource } from './kept-data.ts'
@@ -24,17 +24,17 @@ import type { ReplicaSource } from './replica-reports.ts'
  * The interval between two rounds, in ms. After an operator frees disk space, the broker recovers within
  * seconds.
  */
-const LOOK_MS = 5000
+const ROUND_INTERVAL_MS = 5000
 
 /** The backoff after the controller rejects a call, because its disk is full or the quorum has no leader. */
-const PAUSE = { initialMs: 100, maxMs: LOOK_MS }
+const PAUSE = { initialMs: 100, maxMs: ROUND_INTERVAL_MS }
 
 /** The most partitions in one request to the controller, whose batches are limited in size. Further partitions wait for a later request. */
-const ASKED_COUNT_MAX = 1000
+const PARTITIONS_PER_REQUEST_MAX = 1000
 
 const NOTHING = { partitions: [], logEnds: [], disputes: [], commitPoints: [] }
 
-export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'logger'> {
+export interface PartitionMaintenancePorts extends Pick<Env, 'clock' | 'random' | 'logger'> {
   readonly nodeId: number
   readonly logs: KeptDataSource['logs']
   readonly deletedTopicIds: KeptDataSource['deletedTopicIds']
@@ -48,36 +48,36 @@ export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'lo
   readonly onDefect: (error: Error) => void
 }
 
-export class PartitionUpkeep {
-  readonly #ports: PartitionUpkeepPorts
-  readonly #renewal: InsistentCall
-  readonly #resignation: InsistentCall
-  readonly #report: InsistentCall
+export class PartitionMaintenance {
+  readonly #ports: PartitionMaintenancePorts
+  readonly #renewal: RetriedCall
+  readonly #resignation: RetriedCall
+  readonly #report: RetriedCall
   #isScheduled = false
   #cancel: Cancel = () => undefined
   #isStopped = false
 
-  constructor(ports: PartitionUpkeepPorts) {
+  constructor(ports: PartitionMaintenancePorts) {
     this.#ports = ports
-    const insist = (api: string, problem: string, call: () => Promise<string | null>): InsistentCall =>
-      new InsistentCall(ports, {
+    const retried = (api: string, problem: string, call: () => Promise<string | null>): RetriedCall =>
+      new RetriedCall(ports, {
         pause: PAUSE,
         call,
         onDefect: ports.onDefect,
         onRefused: (error, againInMs) =>
           ports.logger.warn(problem, { event: 'partition.controller_request_failed', api, error, againInMs }),
       })
-    this.#renewal = insist(
+    this.#renewal = retried(
       'RenewLeaderEpochs',
       'Cannot renew leader epochs; the partitions reject writes until the controller accepts the request',
       () => this.#renewEpochs(),
     )
-    this.#resignation = insist(
+    this.#resignation = retried(
       'ResignReplicas',
       'Cannot report failed replicas to the controller; retrying',
       () => this.#resign(),
     )
-    this.#report = new InsistentCall(ports, {
+    this.#report = new RetriedCall(ports, {
       pause: PAUSE,
       call: () => this.#reportLogs(),
       onDefect: ports.onDefect,
@@ -93,7 +93,7 @@ export class PartitionUpkeep {
   /** Starts the periodic maintenance rounds. Call it once. */
   start(): void {
     if (this.#isStopped) return
-    this.#cancel = this.#ports.clock.after(LOOK_MS, () => {
+    this.#cancel = this.#ports.clock.after(ROUND_INTERVAL_MS, () => {
       this.#look().then(
         () => this.start(),
         (error: unknown) => this.#ports.onDefect(error as Error),
@@ -152,7 +152,7 @@ export class PartitionUpkeep {
   }
 
   async #renewEpochs(): Promise<string | null> {
-    const spent = [...this.#ports.partitions.withSpentEpochs()].slice(0, ASKED_COUNT_MAX)
+    const spent = [...this.#ports.partitions.withSpentEpochs()].slice(0, PARTITIONS_PER_REQUEST_MAX)
     if (spent.length === 0) return null
     const error = await this.#ports.renewLeaderEpochs(
       spent.map(({ topicId, index, leaderEpoch }) => ({ topicId, partitionId: index, leaderEpoch })),
@@ -186,8 +186,8 @@ export class PartitionUpkeep {
 
 /** @returns The first error, or null. */
 async function sendAll<T>(items: readonly T[], send: (some: T[]) => Promise<string>): Promise<string | null> {
-  for (let start = 0; start < items.length; start += ASKED_COUNT_MAX) {
-    const error = await send(items.slice(start, start + ASKED_COUNT_MAX))
+  for (let start = 0; start < items.length; start += PARTITIONS_PER_REQUEST_MAX) {
+    const error = await send(items.slice(start, start + PARTITIONS_PER_REQUEST_MAX))
     if (error !== 'NONE') return error
   }
   return null

@@ -17,9 +17,9 @@ import type { Place } from '../support/cluster-clients.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
 import { formatSaid, SimCluster } from '../support/sim-cluster.ts'
 import type { Settings } from '../support/sim-cluster.ts'
-import type { LifeOptions, LifePhase } from './life.ts'
-import { anyOf } from './weather.ts'
-import type { Act, Weather } from './weather.ts'
+import type { SimRunOptions, RunPhase } from './cluster-run.ts'
+import { anyOf } from './fault-schedule.ts'
+import type { Act, FaultSchedule } from './fault-schedule.ts'
 
 const HEALTH_INTERVAL_MS = 2000
 /** From the restart of a broker. */
@@ -43,7 +43,7 @@ export class CalmCluster extends SimCluster {
   }
 }
 
-export function drawCalmWeather(seed: number): Weather {
+export function drawCalmSchedule(seed: number): FaultSchedule {
   const random = new Prng(`swarm ${seed}`, 'calm weather')
   const brokers = anyOf(random, [3, 3, 3, 4])
   // A run lasts two lag times, so most have a shorter one than the default.
@@ -84,25 +84,25 @@ export function drawCalmWeather(seed: number): Weather {
   }
 }
 
-export class CalmLife {
+export class CalmRun {
   readonly marks = new Map<string, number>()
   readonly actsDone: number[] = []
   readonly faults = new Map<string, number>()
-  phase: LifePhase = 'start'
+  phase: RunPhase = 'start'
   stormAtMs = 0
   ackedCount = 0
   readonly #cluster: SimCluster
-  readonly #weather: Weather
+  readonly #faultSchedule: FaultSchedule
   readonly #seed: number
-  readonly #options: LifeOptions
+  readonly #options: SimRunOptions
   readonly #operator: Client
   /** The first error of an application other than the producers. */
   #error: unknown = null
   #isStopping = false
 
-  constructor(cluster: SimCluster, weather: Weather, seed: number, options: LifeOptions) {
+  constructor(cluster: SimCluster, faultSchedule: FaultSchedule, seed: number, options: SimRunOptions) {
     this.#cluster = cluster
-    this.#weather = weather
+    this.#faultSchedule = faultSchedule
     this.#seed = seed
     this.#options = options
     this.#operator = cluster.client('operator')
@@ -110,7 +110,7 @@ export class CalmLife {
 
   async live(): Promise<void> {
     const cluster = this.#cluster
-    const { producers, consumers, hasGroup, acts, calm } = this.#weather
+    const { producers, consumers, hasGroup, acts, calm } = this.#faultSchedule
     this.#slowDown()
     await cluster.run(Promise.all(cluster.hosts.map((host) => cluster.begin(host))), RECOVERY_MS)
     const places = await this.#createTopics()
@@ -145,7 +145,7 @@ export class CalmLife {
 
   /** Each pair of brokers has the whole round trip or hardly any. No disk is so much slower than the others that it counts as faulty. */
   #slowDown(): void {
-    const { roundTripMs, syncMs, hasDistantClients } = this.#weather.calm!
+    const { roundTripMs, syncMs, hasDistantClients } = this.#faultSchedule.calm!
     const { hosts, simulation } = this.#cluster
     const random = new Prng(`swarm ${this.#seed}`, 'distances')
     const far = [0.45 * roundTripMs, 0.5 * roundTripMs] as const
@@ -163,10 +163,10 @@ export class CalmLife {
   }
 
   async #createTopics(): Promise<Place[]> {
-    const { topics, partitions, replicationFactor } = this.#weather
+    const { topics, partitions, replicationFactor } = this.#faultSchedule
     const names = Array.from({ length: topics }, (_, index) => `t${index}`)
     const { simulation } = this.#cluster
-    const lagMs = Number(this.#weather.settings['replica.lag.time.max.ms'])
+    const lagMs = Number(this.#faultSchedule.settings['replica.lag.time.max.ms'])
     for (const name of names) {
       const startMs = simulation.nowMs
       await this.#cluster.createTopic(name, { partitions, replicationFactor })
@@ -266,7 +266,7 @@ export class CalmLife {
       topics,
       quorum,
       reassignments: [],
-      minInsyncReplicas: new Map(topics.map(({ name }) => [name, this.#weather.minIsr])),
+      minInsyncReplicas: new Map(topics.map(({ name }) => [name, this.#faultSchedule.minIsr])),
       ...(await describeDisks(
         admin,
         this.#cluster.hosts.map(({ id }) => id),
@@ -276,7 +276,7 @@ export class CalmLife {
     return findings.map(({ name, message }) => `${name}: ${message}`).join('; ')
   }
 
-  #enter(phase: LifePhase): void {
+  #enter(phase: RunPhase): void {
     this.phase = phase
     this.#options.watcher?.phase(phase)
   }

@@ -37,7 +37,7 @@ import { readNewestPoint } from './restore-point-writer.ts'
  */
 const HEARTBEATS_BEFORE_DELETION = 5
 
-export interface ClaimantParts {
+export interface BucketLeaseParts {
   readonly clusterId: string
   readonly controller: Controller
   readonly bucket: Bucket
@@ -60,12 +60,12 @@ interface Run {
   } | null
 }
 
-export class Claimant {
+export class BucketLease {
   readonly #env: Env
-  readonly #parts: ClaimantParts
+  readonly #parts: BucketLeaseParts
   #lastRun: Run | null = null
 
-  constructor(env: Env, parts: ClaimantParts) {
+  constructor(env: Env, parts: BucketLeaseParts) {
     this.#env = env
     this.#parts = parts
   }
@@ -90,7 +90,7 @@ export class Claimant {
     const standing = standingOf(view, claim)
     if (standing === 'unclaimed' || standing === 'foreign') return queue.run(() => this.#claim())
     if (claim === null || standing === 'rehearsal' || standing === 'displaced' || standing === 'ahead') return
-    if (!this.#hasHistory) return standing === 'owner' ? this.#beat(claim) : undefined
+    if (!this.#hasHistory) return standing === 'owner' ? this.#sendHeartbeat(claim) : undefined
     if (run.watch?.generation !== claim.generation) run.watch = null
     if (standing === 'owner' && run.watch === null) {
       // On the first heartbeat, also check the newest restore point, which can be more recent than the last heartbeat.
@@ -98,7 +98,7 @@ export class Claimant {
       if (isInHistory(point?.place ?? null, claim)) return this.#prove(run, claim)
     }
     // Keep sending heartbeats during a conflict, so that a restore elsewhere still sees that this cluster is running.
-    if (standing === 'conflict') return this.#beat(claim)
+    if (standing === 'conflict') return this.#sendHeartbeat(claim)
     await this.#watch(run, view, claim)
   }
 
@@ -181,11 +181,11 @@ export class Claimant {
     const tick = await this.advance(claim.generation)
     // Send a heartbeat even without a new tick: a controller whose disk is full commits nothing, but its cluster is still running.
     if (tick === null && !(controller.isActive && controller.epoch === run.epoch)) return
-    await this.#beat(tick?.claim ?? claim)
+    await this.#sendHeartbeat(tick?.claim ?? claim)
     if (tick !== null) run.heartbeatCount++
   }
 
-  #beat(claim: BucketClaim): Promise<void> {
+  #sendHeartbeat(claim: BucketClaim): Promise<void> {
     const { clock, random } = this.#env
     const { unguarded, periodMs } = this.#parts.bucket
     const timestampMs = Math.floor(clock.wallTimeMs())

@@ -1,13 +1,13 @@
-/** One life in this process, with everything that went astray in it: a promise whose rejection nobody took fails it too (S4). */
-import { runLife } from '../generator/life.ts'
-import type { LifeReport } from '../generator/life.ts'
-import { STORM_MS } from '../generator/weather.ts'
-import type { LifeSummary, LifeTask, Story } from './lives.ts'
+/** One run in this process, with everything that went astray in it: a promise whose rejection nobody took fails it too (S4). */
+import { simulateRun } from '../generator/cluster-run.ts'
+import type { RunReport } from '../generator/cluster-run.ts'
+import { STORM_MS } from '../generator/fault-schedule.ts'
+import type { RunSummary, RunTask, Story } from './run-messages.ts'
 import { Timeline } from './timeline.ts'
 import type { TimelineOptions } from './timeline.ts'
-import { describeWeather } from './weather-text.ts'
+import { describeFaultSchedule } from './fault-schedule-text.ts'
 
-/** Rejections and exceptions that reached nobody. Processes run one life at a time, so they are of the life under way. */
+/** Rejections and exceptions that reached nobody. Processes execute one run at a time, so they are of the run under way. */
 const strays: unknown[] = []
 let isListening = false
 
@@ -18,14 +18,14 @@ function listenForStrays(): void {
   process.on('uncaughtException', (error) => strays.push(error))
 }
 
-export interface OneLifeOptions {
+export interface OneRunOptions {
   /** Gets lines of the timeline as they happen. */
   readonly timeline?: TimelineOptions
   /** Gets the trace, event for event. */
   readonly onTrace?: (lines: readonly string[]) => void
 }
 
-export async function liveHere(task: LifeTask, options: OneLifeOptions = {}): Promise<LifeSummary> {
+export async function runHere(task: RunTask, options: OneRunOptions = {}): Promise<RunSummary> {
   listenForStrays()
   strays.length = 0
   const lines: string[] = []
@@ -33,7 +33,7 @@ export async function liveHere(task: LifeTask, options: OneLifeOptions = {}): Pr
     options.timeline?.print ?? (task.wantsTimeline === true ? (line: string) => void lines.push(line) : null)
   const timeline = print === null ? null : new Timeline({ ...options.timeline, print })
   const before = process.cpuUsage()
-  const report = await runLife(task.seed, {
+  const report = await simulateRun(task.seed, {
     ...task,
     keepsTrace: options.onTrace !== undefined,
     ...(timeline === null ? {} : { watcher: timeline }),
@@ -54,7 +54,7 @@ export async function liveHere(task: LifeTask, options: OneLifeOptions = {}): Pr
     ackedCount: report.ackedCount,
     faults: report.faults,
     marks: report.marks,
-    actCount: report.weather.acts.length,
+    actCount: report.faultSchedule.acts.length,
     story: report.failure === null && strays.length === 0 ? null : storyOf(report, task),
     timeline: timeline === null ? null : lines,
   }
@@ -65,13 +65,16 @@ function describeStrays(): string {
   return `S4: uncaught ${first instanceof Error ? (first.stack ?? first.message) : String(first)}`
 }
 
-function storyOf({ weather, lived, actsDone, stormAtMs, cluster }: LifeReport, { stormMs }: LifeTask): Story {
+function storyOf(
+  { faultSchedule, ran, actsDone, stormAtMs, cluster }: RunReport,
+  { stormMs }: RunTask,
+): Story {
   return {
-    weather: describeWeather(weather),
+    faultSchedule: describeFaultSchedule(faultSchedule),
     acts: actsDone,
-    producers: lived.producers.length,
-    consumers: lived.consumers.length,
-    hasGroup: lived.hasGroup,
+    producers: ran.producers.length,
+    consumers: ran.consumers.length,
+    hasGroup: ran.hasGroup,
     stormAtMs,
     stormEndMs: stormAtMs + (stormMs ?? STORM_MS),
     endMs: cluster.simulation.nowMs,

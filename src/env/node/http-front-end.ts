@@ -31,18 +31,18 @@ const FORWARDING_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-
 const ROOT = '/'
 const TOO_MANY_HEADERS = '431 Request Header Fields Too Large'
 
-export interface HttpDoor {
+export interface HttpFrontEnd {
   /** Takes over a socket, including the bytes already read from it. */
   accept(socket: Socket): void
 }
 
 /** @param onWebSocket - Gets each upgraded connection, and whether a proxy forwarded it for another client. */
-export function openHttpDoor(
+export function openHttpFrontEnd(
   options: ListenOptions,
   logger: Logger,
   owner: SocketOwner,
   onWebSocket: (webSocket: WebSocket, socket: Socket, isProxied: boolean) => void,
-): HttpDoor {
+): HttpFrontEnd {
   const { messageBytesMax, handshakeMs } = options.limits
   const { httpIdleMs = options.limits.idleMs } = options
   const serverOptions = {
@@ -121,7 +121,8 @@ function refusalOf(request: IncomingMessage, options: ListenOptions): string | n
   if (origin !== undefined) {
     const isOurs = isOurHost(host, options)
     const isOwnPage = isOurs && options.isOwnOrigin?.(origin, host) === true
-    if (!isOwnPage && !options.origins.some((welcome) => isWelcome(origin, welcome))) return '403 Forbidden'
+    if (!isOwnPage && !options.origins.some((welcome) => matchesOrigin(origin, welcome)))
+      return '403 Forbidden'
     if (!isOurs) return '421 Misdirected Request'
   }
   return chosenProtocol(request, options) === null ? '400 Subprotocol kafka Required' : null
@@ -148,7 +149,7 @@ function isProxied(request: IncomingMessage): boolean {
 }
 
 /** Whether `origin` matches one entry of `ListenOptions.origins`. */
-function isWelcome(origin: string, welcome: string): boolean {
+function matchesOrigin(origin: string, welcome: string): boolean {
   if (welcome === '*' || welcome === origin) return true
   if (!welcome.endsWith(':*')) return false
   const site = welcome.slice(0, -':*'.length)
@@ -216,7 +217,7 @@ function toRequest(request: IncomingMessage, options: ListenOptions): HttpReques
     remote: remoteOf(request.socket),
     tls: tlsPeerOf(request.socket),
     ...(origin !== undefined &&
-      options.origins.some((welcome) => isWelcome(origin, welcome)) && { hasAllowedOrigin: true }),
+      options.origins.some((welcome) => matchesOrigin(origin, welcome)) && { hasAllowedOrigin: true }),
     ...(isFromBrowser(request) &&
       !isOurHost(request.headers.host ?? '', options) && { isFromForeignPage: true }),
   }

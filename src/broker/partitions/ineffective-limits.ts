@@ -24,7 +24,7 @@ interface Excess {
  * Finds the partitions that exceed a retention limit. An exceeded `retention.ms` is reported only when disk space is low, because
  * with the default `segment.ms`, most quiet topics exceed a short one.
  */
-export function findDefeatedLimits(
+export function findIneffectiveLimits(
   partitions: Iterable<Partition>,
   clock: Clock,
   spaceState: SpaceState,

@@ -13,7 +13,7 @@ export interface Said {
 }
 
 /** Creates the logger for all machines. It appends every line above debug level to `said`, and passes all lines to the listeners. */
-export function keepSaid(said: Said[], listeners: readonly ((line: Said) => void)[]): Logger {
+export function captureLogs(said: Said[], listeners: readonly ((line: Said) => void)[]): Logger {
   const at =
     (level: keyof Logger) =>
     (message: string, fields: LogFields = {}) => {

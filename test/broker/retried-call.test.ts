@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { InsistentCall } from '../../src/broker/insistent-call.ts'
+import { RetriedCall } from '../../src/broker/retried-call.ts'
 import { Simulation } from '../../src/env/sim/simulation.ts'
 
 /** @param answers - Of one call after the other, each after 10 ms; then null. */
@@ -10,7 +10,7 @@ function insistent(answers: readonly (string | null)[]) {
   const calledAt: number[] = []
   const refused: { error: string; againInMs: number }[] = []
   const defects: Error[] = []
-  const call = new InsistentCall(env, {
+  const call = new RetriedCall(env, {
     pause: { initialMs: 100, maxMs: 5000 },
     call: async () => {
       calledAt.push(simulation.nowMs)
@@ -25,7 +25,7 @@ function insistent(answers: readonly (string | null)[]) {
   return { simulation, call, calledAt, refused, defects }
 }
 
-describe('InsistentCall', () => {
+describe('RetriedCall', () => {
   it('calls once when nothing refuses it', async () => {
     const { simulation, call, calledAt, refused } = insistent([])
     call.now()

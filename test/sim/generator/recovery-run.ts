@@ -17,34 +17,34 @@ import { DiskLog } from '../oracle/disk-log.ts'
 import { fail } from '../oracle/violation.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
 import type { Host, SimCluster } from '../support/sim-cluster.ts'
-import { METADATA_LOG } from './atlas.ts'
+import { METADATA_LOG } from './damage-policy.ts'
 import { CONFIG_CHANGES } from './config-changes.ts'
 import { bootVotersEmpty } from './empty-boots.ts'
 import { PROCESS_FAULTS } from './faults.ts'
 import { votersSetting } from './growth.ts'
-import type { LifeOptions, LifePhase } from './life.ts'
+import type { SimRunOptions, RunPhase } from './cluster-run.ts'
 import { NETWORK_FAULTS } from './network-faults.ts'
 import { Scene } from './scene.ts'
 import { createTieredTopic, ServiceLoad, TIERED_TOPIC } from './service-load.ts'
-import { anyOf, STORM_MS } from './weather.ts'
-import type { Weather } from './weather.ts'
+import { anyOf, STORM_MS } from './fault-schedule.ts'
+import type { FaultSchedule } from './fault-schedule.ts'
 import { anyHost, reviveLater } from './world.ts'
 import type { World } from './world.ts'
 
 const OTHER_FAULTS = { ...PROCESS_FAULTS, ...NETWORK_FAULTS, ...CONFIG_CHANGES }
 const HEALING_MS = 60_000
 
-export class RecoveryLife {
+export class RecoveryRun {
   readonly marks = new Map<string, number>()
   readonly actsDone: number[] = []
   readonly faults = new Map<string, number>()
-  phase: LifePhase = 'start'
+  phase: RunPhase = 'start'
   stormAtMs = 0
   ackedCount = 0
   readonly #cluster: SimCluster
-  readonly #weather: Weather
+  readonly #faultSchedule: FaultSchedule
   readonly #seed: number
-  readonly #options: LifeOptions
+  readonly #options: SimRunOptions
   readonly #voters: readonly Host[]
   /** The end of the metadata that each node has applied on its own volume. */
   readonly #applied = new Map<Host, number>()
@@ -58,9 +58,9 @@ export class RecoveryLife {
   /** While the voters are without their volumes. */
   #areVotersEmpty = false
 
-  constructor(cluster: SimCluster, weather: Weather, seed: number, options: LifeOptions) {
+  constructor(cluster: SimCluster, faultSchedule: FaultSchedule, seed: number, options: SimRunOptions) {
     this.#cluster = cluster
-    this.#weather = weather
+    this.#faultSchedule = faultSchedule
     this.#seed = seed
     this.#options = options
     this.#voters = cluster.hosts.slice(0, 3)
@@ -111,7 +111,7 @@ export class RecoveryLife {
     }
   }
 
-  #enter(phase: LifePhase): void {
+  #enter(phase: RunPhase): void {
     this.phase = phase
     this.#options.watcher?.phase(phase)
   }
@@ -120,12 +120,12 @@ export class RecoveryLife {
   async #storm(scene: Scene, load: ServiceLoad, check: () => void): Promise<void> {
     const cluster = this.#cluster
     this.stormAtMs = cluster.simulation.nowMs
-    for (const act of this.#weather.acts) {
+    for (const act of this.#faultSchedule.acts) {
       await cluster.pass(Math.max(0, this.stormAtMs + act.atMs - cluster.simulation.nowMs))
       check()
       const random = new Prng(`swarm ${this.#seed}`, `act ${act.index}`)
       const world = { cluster, random, places: scene.places, scene }
-      const isRare = random.chance(this.#weather.everyMs[1] / STORM_MS)
+      const isRare = random.chance(this.#faultSchedule.everyMs[1] / STORM_MS)
       const fault = anyOf(
         random,
         isRare ? ['recoverQuorum', 'recoverQuorum', 'emptyVoters'] : Object.keys(OTHER_FAULTS),

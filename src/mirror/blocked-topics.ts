@@ -12,7 +12,7 @@ import type { Sides } from './side.ts'
  * @returns The topics that share a transactional producer with a `recreated` topic, directly or indirectly. They can include
  * recreated topics.
  */
-export async function findEntangled(
+export async function findBlockedTopics(
   { source, signal }: Sides,
   recreated: readonly string[],
   others: readonly string[],
@@ -25,12 +25,12 @@ export async function findEntangled(
     return producers.filter((each) => (each.coordinatorEpoch ?? each.transactionStartOffset) !== null)
   }
   const first = await producersOf(recreated)
-  const entangled = new Set(first.map(({ topic }) => topic))
+  const blocked = new Set(first.map(({ topic }) => topic))
   const all = first.length === 0 ? [] : [...first, ...(await producersOf(others))]
   // The loop also visits the topics that it adds.
-  for (const name of entangled) {
+  for (const name of blocked) {
     const ids = new Set(all.filter(({ topic }) => topic === name).map(({ producerId }) => producerId))
-    for (const { topic, producerId } of all) if (ids.has(producerId)) entangled.add(topic)
+    for (const { topic, producerId } of all) if (ids.has(producerId)) blocked.add(topic)
   }
-  return entangled
+  return blocked
 }

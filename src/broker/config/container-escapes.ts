@@ -29,7 +29,7 @@ const JAVA_IN_PRINCIPAL = /User\\:|(?<!\\)[:,+]\w+\\=|(?<!\\)\\u[\da-f]{4}|(?<!\
 const JAVA_IN_TEXT = /(?<!\\)\\[:=]/
 
 /** The value of a `KAFKA_*` variable. */
-export function readImageValue({ name, value, source }: GivenSetting, report: ConfigReport): string {
+export function readContainerValue({ name, value, source }: GivenSetting, report: ConfigReport): string {
   const key = baseKey(name)
   const joined = value.replace(/\\\r?\n\s*/g, '').trim()
   // Remove quotes around a JAAS entry: a valid entry never starts with a quote.

@@ -44,7 +44,7 @@ function slownessOf(given: DiskSlowness): typeof SLOW_DISK {
 
 const FAILING: readonly DiskOperation[] = ['write', 'sync']
 /** Maps each operation to its field in `DiskSlowness`. */
-const LAWS = { read: 'readMs', write: 'writeMs', sync: 'syncMs' } as const
+const LATENCY_FIELDS = { read: 'readMs', write: 'writeMs', sync: 'syncMs' } as const
 
 /** Whether a path is one of a topic's files: every partition has a directory `<topic>-<partition>`. */
 export function isOfTopic(path: string, topic: string): boolean {
@@ -71,7 +71,7 @@ interface Ports {
   readonly gate: Gate
 }
 
-export class DiskTrouble {
+export class DiskFaultInjector {
   readonly #ports: Ports
   #slowness: Required<DiskSlowness> | null = null
   #failures: ((operation: DiskOperation, path: string) => boolean)[] = []
@@ -134,7 +134,7 @@ export class DiskTrouble {
     if (this.#isDying) return null
     const isWell = this.#slowness === null && this.#stalled === null && !this.#ports.gate.isShut
     if (isWell && afterMs <= nowMs) return null
-    const [low, high] = this.#slowness?.[LAWS[operation]] ?? [0, 0]
+    const [low, high] = this.#slowness?.[LATENCY_FIELDS[operation]] ?? [0, 0]
     const drawnMs = low + ((high - low) * this.#ports.random.below(1000)) / 1000
     return Math.max(afterMs, nowMs + drawnMs)
   }
@@ -157,21 +157,21 @@ export class DiskTrouble {
   }
 }
 
-/** Wraps `files` so that its operations suffer the faults in `trouble`. */
-export function troubledFiles(files: FileSystem, trouble: DiskTrouble): FileSystem {
+/** Wraps `files` so that its operations suffer the faults in `injector`. */
+export function withDiskFaults(files: FileSystem, injector: DiskFaultInjector): FileSystem {
   const perform = async <T>(operation: DiskOperation, path: string, work: () => Promise<T>): Promise<T> => {
-    trouble.check(operation, path)
-    const endMs = trouble.endMs(operation, 0)
-    return endMs === null ? work() : trouble.at(endMs, work())
+    injector.check(operation, path)
+    const endMs = injector.endMs(operation, 0)
+    return endMs === null ? work() : injector.at(endMs, work())
   }
   return {
     unsyncedBytesMax: files.unsyncedBytesMax,
     openFilesMax: files.openFilesMax,
     descriptorsLeft: files.descriptorsLeft,
     open: async (path, mode) =>
-      new TroubledFile(
+      new FaultyFile(
         await perform(mode === 'read' ? 'read' : 'write', path, () => files.open(path, mode)),
-        trouble,
+        injector,
         path,
         mode,
       ),
@@ -182,21 +182,21 @@ export function troubledFiles(files: FileSystem, trouble: DiskTrouble): FileSyst
       perform('write', path, async () => {
         const found = await files.stat(path)
         await files.remove(path)
-        trouble.freeBytes += found?.size ?? 0
+        injector.freeBytes += found?.size ?? 0
       }),
     makeDirectory: (path) => perform('write', path, () => files.makeDirectory(path)),
     syncDirectory: (directory) => perform('sync', directory, () => files.syncDirectory(directory)),
     space: async (path) => {
       const { totalBytes, usableBytes } = await files.space(path)
-      return { totalBytes, usableBytes: Math.min(usableBytes, trouble.freeBytes) }
+      return { totalBytes, usableBytes: Math.min(usableBytes, injector.freeBytes) }
     },
     lock: (directory) => files.lock(directory),
   }
 }
 
-class TroubledFile implements File {
+class FaultyFile implements File {
   readonly #file: File
-  readonly #trouble: DiskTrouble
+  readonly #injector: DiskFaultInjector
   readonly #path: string
   readonly #mode: OpenMode
   /** When the last operation that changes this file completes. */
@@ -204,9 +204,9 @@ class TroubledFile implements File {
   /** Set by a failed append, until `truncate` defines the file's length again. */
   #failure: FileError | null = null
 
-  constructor(file: File, trouble: DiskTrouble, path: string, mode: OpenMode) {
+  constructor(file: File, injector: DiskFaultInjector, path: string, mode: OpenMode) {
     this.#file = file
-    this.#trouble = trouble
+    this.#injector = injector
     this.#path = path
     this.#mode = mode
   }
@@ -219,8 +219,8 @@ class TroubledFile implements File {
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
     try {
       if (this.#failure !== null) throw this.#failure
-      if (this.#mode !== 'read') this.#trouble.check('write', this.#path)
-      if (bytes > this.#trouble.freeBytes)
+      if (this.#mode !== 'read') this.#injector.check('write', this.#path)
+      if (bytes > this.#injector.freeBytes)
         throw new FileError(
           'FILE_NO_SPACE',
           `Cannot append ${bytes} bytes to ${this.#path}: disk full`,
@@ -230,17 +230,17 @@ class TroubledFile implements File {
       this.#failure = error as FileError
       return Promise.reject(this.#failure)
     }
-    this.#trouble.freeBytes -= bytes
-    const endMs = this.#trouble.endMs('write', this.#endMs)
+    this.#injector.freeBytes -= bytes
+    const endMs = this.#injector.endMs('write', this.#endMs)
     const appended = this.#file.append(chunks)
     if (endMs === null) return appended
     this.#endMs = endMs
-    return this.#trouble.at(endMs, appended)
+    return this.#injector.at(endMs, appended)
   }
 
   truncate(size: number): Promise<void> {
     return this.#perform('write', async () => {
-      this.#trouble.freeBytes += (await this.#file.size()) - size
+      this.#injector.freeBytes += (await this.#file.size()) - size
       await this.#file.truncate(size)
       this.#failure = null
     })
@@ -259,10 +259,10 @@ class TroubledFile implements File {
   }
 
   async #perform<T>(operation: DiskOperation, work: () => Promise<T>): Promise<T> {
-    this.#trouble.check(operation, this.#path)
-    const endMs = this.#trouble.endMs(operation, operation === 'read' ? 0 : this.#endMs)
+    this.#injector.check(operation, this.#path)
+    const endMs = this.#injector.endMs(operation, operation === 'read' ? 0 : this.#endMs)
     if (endMs === null) return work()
     if (operation === 'write') this.#endMs = endMs
-    return this.#trouble.at(endMs, work())
+    return this.#injector.at(endMs, work())
   }
 }

@@ -10,7 +10,7 @@ let waitingCount = 0
 let release: () => void = () => undefined
 
 /** Keeps the process alive until `work` has settled, and settles with the same result. */
-export async function held<T>(work: Promise<T>): Promise<T> {
+export async function keepProcessAlive<T>(work: Promise<T>): Promise<T> {
   if (waitingCount++ === 0) release = clock.after(TIMER_MS_MAX, () => undefined)
   try {
     return await work

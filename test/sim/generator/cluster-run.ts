@@ -1,14 +1,14 @@
 /**
- * One random life of a whole cluster, a function of its seed alone. Its phases (docs/development/simulation.md):
+ * One random run of a whole cluster, a function of its seed alone. Its phases (docs/development/simulation.md):
  *
- *   storm       faults as the weather has them, while idempotent producers write with acks=all, consumers read, an operator
+ *   storm       faults as the fault schedule has them, while idempotent producers write with acks=all, consumers read, an operator
  *               creates and deletes topics, and members of a group come and go; what must hold always is checked throughout
  *   healing     no more faults: the cluster must become whole by itself within a bound (S3), and make progress
  *   liveness    in every second run, one machine stays faulty and the others must serve (S9)
  *   verdict     every acknowledged record is there, once and in order (R1, P1), on all replicas alike (R16); the group has
  *               handled it, and has committed that (G1 to G4, G8); what the operator was told is so (M11)
  *
- * A life tells how it ended as a report, never by an exception. Parts of it can be left out (Cuts), and somebody may look on.
+ * A run tells how it ended as a report, never by an exception. Parts of it can be left out (Cuts), and somebody may look on.
  */
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
@@ -19,18 +19,18 @@ import { GroupLoad } from '../support/group-load.ts'
 import { GROUP_SETTINGS } from '../support/group-members.ts'
 import { SimCluster } from '../support/sim-cluster.ts'
 import type { Settings } from '../support/sim-cluster.ts'
-import { CALM_SETTINGS, CalmCluster, CalmLife, drawCalmWeather } from './calm-life.ts'
+import { CALM_SETTINGS, CalmCluster, CalmRun, drawCalmSchedule } from './calm-run.ts'
 import { DRAWN_KINDS, FAULTS } from './faults.ts'
 import { grow, votersSetting } from './growth.ts'
 import { proveLiveness } from './lasting-faults.ts'
 import { marksOf } from './marks.ts'
-import { RecoveryLife } from './recovery-life.ts'
+import { RecoveryRun } from './recovery-run.ts'
 import { Scene } from './scene.ts'
 import { createTieredTopic, SERVICE_SETTINGS, ServiceLoad } from './service-load.ts'
 import { createTransactionTopics, SimTransactions, TRANSACTION_SETTINGS } from './transactions.ts'
 import { createJobTopics, TransformLoad } from './transform-load.ts'
-import { drawWeather, STORM_MS } from './weather.ts'
-import type { Act, Weather } from './weather.ts'
+import { drawFaultSchedule, STORM_MS } from './fault-schedule.ts'
+import type { Act, FaultSchedule } from './fault-schedule.ts'
 import { VOLUME_BYTES } from './world.ts'
 import type { World } from './world.ts'
 
@@ -43,8 +43,8 @@ const HEALING_MS = 60_000
 const ROUSED_MS = 45
 
 /**
- * What is left out of a life, so that less is there to read when it fails. The draws of what stays are what they were, but for
- * those that all share (order of simultaneous events, delays of links): a smaller life may go another way.
+ * What is left out of a run, so that less is there to read when it fails. The draws of what stays are what they were, but for
+ * those that all share (order of simultaneous events, delays of links): a smaller run may go another way.
  */
 export interface Cuts {
   /** Numbers of the acts that do not happen. */
@@ -60,39 +60,39 @@ export interface Cuts {
 }
 
 /** Somebody who looks on. Must only read, and draw nothing. */
-export interface LifeWatcher {
+export interface RunWatcher {
   /** Before the first event. */
-  begun(cluster: SimCluster, weather: Weather): void
+  begun(cluster: SimCluster, faultSchedule: FaultSchedule): void
   /** An act of the storm, before it happens. */
   act(act: Act): void
-  phase(name: LifePhase): void
+  phase(name: RunPhase): void
 }
 
-export const LIFE_PHASES = ['start', 'faults', 'healing', 'progress', 'liveness', 'verdict', 'end'] as const
-export type LifePhase = (typeof LIFE_PHASES)[number]
+export const RUN_PHASES = ['start', 'faults', 'healing', 'progress', 'liveness', 'verdict', 'end'] as const
+export type RunPhase = (typeof RUN_PHASES)[number]
 
-export interface LifeOptions extends Cuts {
+export interface SimRunOptions extends Cuts {
   /** The kinds of faults that may be drawn. Default: all. */
   readonly kinds?: readonly string[]
   readonly groupChance?: number
-  /** Steady load without faults (calm-life.ts). */
+  /** Steady load without faults (calm-run.ts). */
   readonly isCalm?: boolean
   /** Keeps the trace, event for event. */
   readonly keepsTrace?: boolean
-  readonly watcher?: LifeWatcher
+  readonly watcher?: RunWatcher
 }
 
-export interface LifeReport {
+export interface RunReport {
   readonly seed: number
-  readonly weather: Weather
-  /** What was lived through of it. */
-  readonly lived: Weather
+  readonly faultSchedule: FaultSchedule
+  /** The part of the schedule that ran. */
+  readonly ran: FaultSchedule
   /** When the storm began, in virtual ms; 0: it did not. */
   readonly stormAtMs: number
-  /** Why the life failed; null: it did not. */
+  /** Why the run failed; null: it did not. */
   readonly failure: string | null
   /** Where it failed; 'end': it did not. */
-  readonly phase: LifePhase
+  readonly phase: RunPhase
   /** Of all events: equal seeds have equal ones (S7). */
   readonly hash: string
   readonly events: number
@@ -108,15 +108,15 @@ export interface LifeReport {
   readonly cluster: SimCluster
 }
 
-export async function runLife(seed: number, options: LifeOptions = {}): Promise<LifeReport> {
+export async function simulateRun(seed: number, options: SimRunOptions = {}): Promise<RunReport> {
   const { isCalm = false } = options
-  const weather = isCalm
-    ? drawCalmWeather(seed)
-    : drawWeather(new Prng(`swarm ${seed}`, 'weather'), {
+  const faultSchedule = isCalm
+    ? drawCalmSchedule(seed)
+    : drawFaultSchedule(new Prng(`swarm ${seed}`, 'weather'), {
         faults: options.kinds ?? DRAWN_KINDS,
         ...(options.groupChance === undefined ? {} : { groupChance: options.groupChance }),
       })
-  const { brokers, founders, settings, minIsr } = weather
+  const { brokers, founders, settings, minIsr } = faultSchedule
   const voters = votersSetting(Array.from({ length: founders }, (_, index) => index + 1))
   const recovers = !isCalm && seed % 10 === 7 && options.kinds === undefined
   const cluster = new (isCalm ? CalmCluster : SimCluster)({
@@ -135,37 +135,37 @@ export async function runLife(seed: number, options: LifeOptions = {}): Promise<
     node.disk.isCaseInsensitive = seed % 8 === 1
     if (seed % 5 === 0) node.disk.openFilesMax = 80
   }
-  const lived = cut(weather, options)
-  options.watcher?.begun(cluster, lived)
-  const life = new (isCalm ? CalmLife : recovers ? RecoveryLife : Life)(cluster, lived, seed, options)
-  const failure = await life.live().then(
+  const ran = cut(faultSchedule, options)
+  options.watcher?.begun(cluster, ran)
+  const simRun = new (isCalm ? CalmRun : recovers ? RecoveryRun : ClusterRun)(cluster, ran, seed, options)
+  const failure = await simRun.live().then(
     () => null,
     (error: unknown) => (error instanceof Error ? error.message : String(error)),
   )
   const { simulation } = cluster
   return {
     seed,
-    weather,
-    lived,
-    stormAtMs: life.stormAtMs,
+    faultSchedule,
+    ran,
+    stormAtMs: simRun.stormAtMs,
     failure,
-    phase: life.phase,
+    phase: simRun.phase,
     hash: simulation.trace.hash,
     events: simulation.eventCount,
     virtualMs: simulation.nowMs,
-    ackedCount: life.ackedCount,
-    actsDone: life.actsDone,
-    faults: life.faults,
-    marks: life.marks,
+    ackedCount: simRun.ackedCount,
+    actsDone: simRun.actsDone,
+    faults: simRun.faults,
+    marks: simRun.marks,
     cluster,
   }
 }
 
-/** For the message of a failed test: how to run it again, what the weather was, the last that was logged, the state, and why. */
-export function formatFailure({ seed, weather, cluster, failure }: LifeReport): string {
-  const { acts, ...climate } = weather
+/** For the message of a failed test: how to run it again, what the fault schedule was, the last that was logged, the state, and why. */
+export function formatFailure({ seed, faultSchedule, cluster, failure }: RunReport): string {
+  const { acts, ...climate } = faultSchedule
   return [
-    `npm run sim -- --seed ${seed}${weather.calm ? ' --calm' : ''} fails after ${acts.length} faults in ${JSON.stringify(climate)}`,
+    `npm run sim -- --seed ${seed}${faultSchedule.calm ? ' --calm' : ''} fails after ${acts.length} faults in ${JSON.stringify(climate)}`,
     cluster.tail(),
     cluster.describe(),
     failure,
@@ -195,39 +195,39 @@ function hasServices(seed: number): boolean {
   return seed % 6 === 5
 }
 
-/** The weather without what is left out. */
+/** The fault schedule without what is left out. */
 function cut(
-  weather: Weather,
+  faultSchedule: FaultSchedule,
   { without, producers, consumers, hasGroup, stormMs = STORM_MS }: Cuts,
-): Weather {
+): FaultSchedule {
   return {
-    ...weather,
-    producers: weather.producers.slice(0, producers),
-    consumers: weather.consumers.slice(0, consumers),
-    newcomersAtMs: weather.newcomersAtMs
-      .slice(0, consumers === undefined ? undefined : Math.max(0, consumers - weather.consumers.length))
+    ...faultSchedule,
+    producers: faultSchedule.producers.slice(0, producers),
+    consumers: faultSchedule.consumers.slice(0, consumers),
+    newcomersAtMs: faultSchedule.newcomersAtMs
+      .slice(0, consumers === undefined ? undefined : Math.max(0, consumers - faultSchedule.consumers.length))
       .filter((atMs) => atMs < stormMs),
-    hasGroup: weather.hasGroup && hasGroup !== false,
-    acts: weather.acts.filter(({ index, atMs }) => without?.has(index) !== true && atMs < stormMs),
+    hasGroup: faultSchedule.hasGroup && hasGroup !== false,
+    acts: faultSchedule.acts.filter(({ index, atMs }) => without?.has(index) !== true && atMs < stormMs),
   }
 }
 
-class Life {
+class ClusterRun {
   readonly marks = new Map<string, number>()
   readonly actsDone: number[] = []
   readonly faults = new Map<string, number>()
-  phase: LifePhase = 'start'
+  phase: RunPhase = 'start'
   stormAtMs = 0
   readonly #cluster: SimCluster
-  readonly #weather: Weather
+  readonly #faultSchedule: FaultSchedule
   readonly #seed: number
-  readonly #options: LifeOptions
+  readonly #options: SimRunOptions
   #load: ClusterLoad | null = null
   #transactions: SimTransactions | null = null
 
-  constructor(cluster: SimCluster, weather: Weather, seed: number, options: LifeOptions) {
+  constructor(cluster: SimCluster, faultSchedule: FaultSchedule, seed: number, options: SimRunOptions) {
     this.#cluster = cluster
-    this.#weather = weather
+    this.#faultSchedule = faultSchedule
     this.#seed = seed
     this.#options = options
     cluster.listeners.push((line) => {
@@ -241,10 +241,10 @@ class Life {
 
   async live(): Promise<void> {
     const cluster = this.#cluster
-    const weather = this.#weather
+    const faultSchedule = this.#faultSchedule
     await cluster.begun()
     const places = await this.#createTopics()
-    const { producers, consumers, batchBytesMax } = weather
+    const { producers, consumers, batchBytesMax } = faultSchedule
     const load = new ClusterLoad(cluster, {
       ...{ places, consumers },
       producers: producers.map((options) => ({ ...options, batchBytesMax })),
@@ -252,7 +252,7 @@ class Life {
     this.#load = load
     const operator = this.#options.hasOperator === false ? null : new SteadyOperator(cluster)
     const group = new GroupLoad(cluster, load.ledger, places)
-    if (weather.hasGroup) group.start()
+    if (faultSchedule.hasGroup) group.start()
     if (hasTransactions(this.#seed)) this.#transactions = new SimTransactions(cluster)
     const job = hasJob(this.#seed) ? new TransformLoad(cluster) : null
     const services = hasServices(this.#seed) ? new ServiceLoad(cluster) : null
@@ -289,7 +289,7 @@ class Life {
       await services?.finish(true)
       await cluster.run(() => cluster.simulation.nowMs >= restMs)
       await load.finish()
-      if (weather.hasGroup) await group.finish(HEALING_MS)
+      if (faultSchedule.hasGroup) await group.finish(HEALING_MS)
       if (operator !== null) {
         await cluster.run(() => !operator.isBusy)
         operator.check()
@@ -311,13 +311,13 @@ class Life {
     }
   }
 
-  #enter(phase: LifePhase): void {
+  #enter(phase: RunPhase): void {
     this.phase = phase
     this.#options.watcher?.phase(phase)
   }
 
   async #createTopics(): Promise<Place[]> {
-    const { topics, partitions, replicationFactor } = this.#weather
+    const { topics, partitions, replicationFactor } = this.#faultSchedule
     const places: Place[] = []
     for (let index = 0; index < topics; index++) {
       const topic = `t${index}`
@@ -334,11 +334,11 @@ class Life {
     const cluster = this.#cluster
     const startMs = cluster.simulation.nowMs
     this.stormAtMs = startMs
-    const { brokers, founders } = this.#weather
+    const { brokers, founders } = this.#faultSchedule
     if (founders < brokers) grow(this.#world(scene, 'growth'))
-    for (const atMs of this.#weather.newcomersAtMs)
+    for (const atMs of this.#faultSchedule.newcomersAtMs)
       cluster.simulation.schedule(atMs, 'a consumer comes', () => this.#load!.join())
-    for (const act of this.#weather.acts) {
+    for (const act of this.#faultSchedule.acts) {
       await cluster.pass(startMs + act.atMs - ROUSED_MS / 2 - cluster.simulation.nowMs)
       this.#load!.rouse(ROUSED_MS)
       this.#transactions?.rouse(ROUSED_MS / 2)

@@ -3,7 +3,7 @@
  * that one stream has queued goes out in one write. Writing takes at most a few milliseconds in each turn of
  * the event loop. Hot path.
  *
- * Invariant: the outbox never waits for a socket, so a slow client does not delay other clients.
+ * Invariant: the writer never waits for a socket, so a slow client does not delay other clients.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Clock } from '../../env/index.ts'
@@ -48,7 +48,7 @@ interface UnsentBuffer {
   readonly length: number
 }
 
-export class Outbox {
+export class EventWriter {
   blockedBytes = 0
   readonly #clock: Clock
   readonly #onDefect: (error: Error) => void

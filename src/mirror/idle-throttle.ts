@@ -3,7 +3,7 @@
 /** From this many partitions on, an idle task pauses for its full limit. Smaller mirrors pause proportionally less. */
 const LARGE_PARTITION_COUNT = 1000
 
-export class IdlePace {
+export class IdleThrottle {
   readonly #restMsMax: number
   #state: string | null = null
   #restingSinceMs = -Infinity

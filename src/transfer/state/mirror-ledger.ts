@@ -5,7 +5,7 @@
  * Under `__mirror/copied/SOURCE-CLUSTER-ID/SECTION/MIRROR/`:
  *   XX         JSON: for each item whose name's digest starts with XX, the digests of the values that the mirror has written
  *   inherited  the digest of the opposite direction's ledger that was merged into this one
- *   source     the founding ID of the source that the items came from; or `doubted` while a mass removal is held (source-doubts.ts)
+ *   source     the founding ID of the source that the items came from; or `doubted` while a mass removal is held (mass-removal-guard.ts)
  *
  * From feature level 5, the digests of keys and ACLs are hashed again with a secret salt, and end in `s`. Older digests are converted.
  *
@@ -39,7 +39,7 @@ export function digestOf(value: string | Uint8Array): string {
     .slice(0, DIGEST_DIGITS)
 }
 
-export class Ledger {
+export class MirrorLedger {
   /** The founding ID of the source that the items came from, or `doubted`. `save` stores it. */
   source: string | undefined
   readonly #round: Round
@@ -74,14 +74,14 @@ export class Ledger {
     this.source = this.#stored.get(SOURCE)
   }
 
-  static async read(round: Round, section: string, isForWriting: boolean): Promise<Ledger> {
+  static async read(round: Round, section: string, isForWriting: boolean): Promise<MirrorLedger> {
     const { source, target, mirror, signal } = round
     const { clusterId } = await source.admin().describeCluster({ signal })
     const prefix = `${prefixOf(clusterId, section)}${encodeURIComponent(mirror)}/`
     const { entries } = await target.keys().list(prefix, { signal })
     const readSalt = isForWriting ? ensureSalt : findSalt
     const salt = SALTED_SECTIONS.includes(section) ? await readSalt(target, signal) : null
-    return new Ledger(round, section, prefix, entries, salt)
+    return new MirrorLedger(round, section, prefix, entries, salt)
   }
 
   /** True if the entries are salted but the salt is unavailable. No item then counts as copied. */

@@ -1,6 +1,6 @@
 /** The line that `millrace start --output json` prints once the broker serves. */
 
-export interface Place {
+export interface StartedBroker {
   readonly version: string
   readonly pid: number
   readonly clusterId: string
@@ -24,5 +24,5 @@ export interface Place {
   /** Default of new topics: `disk`, `os` or `memory`. */
   readonly durability: string
   /** With `--processes`: every process. `pid` is then the supervisor's, and the other fields are those of the first. */
-  readonly brokers?: readonly Place[]
+  readonly brokers?: readonly StartedBroker[]
 }

@@ -1,7 +1,7 @@
-/** What processes of a run say to each other: lives that are asked for, and what came of them. */
-import type { Cuts } from '../generator/life.ts'
+/** What processes of a swarm say to each other: runs that are asked for, and what came of them. */
+import type { Cuts } from '../generator/cluster-run.ts'
 
-export interface LifeTask extends Cuts {
+export interface RunTask extends Cuts {
   readonly seed: number
   readonly groupChance?: number
   readonly isCalm?: true
@@ -9,8 +9,8 @@ export interface LifeTask extends Cuts {
   readonly wantsTimeline?: boolean
 }
 
-/** A life as it is counted. */
-export interface LifeSummary {
+/** A run as it is counted. */
+export interface RunSummary {
   readonly seed: number
   /** Why it failed, the name of what was violated first; null: it did not. */
   readonly failure: string | null
@@ -19,38 +19,38 @@ export interface LifeSummary {
   readonly hash: string
   readonly events: number
   readonly virtualMs: number
-  /** Of the processor, for this life. */
+  /** Of the processor, for this run. */
   readonly cpuMs: number
   readonly ackedCount: number
   /** Acts that happened, by kind. */
   readonly faults: ReadonlyMap<string, number>
   readonly marks: ReadonlyMap<string, number>
-  /** Acts that the weather had, cuts or not. */
+  /** Acts that the fault schedule had, cuts or not. */
   readonly actCount: number
-  /** Weather and state at the end, of a life that failed. */
+  /** Fault schedule and state at the end, of a run that failed. */
   readonly story: Story | null
   readonly timeline: readonly string[] | null
 }
 
 export interface Story {
-  readonly weather: string
+  readonly faultSchedule: string
   /** The numbers of the acts that happened. */
   readonly acts: readonly number[]
   readonly producers: number
   readonly consumers: number
   readonly hasGroup: boolean
-  /** When the storm began and was to end, and when the life ended, in virtual ms. */
+  /** When the storm began and was to end, and when the run ended, in virtual ms. */
   readonly stormAtMs: number
   readonly stormEndMs: number
   readonly endMs: number
   readonly state: string
 }
 
-/** Runs lives somewhere. Never rejects: what goes wrong is the failure of a life. */
-export type LiveLife = (task: LifeTask) => Promise<LifeSummary>
+/** Executes runs somewhere. Never rejects: what goes wrong is the failure of a run. */
+export type ExecuteRun = (task: RunTask) => Promise<RunSummary>
 
-/** Of a life of which nothing came back. */
-export function lostLife({ seed }: LifeTask, failure: string): LifeSummary {
+/** Of a run of which nothing came back. */
+export function lostRun({ seed }: RunTask, failure: string): RunSummary {
   return {
     seed,
     failure,
@@ -69,10 +69,10 @@ export function lostLife({ seed }: LifeTask, failure: string): LifeSummary {
 }
 
 /**
- * What failed, without its particulars: two lives with the same symptom are taken to fail for the same reason. The identifier of
+ * What failed, without its particulars: two runs with the same symptom are taken to fail for the same reason. The identifier of
  * what was violated (R2, S7, lost-write) if the message begins with one; else what was attempted, without numbers and addresses.
  */
-export function symptomOf({ failure, phase }: Pick<LifeSummary, 'failure' | 'phase'>): string | null {
+export function symptomOf({ failure, phase }: Pick<RunSummary, 'failure' | 'phase'>): string | null {
   if (failure === null) return null
   const named = /^([A-Z]+-?\d+[a-z]?|[a-z]+(?:-[a-z]+)+|duplicate|unseen): /.exec(failure)
   if (named !== null) return named[1]!

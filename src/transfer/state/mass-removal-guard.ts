@@ -5,7 +5,7 @@
  * in the ledger. It must be stored, because a cluster that restarted empty fills up again, and the same removals would soon look minor.
  */
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import { digestOf } from './ledger.ts'
+import { digestOf } from './mirror-ledger.ts'
 
 const DOUBTED = 'doubted'
 

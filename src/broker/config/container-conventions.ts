@@ -6,7 +6,7 @@ import { shellWord } from '../../base/shell-command.ts'
 import { parseJaasFile } from '../../base/jaas.ts'
 import { readText } from './given-setting.ts'
 import type { ConfigReport, GivenSetting, GivenSettings, LocalFiles } from './given-setting.ts'
-import { withoutQuotes } from './image-escapes.ts'
+import { withoutQuotes } from './container-escapes.ts'
 import { isKafkaDirectory } from './kafka-directory.ts'
 import { baseKey, overrideKey } from './listener-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
@@ -15,7 +15,7 @@ import { staticConfigShape } from './static-config.ts'
 import { tlsSettingsShape } from './tls-settings.ts'
 
 /** Matches the variables that this file reads and that do not correspond to a setting. */
-export const IMAGE_VARIABLE =
+export const CONTAINER_VARIABLE =
   /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|(CFG_)?TLS_(\w+_)?CLIENT_AUTH|CLIENT_(USERS|PASSWORDS))$/
 
 /** The variables that hold JVM options, in the order in which they reach the JVM. The last value of a property applies. */
@@ -50,7 +50,7 @@ interface Container {
   readonly report: ConfigReport
 }
 
-export function imageSettings(given: Container): GivenSetting[] {
+export function containerSettings(given: Container): GivenSetting[] {
   const container = { ...given, environment: unquoted(given) }
   return [listeners, dataVolume, keystores, clientCertificates, users].flatMap((convention) => [
     ...convention(container),
@@ -63,7 +63,7 @@ function unquoted({ environment, report }: Container): Map<string, string> {
   const isQuoted = (value = ''): boolean => withoutQuotes(value) !== value && !/["'],\s*["']/.test(value)
   const variables = new Map(environment)
   for (const [source, value] of environment) {
-    if (!IMAGE_VARIABLE.test(source) || !isQuoted(value)) continue
+    if (!CONTAINER_VARIABLE.test(source) || !isQuoted(value)) continue
     const isPassword =
       source === 'KAFKA_CERTIFICATE_PASSWORD' ||
       (source === 'KAFKA_CLIENT_PASSWORDS' && !isQuoted(environment.get('KAFKA_CLIENT_USERS')))

@@ -22,7 +22,7 @@ export function partitionKey({ topicId, partition }: Omit<SharePartition, 'topic
   return `${topicId} ${partition}`
 }
 
-export class Lease {
+export class RecordLease {
   readonly partition: SharePartition
   readonly firstOffset: number
   /** The last offset of the lease. It exceeds `firstOffset` only for a range of offsets without readable records. */
