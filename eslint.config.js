@@ -51,6 +51,7 @@ export default tseslint.config(
       'no-restricted-syntax': ['error', DEFAULT_EXPORT],
       eqeqeq: 'error',
       'no-console': 'error',
+      'no-duplicate-imports': 'error',
     },
   },
   {

@@ -2,13 +2,10 @@
  * Shell completion. `completion` prints a script for a shell, and that script calls `__complete` for the
  * candidates while a line is typed. The script contains no commands, so it never becomes stale.
  */
-import { Argument, Command } from 'commander'
-import type { Option } from 'commander'
+import { Argument, Command, type Option } from 'commander'
 import { moveConnectFlags } from './connect-options.ts'
-import { resolveConnection } from './connect.ts'
-import type { ConnectOptions } from './connect.ts'
-import { completionScripts } from './completion-scripts.ts'
-import type { Shell } from './completion-scripts.ts'
+import { resolveConnection, type ConnectOptions } from './connect.ts'
+import { completionScripts, type Shell } from './completion-scripts.ts'
 import type { Context } from './context.ts'
 import { ProfileStore } from './profile/profile-store.ts'
 

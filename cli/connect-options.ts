@@ -1,6 +1,5 @@
 /** The connection flags on the command line. They may appear before, between or after the words of a command. */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { pushAll } from '../src/base/arrays.ts'
 import { parseDuration } from './arguments.ts'
 

@@ -2,18 +2,15 @@
  * Shared code of the client commands: the `-b` option, the connection timeout, a client that is always
  * closed, and errors for missing topics that suggest the closest name.
  */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { Client, ClientOptions } from '../src/index.ts'
 import { addAddressOptions, passOptionsDown } from './connect-options.ts'
-import { applySecurityFlags, securityOptions } from './connect-security.ts'
-import type { SecurityFlags } from './connect-security.ts'
+import { applySecurityFlags, securityOptions, type SecurityFlags } from './connect-security.ts'
 import type { Context } from './context.ts'
 import { CommandError, codeOf } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import { nearestName } from './nearest.ts'
-import { ProfileStore } from './profile/profile-store.ts'
-import type { Profile } from './profile/profile-store.ts'
+import { ProfileStore, type Profile } from './profile/profile-store.ts'
 import { withAcceptedPassword } from './security/latin1-password.ts'
 import { Notices } from './terminal/notices.ts'
 import type { OutputFormat } from './terminal/output.ts'

@@ -2,8 +2,7 @@
 import type { Readable } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../src/index.ts'
-import { EXIT } from './exit-codes.ts'
-import type { ExitCode } from './exit-codes.ts'
+import { EXIT, type ExitCode } from './exit-codes.ts'
 import { Terminal } from './terminal/terminal.ts'
 
 export interface Context {

@@ -5,10 +5,8 @@
  * An error without a known code is treated as a bug in this program, and its stack is shown for the bug report.
  */
 import { FILE_BUSY_HINT } from '../src/internal.ts'
-import { EXIT } from './exit-codes.ts'
-import type { ExitCode } from './exit-codes.ts'
-import { printable } from './terminal/terminal.ts'
-import type { Terminal } from './terminal/terminal.ts'
+import { EXIT, type ExitCode } from './exit-codes.ts'
+import { printable, type Terminal } from './terminal/terminal.ts'
 
 /** The error for failures that a command detects itself. `advice` is a sentence without a final period. */
 export class CommandError extends Error {

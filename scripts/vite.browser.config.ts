@@ -1,7 +1,6 @@
 // The browser's bundle: one file without dependencies, nothing of Node; codecs are files beside it, loaded when first met.
 import { join } from 'node:path'
-import { defineConfig, mergeConfig } from 'vite'
-import type { Plugin, UserConfig } from 'vite'
+import { defineConfig, mergeConfig, type Plugin, type UserConfig } from 'vite'
 import { JSDOM_GLOBALS } from './jsdom-inject.ts'
 
 /** Pages may forbid to compile strings, and report even the attempt: their bundle is built without what would. */

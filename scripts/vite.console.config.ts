@@ -2,8 +2,7 @@
 // The file names are fixed; src/broker/network/console-page.ts lists them.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { defineConfig } from 'vite'
-import type { Plugin } from 'vite'
+import { defineConfig, type Plugin } from 'vite'
 
 /** The page's policy forbids compiling strings. */
 const INTERPRETED = join(import.meta.dirname, '../src/protocol/schema/engine-interpreted.ts')

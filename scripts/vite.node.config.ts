@@ -5,8 +5,7 @@ import { chmodSync, existsSync } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { defineConfig, esmExternalRequirePlugin, mergeConfig, normalizePath } from 'vite'
-import type { UserConfig } from 'vite'
+import { defineConfig, esmExternalRequirePlugin, mergeConfig, normalizePath, type UserConfig } from 'vite'
 import { JSDOM_GLOBALS } from './jsdom-inject.ts'
 
 const LIBRARY = ['index', 'client', 'node', 'testing', 'kafkajs', 'opentelemetry', 'protocol']

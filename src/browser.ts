@@ -6,8 +6,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { Client as PortableClient } from './client/client.ts'
 import type { ClientArguments, ClientOptions } from './client/client-options.ts'
-import { browserEnv } from './env/browser/browser-env.ts'
-import type { BrowserEnvOptions } from './env/browser/browser-env.ts'
+import { browserEnv, type BrowserEnvOptions } from './env/browser/browser-env.ts'
 
 /** The client for browsers and workers. It connects over WebSocket. */
 export class Client extends PortableClient {

@@ -18,8 +18,8 @@ import {
   findPaths,
   findSamples,
   findTable,
+  type Sample,
 } from './support/markdown.ts'
-import type { Sample } from './support/markdown.ts'
 import { withReason } from './support/programs.ts'
 import { stripTypes } from './support/strip-types.ts'
 

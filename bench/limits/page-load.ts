@@ -1,7 +1,6 @@
 /** Subscribers on raw sockets, of an event stream or a WebSocket, and their publisher. They count records by a byte that only those have. */
 import { once } from 'node:events'
-import { request } from 'node:http'
-import type { IncomingMessage } from 'node:http'
+import { request, type IncomingMessage } from 'node:http'
 import { connect } from 'node:net'
 
 export const PAGE_TOPIC = 'pages'

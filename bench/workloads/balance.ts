@@ -10,8 +10,7 @@ import { LocalCluster } from '../../src/env/node/launch/local-cluster.ts'
 import { Client } from '../../src/index.ts'
 import { BrokerProcess, launchOptionsOf } from '../broker-process.ts'
 import { createTopic } from '../load/topics.ts'
-import { NO_CONDITIONS } from '../workload.ts'
-import type { Measurement, Workload, WorkloadContext } from '../workload.ts'
+import { NO_CONDITIONS, type Measurement, type Workload, type WorkloadContext } from '../workload.ts'
 
 const TOPIC = 'balanced'
 const PARTITIONS = 24

@@ -8,8 +8,7 @@ import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
 import { Histogram } from '../core/histogram.ts'
 import type { CommitResult, CommitWork } from '../load/group-load.ts'
 import { startLoad } from '../load/start-load.ts'
-import { createTopic } from '../load/topics.ts'
-import type { TopicSpec } from '../load/topics.ts'
+import { createTopic, type TopicSpec } from '../load/topics.ts'
 import { NO_CONDITIONS, type Case, type Metric, type Workload, type WorkloadContext } from '../workload.ts'
 
 const MEMBERS = 10

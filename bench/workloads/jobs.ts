@@ -3,15 +3,19 @@ import { existsSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../src/env/node/launch/free-ports.ts'
 import { BrokerProcess, findBaseline } from '../broker-process.ts'
-import { JOB_CONCURRENCY } from '../load/job-load.ts'
-import type { JobResult, JobTarget, JobWork } from '../load/job-load.ts'
+import { JOB_CONCURRENCY, type JobResult, type JobTarget, type JobWork } from '../load/job-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { bullmqPath } from '../peers/install.ts'
 import { startRedis } from '../peers/redis.ts'
 import { findCommand } from '../peers/server-process.ts'
 import { findCpuMs } from '../process-stats.ts'
-import { NO_CONDITIONS } from '../workload.ts'
-import type { Measurement, Metric, Workload, WorkloadContext } from '../workload.ts'
+import {
+  NO_CONDITIONS,
+  type Measurement,
+  type Metric,
+  type Workload,
+  type WorkloadContext,
+} from '../workload.ts'
 
 const DELAYS = { leadMs: 20_000, spreadMs: 3_600_000, runMs: 60_000 }
 const FULL: readonly JobWork[] = [

@@ -2,15 +2,25 @@
 import { join } from 'node:path'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
 import { Histogram } from '../core/histogram.ts'
-import { VALUE_BYTES } from '../load/key-load.ts'
-import type { CrowdResult, CrowdWork, OperationsResult, OperationsWork } from '../load/key-load.ts'
+import {
+  VALUE_BYTES,
+  type CrowdResult,
+  type CrowdWork,
+  type OperationsResult,
+  type OperationsWork,
+} from '../load/key-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import { startEtcd } from '../peers/etcd.ts'
 import type { Measured } from '../usage.ts'
 import type { Worker } from '../worker.ts'
-import { NO_CONDITIONS } from '../workload.ts'
-import type { Case, Conditions, Workload, WorkloadContext } from '../workload.ts'
+import {
+  NO_CONDITIONS,
+  type Case,
+  type Conditions,
+  type Workload,
+  type WorkloadContext,
+} from '../workload.ts'
 
 /** Operations of one run, with one client and with many. */
 const COUNTS = {

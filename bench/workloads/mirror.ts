@@ -14,8 +14,15 @@ import { startKafka } from '../peers/kafka.ts'
 import { hasMirrorMaker, startMirrorMaker } from '../peers/mirror-maker.ts'
 import { ServerProcess } from '../peers/server-process.ts'
 import { findCpuMs, findResidentSet } from '../process-stats.ts'
-import { NO_CONDITIONS, type WorkloadContext } from '../workload.ts'
-import type { Case, Conditions, Measurement, Metric, Workload } from '../workload.ts'
+import {
+  NO_CONDITIONS,
+  type WorkloadContext,
+  type Case,
+  type Conditions,
+  type Measurement,
+  type Metric,
+  type Workload,
+} from '../workload.ts'
 
 const RECORD_BYTES = 1024
 const PARTITIONS = 16

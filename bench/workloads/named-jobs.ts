@@ -2,11 +2,15 @@
 import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Client } from '../../src/index.ts'
-import type { Jobs } from '../../src/index.ts'
+import { Client, type Jobs } from '../../src/index.ts'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
-import { NO_CONDITIONS } from '../workload.ts'
-import type { Measurement, Metric, Workload, WorkloadContext } from '../workload.ts'
+import {
+  NO_CONDITIONS,
+  type Measurement,
+  type Metric,
+  type Workload,
+  type WorkloadContext,
+} from '../workload.ts'
 
 const QUEUE = 'reports'
 const TEXT = 'x'.repeat(64)

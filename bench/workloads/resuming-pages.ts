@@ -1,7 +1,6 @@
 /** What it costs a broker when pages catch up: all resume after a proxy has dropped them, or open their history at once. */
 import { mkdtemp } from 'node:fs/promises'
-import { get } from 'node:http'
-import type { ClientRequest } from 'node:http'
+import { get, type ClientRequest } from 'node:http'
 import { join } from 'node:path'
 import { Client } from '../../src/index.ts'
 import { BrokerProcess, findBaseline } from '../broker-process.ts'

@@ -3,8 +3,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from '../../src/index.ts'
 import { BrokerProcess } from '../broker-process.ts'
-import { NO_CONDITIONS } from '../workload.ts'
-import type { Case, WorkloadContext } from '../workload.ts'
+import { NO_CONDITIONS, type Case, type WorkloadContext } from '../workload.ts'
 
 export const TIERING = {
   'remote.log.storage.system.enable': 'true',

@@ -8,14 +8,24 @@ import { Histogram } from '../core/histogram.ts'
 import type { ConsumeWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
-import { CHUNK_RECORDS, RECORD_BYTES } from '../load/transaction-load.ts'
-import type { CommitResult, CommitWork, WriteWork } from '../load/transaction-load.ts'
+import {
+  CHUNK_RECORDS,
+  RECORD_BYTES,
+  type CommitResult,
+  type CommitWork,
+  type WriteWork,
+} from '../load/transaction-load.ts'
 import { awaitKafka, kafka, startKafka } from '../peers/kafka.ts'
 import { measureUsage, type LoadResult } from '../usage.ts'
 import { warmMemory } from '../warm-memory.ts'
 import type { Worker } from '../worker.ts'
-import { NO_CONDITIONS } from '../workload.ts'
-import type { Case, Conditions, Workload, WorkloadContext } from '../workload.ts'
+import {
+  NO_CONDITIONS,
+  type Case,
+  type Conditions,
+  type Workload,
+  type WorkloadContext,
+} from '../workload.ts'
 
 const FULL = { writeChunks: 256, readChunks: 96, passes: 6, commits: 60, warmUpProducers: 24, ids: 100_000 }
 const TOY = { writeChunks: 4, readChunks: 2, passes: 1, commits: 10, warmUpProducers: 1, ids: 500 }

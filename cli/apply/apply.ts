@@ -1,7 +1,6 @@
 /** `millrace apply`: brings a cluster to the topics, queues, users, ACLs and quotas that a file declares. */
 import { Command } from 'commander'
-import { addConnectOptions } from '../connect.ts'
-import type { OutputOptions } from '../connect.ts'
+import { addConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { addOutputOption } from '../terminal/output.ts'
 

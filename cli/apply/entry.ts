@@ -1,6 +1,5 @@
 /** One mapping of a file, with typed access to its fields. Every error has the path of the field. */
-import { DeclarationError } from '../../src/transfer/apply/declaration.ts'
-import type { Path } from '../../src/transfer/apply/declaration.ts'
+import { DeclarationError, type Path } from '../../src/transfer/apply/declaration.ts'
 import { nearestName } from '../nearest.ts'
 
 export class Entry {

@@ -1,19 +1,19 @@
 /** Turns the content of a file into a declaration, and reads the passwords that it names. */
 import { resolve } from 'node:path'
-import { DeclarationError, located } from '../../src/transfer/apply/declaration.ts'
-import type {
-  Declaration,
-  DeclaredAcl,
-  DeclaredQueue,
-  DeclaredQuota,
-  DeclaredTopic,
-  DeclaredUser,
+import {
+  DeclarationError,
+  located,
+  type Declaration,
+  type DeclaredAcl,
+  type DeclaredQueue,
+  type DeclaredQuota,
+  type DeclaredTopic,
+  type DeclaredUser,
 } from '../../src/transfer/apply/declaration.ts'
 import { LIMIT_FIELDS } from '../../src/transfer/state/quota-requests.ts'
 import { QUEUE_SETTING_TYPES } from '../../src/transfer/apply/queue-steps.ts'
 import type { Context } from '../context.ts'
-import { bindingsOf, parseOperations } from '../security/acl-flags.ts'
-import type { AclFlags } from '../security/acl-flags.ts'
+import { bindingsOf, parseOperations, type AclFlags } from '../security/acl-flags.ts'
 import { readSecretFile } from '../security/secret-input.ts'
 import { Entry } from './entry.ts'
 

@@ -1,16 +1,13 @@
 /** Reads a YAML or JSON file, and finds the line of each of its values. */
 import { createReadStream } from 'node:fs'
-import { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from 'yaml'
-import type { Document } from 'yaml'
+import { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument, type Document } from 'yaml'
 import type { Path } from '../../src/transfer/apply/declaration.ts'
 import type { Context } from '../context.ts'
 import { decodeText } from '../../src/base/decode-text.ts'
 import { CommandError, describeError } from '../errors.ts'
-import { EXIT } from '../exit-codes.ts'
-import type { ExitCode } from '../exit-codes.ts'
+import { EXIT, type ExitCode } from '../exit-codes.ts'
 import { readAtMost } from '../read-at-most.ts'
-import { findLookalikes, findOverexpansion } from './yaml-faults.ts'
-import type { Lookalike } from './yaml-faults.ts'
+import { findLookalikes, findOverexpansion, type Lookalike } from './yaml-faults.ts'
 
 const BYTES_MAX = 16 * 1_048_576
 /** The limit on YAML aliases, which guards against exponential expansion. */

@@ -1,6 +1,5 @@
 /** Finds what the YAML parser does not explain: text that only looks like a space or a comment, and aliases that expand too far. */
-import { isAlias, isCollection, isNode, isPair, visit } from 'yaml'
-import type { Document } from 'yaml'
+import { isAlias, isCollection, isNode, isPair, visit, type Document } from 'yaml'
 
 export interface Fault {
   readonly offset: number

@@ -1,24 +1,25 @@
 /** `millrace restore`: verifies a backup, checks it against the target cluster, and only then writes to it. */
 import { Command, Option } from 'commander'
 import { parseReplicationFactor, parseSetting, parseTime } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
 import { isoTime } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { OutputFormat } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type OutputFormat } from '../terminal/output.ts'
 import { BackupReader } from '../../src/transfer/backup/backup-reader.ts'
-import { restoreFromBucket } from './bucket-restore.ts'
-import type { BucketRestoreOptions } from './bucket-restore.ts'
+import { restoreFromBucket, type BucketRestoreOptions } from './bucket-restore.ts'
 import type { Manifest, SavedTopic } from '../../src/transfer/backup/manifest.ts'
 import { describeSections } from '../../src/transfer/backup/section-steps.ts'
 import { TOPIC_COLUMNS, totalsText } from './summary.ts'
 import { interruptible, reporterOf, rethrow } from './transfer.ts'
-import { restore, verify } from '../../src/transfer/backup/restore.ts'
-import type { RestoreOptions, RestoreOutcome } from '../../src/transfer/backup/restore.ts'
+import {
+  restore,
+  verify,
+  type RestoreOptions,
+  type RestoreOutcome,
+} from '../../src/transfer/backup/restore.ts'
 import { includeOption, skipOption } from './section-flags.ts'
 import { diskDirectory } from './disk-directory.ts'
 

@@ -1,8 +1,7 @@
 /** The result of `backup` and `restore`: one row per topic, and a line of totals. */
 import { counted, humanBytes } from '../terminal/format.ts'
 import type { Column } from '../terminal/output.ts'
-import { total } from '../../src/transfer/backup/manifest.ts'
-import type { SavedTopic } from '../../src/transfer/backup/manifest.ts'
+import { total, type SavedTopic } from '../../src/transfer/backup/manifest.ts'
 
 export const TOPIC_COLUMNS: readonly Column<SavedTopic>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ name }) => name },

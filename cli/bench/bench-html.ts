@@ -4,8 +4,7 @@ import { counted } from '../terminal/format.ts'
 import { humanCount } from '../../src/base/human-count.ts'
 import { printable } from '../terminal/terminal.ts'
 import type { TestName } from './bench-options.ts'
-import { describeRun, RESULT_COLUMNS } from './bench-report.ts'
-import type { BenchReport, TestResult } from './bench-report.ts'
+import { describeRun, RESULT_COLUMNS, type BenchReport, type TestResult } from './bench-report.ts'
 import type { TestReading } from './bench-tests.ts'
 
 const STYLE = `

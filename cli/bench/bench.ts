@@ -12,8 +12,7 @@ import {
 import { addConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { addOutputOption } from '../terminal/output.ts'
-import { TESTS } from './bench-options.ts'
-import type { BenchOptions, TestName } from './bench-options.ts'
+import { TESTS, type BenchOptions, type TestName } from './bench-options.ts'
 
 /** The maximum record size: half of the producer's buffer. */
 const RECORD_BYTES_MAX = 16 * 2 ** 20

@@ -2,14 +2,19 @@
 import { Command, Option } from 'commander'
 import type { BalanceOptions, BalancePlan, BalanceStatus, Client } from '../../src/index.ts'
 import { parseBrokerIds, parseRate, parseReplicationFactor } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted, humanBytes } from '../terminal/format.ts'
-import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  formatJson,
+  jsonLine,
+  outputFormat,
+  printRows,
+  type Column,
+} from '../terminal/output.ts'
 import { waitFor } from '../terminal/progress.ts'
 import { printable } from '../terminal/terminal.ts'
 import { MOVE_COLUMNS } from './moves.ts'

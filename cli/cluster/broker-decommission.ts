@@ -14,16 +14,14 @@ import { Argument, Command } from 'commander'
 import type { Client } from '../../src/index.ts'
 import { parseBrokerId } from '../arguments.ts'
 import { addressOf, getBroker, viewCluster } from './cluster-view.ts'
-import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { addConnectOptions, TELL_TIMEOUT_MS, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError, codeOf } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import { findLackOfRoom } from './moves.ts'
 import { votersLeft } from './quorum-voters.ts'
-import { waitFor } from '../terminal/progress.ts'
-import type { Progress } from '../terminal/progress.ts'
+import { waitFor, type Progress } from '../terminal/progress.ts'
 
 interface DecommissionOptions extends ConnectOptions {
   readonly drainOnly?: boolean

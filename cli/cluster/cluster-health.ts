@@ -1,21 +1,24 @@
 /** `millrace cluster health`: reports the cluster's health and suggests fixes. Scripts can use its exit code. */
 import { Command } from 'commander'
 import type { Client } from '../../src/index.ts'
-import type { OutputOptions } from '../connect.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, describeError } from '../errors.ts'
 import type { ExitCode } from '../exit-codes.ts'
-import { assessHealth } from '../../src/health/assess-health.ts'
-import type { Health, HealthFacts } from '../../src/health/assess-health.ts'
+import { assessHealth, type Health, type HealthFacts } from '../../src/health/assess-health.ts'
 import type { Finding, HealthStatus } from '../../src/health/finding.ts'
 import { KEY_STORE_TOPIC, readMirrorStatuses } from '../../src/health/mirror-status.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import type { Style } from '../terminal/terminal.ts'
+import {
+  addOutputOption,
+  formatJson,
+  jsonLine,
+  outputFormat,
+  printRows,
+  type Column,
+} from '../terminal/output.ts'
 import { findStuckTransactions, STATE_TOPIC } from '../../src/health/stuck-transactions.ts'
-import { printable } from '../terminal/terminal.ts'
+import { printable, type Style } from '../terminal/terminal.ts'
 import { describeDisks } from '../../src/health/disk-findings.ts'
 import { SPACE_CONFIGS } from '../../src/health/space-advice.ts'
 

@@ -4,11 +4,9 @@
  */
 import { Command } from 'commander'
 import type { Client, QuorumDescription, QuorumReplica } from '../../src/index.ts'
-import type { OutputOptions } from '../connect.ts'
 import { healthCommand } from './cluster-health.ts'
-import { BROKER_COLUMNS, viewCluster } from './cluster-view.ts'
-import type { ClusterView } from './cluster-view.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { BROKER_COLUMNS, viewCluster, type ClusterView } from './cluster-view.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { featuresCommand, upgradeCommand } from './features.ts'
 import { unresponsiveVoterIds } from '../../src/health/assess-health.ts'
@@ -24,8 +22,8 @@ import {
   outputFormat,
   printRows,
   toObject,
+  type Column,
 } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
 import { balanceCommand } from './balance.ts'
 import { reassignPlanCommand } from './reassign-plan.ts'
 import { growCommand, shrinkCommand } from './resize.ts'

@@ -1,14 +1,18 @@
 /** `millrace cluster features` and `millrace cluster upgrade`: show and finalize feature levels. */
 import { Command, InvalidArgumentError } from 'commander'
 import type { Client, FeatureDescription } from '../../src/index.ts'
-import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import {
+  addConnectOptions,
+  TELL_TIMEOUT_MS,
+  withClient,
+  type ConnectOptions,
+  type OutputOptions,
+} from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
 type Levels = ReadonlyMap<string, number>

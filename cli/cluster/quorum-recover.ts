@@ -3,8 +3,7 @@ import { Command } from 'commander'
 import type { PartitionAtRisk, QuorumRecoveryPlan } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'
-import { formatJson, outputFormat } from '../terminal/output.ts'
-import type { OutputFormat } from '../terminal/output.ts'
+import { formatJson, outputFormat, type OutputFormat } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
 interface RecoverOptions {

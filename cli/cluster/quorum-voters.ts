@@ -1,8 +1,7 @@
 /** `millrace cluster quorum add|remove ID`: changes who votes in the metadata quorum, one node at a time (KIP-853). */
 import { Argument, Command } from 'commander'
 import { parseBrokerId } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'
 

@@ -7,10 +7,15 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import { addMoveOptions, manageMoves, MOVE_COLUMNS, startMoves } from './moves.ts'
-import type { Move, MoveOptions } from './moves.ts'
-import { readPlanFile, writePlanFile } from './plan-file.ts'
-import type { PlanEntry } from './plan-file.ts'
+import {
+  addMoveOptions,
+  manageMoves,
+  MOVE_COLUMNS,
+  startMoves,
+  type Move,
+  type MoveOptions,
+} from './moves.ts'
+import { readPlanFile, writePlanFile, type PlanEntry } from './plan-file.ts'
 import { getBroker } from './cluster-view.ts'
 
 interface PlanOptions extends MoveOptions {

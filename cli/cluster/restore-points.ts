@@ -4,15 +4,13 @@
  */
 import { Command } from 'commander'
 import type { RestorePointDescription } from '../../src/index.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { counted, isoTime } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 
 type ConfirmedOptions = OutputOptions & { readonly yes?: boolean }
 

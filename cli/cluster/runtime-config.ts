@@ -2,14 +2,12 @@
 import { Argument, Command } from 'commander'
 import type { Client, ConfigEntry } from '../../src/index.ts'
 import { parseBrokerId, parseSetting } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { getBroker } from './cluster-view.ts'
 
 interface ConfigOptions extends OutputOptions {

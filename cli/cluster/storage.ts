@@ -5,12 +5,17 @@ import { groupBy } from '../../src/base/group-by.ts'
 import { isNoResponse } from '../../src/health/disk-findings.ts'
 import type { Admin, LogDirDescription } from '../../src/index.ts'
 import { parseDuration } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { humanDuration, isoTime } from '../terminal/format.ts'
-import { addOutputOption, formatJson, outputFormat, printRows, toObject } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  formatJson,
+  outputFormat,
+  printRows,
+  toObject,
+  type Column,
+} from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
 const RESTORE_POINT_TIMEOUT_MS = 600_000

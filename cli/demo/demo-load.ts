@@ -3,8 +3,7 @@
  * itself shows which records are missing, duplicated or out of order.
  */
 import type { Client, Consumer, Producer } from '../../src/index.ts'
-import { judge } from './demo-verdict.ts'
-import type { Verdict } from './demo-verdict.ts'
+import { judge, type Verdict } from './demo-verdict.ts'
 
 /** Records per second. The rate is slow enough to watch, and high enough that records are in flight when the leader dies. */
 export const RATE = 500

@@ -13,8 +13,7 @@ import { RATE } from './demo-load.ts'
 import type { DemoBroker } from './demo-cluster.ts'
 import { humanDuration } from '../terminal/format.ts'
 import { humanCount } from '../../src/base/human-count.ts'
-import { displayWidth, fit } from '../terminal/terminal.ts'
-import type { Terminal } from '../terminal/terminal.ts'
+import { displayWidth, fit, type Terminal } from '../terminal/terminal.ts'
 
 /** The interval between redraws, in ms. Each bar of the charts covers one interval. */
 const FRAME_MS = 250

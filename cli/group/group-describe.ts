@@ -1,14 +1,19 @@
 /** `millrace group describe`: shows a group's members, their assignments, and the group's lag. */
 import { Command } from 'commander'
 import type { Client, GroupDescription, GroupMember, TopicPartition } from '../../src/index.ts'
-import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
-import type { OutputOptions } from '../connect.ts'
+import { addConnectOptions, TELL_TIMEOUT_MS, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { findRanges, getGroup, memberHost, memberName, placeOf } from './group-view.ts'
 import { counted } from '../terminal/format.ts'
 import { humanCount } from '../../src/base/human-count.ts'
-import { addOutputOption, outputFormat, printDescriptions, printRows, toObject } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  outputFormat,
+  printDescriptions,
+  printRows,
+  toObject,
+  type Column,
+} from '../terminal/output.ts'
 
 interface PartitionRow extends TopicPartition {
   readonly group: string

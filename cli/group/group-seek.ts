@@ -6,8 +6,7 @@
 import { Command, Option } from 'commander'
 import type { Client, GroupMember, TopicPartition } from '../../src/index.ts'
 import { parseCount, parseDuration, parseShift, parseTime, parseTopicPartitions } from '../arguments.ts'
-import type { OutputOptions } from '../connect.ts'
-import { addConnectOptions, withClient, withTopic } from '../connect.ts'
+import { addConnectOptions, withClient, withTopic, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -22,10 +21,8 @@ import {
 } from './group-view.ts'
 import { counted } from '../terminal/format.ts'
 import { humanCount } from '../../src/base/human-count.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import { isChange, planSeek } from './seek-plan.ts'
-import type { PlannedSeek, SeekPartition, SeekTarget } from './seek-plan.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
+import { isChange, planSeek, type PlannedSeek, type SeekPartition, type SeekTarget } from './seek-plan.ts'
 
 interface SeekOptions extends OutputOptions {
   readonly toEarliest?: boolean

@@ -2,8 +2,7 @@
 import { Command, Option } from 'commander'
 import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -11,8 +10,7 @@ import { describeCommand } from './group-describe.ts'
 import { seekCommand } from './group-seek.ts'
 import { getGroup, withGroup } from './group-view.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 
 interface ListOptions extends OutputOptions {
   readonly state?: string

@@ -2,13 +2,11 @@
 import { Command } from 'commander'
 import type { LeaseDescription, LockClaim } from '../../src/index.ts'
 import { parseCount } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { REVISION_MARGIN } from '../../src/base/revision-margin.ts'
 
 interface ClaimRow extends LockClaim {

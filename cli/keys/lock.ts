@@ -1,19 +1,15 @@
 /** `millrace lock NAME -- command`: runs a command while holding a lock, and stops it when the lock is lost. */
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { constants, hostname } from 'node:os'
 import { Command } from 'commander'
 import type { HeldLock } from '../../src/index.ts'
 import { parseDuration } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
-import { EXIT } from '../exit-codes.ts'
-import type { ExitCode } from '../exit-codes.ts'
+import { EXIT, type ExitCode } from '../exit-codes.ts'
 import { untilGroupEnds } from './process-group.ts'
-import { killTree, windowsCommand } from './windows-command.ts'
-import type { Invocation } from './windows-command.ts'
+import { killTree, windowsCommand, type Invocation } from './windows-command.ts'
 
 interface SignalRelay {
   send: (signal: NodeJS.Signals) => void

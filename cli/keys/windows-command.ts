@@ -4,8 +4,7 @@
  * Only cmd.exe can run a batch file, and it interprets its command line. `cross-spawn` escapes that line with carets, which is not enough
  * for a file such as npm.cmd that expands its arguments a second time. Here, arguments stay inside quotes through both expansions.
  */
-import { execFile } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { execFile, type ChildProcess } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { win32 } from 'node:path'
 

@@ -3,13 +3,11 @@ import { Argument, Command, InvalidArgumentError, Option } from 'commander'
 import type { Side, Sides } from '../../src/mirror/side.ts'
 import type { TopicFilter } from '../../src/mirror/topic-filter.ts'
 import { interruptible } from '../backup/transfer.ts'
-import { addConnectOptions, resolveConnection } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import { addConnectOptions, resolveConnection, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { Notices } from '../terminal/notices.ts'
 import { reportFailure } from './report.ts'
-import { readSource } from './source-connection.ts'
-import type { Connection, SourceFlags } from './source-connection.ts'
+import { readSource, type Connection, type SourceFlags } from './source-connection.ts'
 
 /** The minimum connection timeout, which allows for a cluster in another region. */
 const CONNECT_MS_MIN = 5000

@@ -1,12 +1,10 @@
 /** The HTTP port of a mirror instance: `/metrics` for Prometheus, and `/healthz` for a liveness probe. It has no authentication. */
 import { groupBy } from '../../src/base/group-by.ts'
-import { labelsOf, renderFamily, singleFamily } from '../../src/base/metric-family.ts'
-import type { MetricFamily } from '../../src/base/metric-family.ts'
+import { labelsOf, renderFamily, singleFamily, type MetricFamily } from '../../src/base/metric-family.ts'
 import type { MirrorPartitionStatus, MirrorStatus } from '../../src/health/mirror-status.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { serveStatus } from '../status-server.ts'
-import type { Page, StatusServer } from '../status-server.ts'
+import { serveStatus, type Page, type StatusServer } from '../status-server.ts'
 
 /** @param getStatus - Null while this instance stands by. */
 export async function serveMetrics(

@@ -1,19 +1,15 @@
 /** `millrace mirror return` and `resync`: save the records that diverge from the source (the "tail"), truncate them, and resume mirroring. */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { RejoinOptions, RejoinReport, Tail } from '../../src/mirror/rejoin.ts'
 import { parseDuration } from '../arguments.ts'
 import type { Context } from '../context.ts'
 import { canAsk } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import { addSourceOptions, filterOf, topicsCommand, withSides } from './connections.ts'
-import type { MirrorFlags } from './connections.ts'
+import { addOutputOption, type Column } from '../terminal/output.ts'
+import { addSourceOptions, filterOf, topicsCommand, withSides, type MirrorFlags } from './connections.ts'
 import { askToContinue, TIMEOUT_MS } from './mirror-switch.ts'
 import { PARTITION_COLUMNS, printReport } from './report.ts'
-import { copiesPositions } from './state-flags.ts'
-import type { StateFlags } from './state-flags.ts'
+import { copiesPositions, type StateFlags } from './state-flags.ts'
 
 interface RejoinFlags extends MirrorFlags, StateFlags {
   readonly dryRun?: boolean

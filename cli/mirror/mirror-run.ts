@@ -7,13 +7,17 @@ import { MirrorError } from '../../src/mirror/findings.ts'
 import { parsePort, parseRate, parseReplicationFactor } from '../arguments.ts'
 import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'
-import { printable } from '../terminal/terminal.ts'
-import type { Terminal } from '../terminal/terminal.ts'
-import { addSourceOptions, filterOf, topicsCommand, withSide, withTarget } from './connections.ts'
-import type { MirrorFlags } from './connections.ts'
+import { printable, type Terminal } from '../terminal/terminal.ts'
+import {
+  addSourceOptions,
+  filterOf,
+  topicsCommand,
+  withSide,
+  withTarget,
+  type MirrorFlags,
+} from './connections.ts'
 import { printFindings } from './report.ts'
-import { addStateOptions, copiersOf, copiesPositions } from './state-flags.ts'
-import type { StateFlags } from './state-flags.ts'
+import { addStateOptions, copiersOf, copiesPositions, type StateFlags } from './state-flags.ts'
 import { findRotated, readSource } from './source-connection.ts'
 import type { Sides } from '../../src/mirror/side.ts'
 

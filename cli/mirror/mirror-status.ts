@@ -2,19 +2,22 @@
 import { Command } from 'commander'
 import type { MirrorFinding, MirrorPartitionStatus, MirrorStatus } from '../../src/health/mirror-status.ts'
 import type { VerifiedPartition } from '../../src/mirror/verify-mirror.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted, humanDuration } from '../terminal/format.ts'
-import { addOutputOption } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import { addSourceOptions, filterOf, nameArgument, topicsCommand, withSides } from './connections.ts'
-import type { MirrorFlags } from './connections.ts'
+import { addOutputOption, type Column } from '../terminal/output.ts'
+import {
+  addSourceOptions,
+  filterOf,
+  nameArgument,
+  topicsCommand,
+  withSides,
+  type MirrorFlags,
+} from './connections.ts'
 import { PARTITION_COLUMNS, printReport } from './report.ts'
-import { addStateOptions, copiersOf, copiesPositions } from './state-flags.ts'
-import type { StateFlags } from './state-flags.ts'
+import { addStateOptions, copiersOf, copiesPositions, type StateFlags } from './state-flags.ts'
 
 const STATUS_COLUMNS: readonly Column<MirrorPartitionStatus & { readonly mirror: string }>[] = [
   { name: 'mirror', title: 'Mirror', value: ({ mirror }) => mirror },

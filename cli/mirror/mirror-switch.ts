@@ -1,6 +1,5 @@
 /** `millrace mirror switch` and `failover`: open mirrored topics for writes. `switch` needs the source, and `failover` works without it. */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { FailoverReport } from '../../src/mirror/fail-over.ts'
 import { isError } from '../../src/mirror/findings.ts'
 import type { SwitchReport } from '../../src/mirror/switch-steps.ts'
@@ -10,13 +9,17 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { counted, isoTime } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import { addSourceOptions, filterOf, topicsCommand, withSides, withTarget } from './connections.ts'
-import type { MirrorFlags } from './connections.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
+import {
+  addSourceOptions,
+  filterOf,
+  topicsCommand,
+  withSides,
+  withTarget,
+  type MirrorFlags,
+} from './connections.ts'
 import { PARTITION_COLUMNS, printReport } from './report.ts'
-import { addStateOptions, copiersOf, copiesPositions } from './state-flags.ts'
-import type { StateFlags } from './state-flags.ts'
+import { addStateOptions, copiersOf, copiesPositions, type StateFlags } from './state-flags.ts'
 import type { Sides } from '../../src/mirror/side.ts'
 
 export const TIMEOUT_MS = 120_000

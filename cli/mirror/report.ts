@@ -4,13 +4,10 @@ import { isError, MirrorError } from '../../src/mirror/findings.ts'
 import type { OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
-import { EXIT } from '../exit-codes.ts'
-import type { ExitCode } from '../exit-codes.ts'
+import { EXIT, type ExitCode } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
-import { formatJson, jsonLine, outputFormat, printRows, toObject } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import { printable } from '../terminal/terminal.ts'
-import type { Terminal } from '../terminal/terminal.ts'
+import { formatJson, jsonLine, outputFormat, printRows, toObject, type Column } from '../terminal/output.ts'
+import { printable, type Terminal } from '../terminal/terminal.ts'
 
 /** The maximum number of findings printed for each code. The JSON output has all of them. */
 const FINDINGS_SHOWN_MAX = 20

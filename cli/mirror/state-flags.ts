@@ -1,10 +1,8 @@
 /** The flags that select what a mirror copies besides records. */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { StateCopier } from '../../src/mirror/state-copier.ts'
 import type { Context } from '../context.ts'
-import { STATE_NAMES, stateCopiers } from '../../src/transfer/state/copiers.ts'
-import type { StateOptions } from '../../src/transfer/state/copiers.ts'
+import { STATE_NAMES, stateCopiers, type StateOptions } from '../../src/transfer/state/copiers.ts'
 import { LOGIN_HELP, withLogin } from '../schema/registry-flags.ts'
 
 export interface StateFlags extends Pick<StateOptions, 'accept' | 'copySuperUsers'> {

@@ -12,8 +12,7 @@ import { SASL_MECHANISMS } from '../connect-options.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { isJsonObject } from '../json.ts'
-import type { JsonObject } from '../json.ts'
+import { isJsonObject, type JsonObject } from '../json.ts'
 import { nearestName } from '../nearest.ts'
 
 export interface ProfileSecurity {

@@ -6,8 +6,13 @@ import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  outputFormat,
+  printRows,
+  type Column,
+  type OutputFormat,
+} from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { ProfileStore } from './profile-store.ts'
 

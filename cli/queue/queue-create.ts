@@ -6,8 +6,7 @@ import { parseCount, parseDuration } from '../arguments.ts'
 import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { printable } from '../terminal/terminal.ts'
-import { addSettingOptions, settingsChangeOf } from './queue-configure.ts'
-import type { ConfigureOptions } from './queue-configure.ts'
+import { addSettingOptions, settingsChangeOf, type ConfigureOptions } from './queue-configure.ts'
 
 interface CreateOptions extends ConfigureOptions {
   readonly topic?: string

@@ -1,17 +1,27 @@
 /** `millrace queue dead-letters`, `redrive` and `discard`. */
 import { Command, InvalidArgumentError } from 'commander'
 import type { Client, DeadLetter, DeadLetterOptions } from '../../src/index.ts'
-import { letterId, searchDeadLetters, tallyDeadLetters } from '../../src/inspection/search-dead-letters.ts'
-import type { ErrorCount, LetterPlace as Place } from '../../src/inspection/search-dead-letters.ts'
+import {
+  letterId,
+  searchDeadLetters,
+  tallyDeadLetters,
+  type ErrorCount,
+  type LetterPlace as Place,
+} from '../../src/inspection/search-dead-letters.ts'
 import { parseCount, parseWhole } from '../arguments.ts'
-import type { OutputOptions } from '../connect.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
 import { canAsk } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  formatJson,
+  jsonLine,
+  outputFormat,
+  printRows,
+  type Column,
+} from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { finishSearch, getQueue, parseSearch, requireConfirmation } from './queue-view.ts'
 

@@ -1,8 +1,7 @@
 /** `millrace queue describe`: the partitions, workers and settings of queues. */
 import { Command } from 'commander'
 import type { GroupMember, QueueDescription, QueuePartition } from '../../src/index.ts'
-import type { OutputOptions } from '../connect.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { shortList } from '../group/group-describe.ts'
 import { memberHost } from '../group/group-view.ts'
@@ -13,8 +12,8 @@ import {
   printDescriptions,
   printFields,
   printRows,
+  type Column,
 } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { SETTING_COLUMNS } from './queue-configure.ts'
 import { COUNT_COLUMNS, getQueue, warnOfDeadLetterErrors, stateOf } from './queue-view.ts'

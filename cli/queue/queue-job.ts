@@ -2,18 +2,22 @@
 import { Command } from 'commander'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, QueueOffset } from '../../src/index.ts'
-import { inspectJob } from '../../src/inspection/inspect-job.ts'
-import type { JobDetails } from '../../src/inspection/inspect-job.ts'
+import { inspectJob, type JobDetails } from '../../src/inspection/inspect-job.ts'
 import { placeText } from '../../src/inspection/job-text.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { memberHost } from '../group/group-view.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
-import { addOutputOption, formatJson, jsonLine, outputFormat, printFields } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  formatJson,
+  jsonLine,
+  outputFormat,
+  printFields,
+  type Column,
+} from '../terminal/output.ts'
 import { JOB_HELP, LIST_ADVICE, parseJob } from './queue-jobs.ts'
 import { getQueue } from './queue-view.ts'
 

@@ -5,15 +5,20 @@ import type { Client, Job, JobSelection, JobState, QueueOffset } from '../../src
 import { parsePlace, placeText, priorityOf } from '../../src/inspection/job-text.ts'
 import { searchJobs } from '../../src/inspection/search-jobs.ts'
 import { parseDuration, parseTime, parseWhole } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  formatJson,
+  jsonLine,
+  outputFormat,
+  printRows,
+  type Column,
+} from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { finishSearch, getQueue, parseSearch, requireConfirmation } from './queue-view.ts'
 

@@ -2,14 +2,12 @@
 import { Command } from 'commander'
 import type { Client, OffsetSpec, QueueOffset } from '../../src/index.ts'
 import { parseTime } from '../arguments.ts'
-import type { OutputOptions } from '../connect.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { findGroup } from '../group/group-view.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { getQueue } from './queue-view.ts'
 
 interface SeekOptions extends OutputOptions {

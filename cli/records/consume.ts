@@ -7,10 +7,8 @@
 import { Command, Option } from 'commander'
 import { pushAll } from '../../src/base/arrays.ts'
 import type { GroupConsumer, OffsetToCommit, TopicPartition } from '../../src/index.ts'
-import { parseFrom, parsePartitions, parseWhole } from '../arguments.ts'
-import type { Position } from '../arguments.ts'
-import { addConnectOptions } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { parseFrom, parsePartitions, parseWhole, type Position } from '../arguments.ts'
+import { addConnectOptions, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf } from '../errors.ts'
 import { placeOf } from '../group/group-view.ts'
@@ -24,11 +22,11 @@ import {
   toClientPosition,
   withConsumer,
   withReading,
+  type IsolationOptions,
+  type Reading,
 } from './reading.ts'
-import type { IsolationOptions, Reading } from './reading.ts'
 import type { PrinterOptions } from './record-printer.ts'
-import { StopOffsets } from './stop-offsets.ts'
-import type { AnyConsumer } from './stop-offsets.ts'
+import { StopOffsets, type AnyConsumer } from './stop-offsets.ts'
 
 interface ConsumeOptions extends ConnectOptions, PrinterOptions, IsolationOptions {
   readonly from?: Position

@@ -8,11 +8,17 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { isoTime } from '../terminal/format.ts'
-import { addOutputOption, jsonLine, outputFormat, tableLines, toObject } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  jsonLine,
+  outputFormat,
+  tableLines,
+  toObject,
+  type Column,
+  type OutputFormat,
+} from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import { payloadText, toRecordObject } from './record-format.ts'
-import type { ShownRecord } from './record-format.ts'
+import { payloadText, toRecordObject, type ShownRecord } from './record-format.ts'
 
 /** The number of batches printed per table. Columns are aligned within each table, so a long file is never held in memory. */
 const TABLE_ROWS = 100

@@ -3,8 +3,7 @@
  * JSON, or a misspelled `value`, would otherwise become a tombstone.
  */
 import { isOffsetCondition } from '../../src/internal.ts'
-import { isJsonObject } from '../json.ts'
-import type { JsonObject } from '../json.ts'
+import { isJsonObject, type JsonObject } from '../json.ts'
 import { inputError } from './input-error.ts'
 
 export interface InputRecord {

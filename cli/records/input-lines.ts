@@ -11,8 +11,7 @@
  * In `auto`, every conversion and every suspicious byte that is kept produces a note.
  */
 import { humanBytes } from '../terminal/format.ts'
-import { toUtf8 } from './input-encoding.ts'
-import type { Encoding } from './input-encoding.ts'
+import { toUtf8, type Encoding } from './input-encoding.ts'
 import { inputError } from './input-error.ts'
 import { LINE_BYTES_MAX, LineSplitter } from './lines.ts'
 

@@ -14,8 +14,7 @@ import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
 import { counted, humanBytes, humanDuration } from '../terminal/format.ts'
 import { humanCount } from '../../src/base/human-count.ts'
-import { readLines } from './input-lines.ts'
-import type { InputOptions } from './input-lines.ts'
+import { readLines, type InputOptions } from './input-lines.ts'
 
 /** The file name that stands for standard input. */
 export const STDIN = '-'

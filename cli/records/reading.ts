@@ -1,10 +1,8 @@
 /** Shared by `tail` and `consume`: the output flags, start positions, and a clean exit on Ctrl-C or a closed pipe. */
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import type { Assignment, Client, Consumer, StartPosition, TopicPartition } from '../../src/index.ts'
 import type { Position } from '../arguments.ts'
-import { withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -12,16 +10,17 @@ import { placeOf } from '../group/group-view.ts'
 import { onInterrupt } from '../interrupts.ts'
 import { resolvePosition } from '../offsets.ts'
 import type { Notices } from '../terminal/notices.ts'
-import { addRegistryOption, openRegistry } from '../schema/registry-flags.ts'
-import type { RegistryFlags } from '../schema/registry-flags.ts'
-import { decodingPrinter, recordDecoder, refusingDecoder, selectRecords } from './record-decoding.ts'
-import type { Decode } from './record-decoding.ts'
-import type { ShownRecord } from './record-format.ts'
-import { PRESETS } from './record-format.ts'
-import { recordPrinter } from './record-printer.ts'
-import type { PrinterOptions, RecordPrinter } from './record-printer.ts'
-import { parseFilter } from './record-filter.ts'
-import type { RecordFilter } from './record-filter.ts'
+import { addRegistryOption, openRegistry, type RegistryFlags } from '../schema/registry-flags.ts'
+import {
+  decodingPrinter,
+  recordDecoder,
+  refusingDecoder,
+  selectRecords,
+  type Decode,
+} from './record-decoding.ts'
+import { PRESETS, type ShownRecord } from './record-format.ts'
+import { recordPrinter, type PrinterOptions, type RecordPrinter } from './record-printer.ts'
+import { parseFilter, type RecordFilter } from './record-filter.ts'
 import { listRanges } from '../../src/transfer/partition-ranges.ts'
 
 const ISOLATIONS = ['read_uncommitted', 'read_committed'] as const

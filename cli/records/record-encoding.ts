@@ -5,8 +5,12 @@ import type { Client } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { addRegistryOption, openRegistry, parseVersion } from '../schema/registry-flags.ts'
-import type { RegistryFlags } from '../schema/registry-flags.ts'
+import {
+  addRegistryOption,
+  openRegistry,
+  parseVersion,
+  type RegistryFlags,
+} from '../schema/registry-flags.ts'
 import { inputError } from './input-error.ts'
 
 export interface EncodingOptions extends RegistryFlags {

@@ -5,10 +5,14 @@
 import type { Context } from '../context.ts'
 import { isoTime } from '../terminal/format.ts'
 import { jsonLine } from '../terminal/output.ts'
-import { compileFormat, payloadText, toRecordObject } from './record-format.ts'
-import type { RecordWriter, ShownRecord } from './record-format.ts'
-import { printableJson } from '../terminal/terminal.ts'
-import type { Terminal } from '../terminal/terminal.ts'
+import {
+  compileFormat,
+  payloadText,
+  toRecordObject,
+  type RecordWriter,
+  type ShownRecord,
+} from './record-format.ts'
+import { printableJson, type Terminal } from '../terminal/terminal.ts'
 
 export interface RecordPrinter {
   print(records: readonly ShownRecord[]): Promise<void>

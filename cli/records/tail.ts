@@ -5,10 +5,8 @@
  */
 import { Command, Option } from 'commander'
 import type { Assignment, Consumer, TopicPartition } from '../../src/index.ts'
-import { parseFrom, parsePartitions, parseTime, parseWhole } from '../arguments.ts'
-import type { Position } from '../arguments.ts'
-import { addConnectOptions, withTopic } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { parseFrom, parsePartitions, parseTime, parseWhole, type Position } from '../arguments.ts'
+import { addConnectOptions, withTopic, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { selectPartitions } from '../offsets.ts'
 import { Backlog } from './backlog.ts'
@@ -21,8 +19,9 @@ import {
   toClientPosition,
   withConsumer,
   withReading,
+  type IsolationOptions,
+  type Reading,
 } from './reading.ts'
-import type { IsolationOptions, Reading } from './reading.ts'
 import type { PrinterOptions } from './record-printer.ts'
 import { listRanges } from '../../src/transfer/partition-ranges.ts'
 

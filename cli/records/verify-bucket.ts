@@ -5,8 +5,7 @@ import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted, humanBytes, isoTime } from '../terminal/format.ts'
-import { formatJson, printRows } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import { formatJson, printRows, type Column, type OutputFormat } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
 export interface BucketOptions {

@@ -6,12 +6,18 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted, humanBytes } from '../terminal/format.ts'
-import { addOutputOption, formatJson, outputFormat, printRows, toObject } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  formatJson,
+  outputFormat,
+  printRows,
+  toObject,
+  type Column,
+  type OutputFormat,
+} from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { listProcesses, processDirectory } from '../server/process-directories.ts'
-import { addBucketOptions, rejectBucketOptions, verifyBucket } from './verify-bucket.ts'
-import type { BucketOptions } from './verify-bucket.ts'
+import { addBucketOptions, rejectBucketOptions, verifyBucket, type BucketOptions } from './verify-bucket.ts'
 
 const COLUMNS: readonly Column<VerifiedLog>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },

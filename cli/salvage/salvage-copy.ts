@@ -1,6 +1,5 @@
 /** Copies salvaged batches to a new topic with one partition, with the request that `restore --keep-offsets` uses. */
-import { BackupClient, salvageBatches } from '../../src/index.ts'
-import type { Client } from '../../src/index.ts'
+import { BackupClient, salvageBatches, type Client } from '../../src/index.ts'
 import { TransferProgress } from '../backup/transfer.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError } from '../errors.ts'

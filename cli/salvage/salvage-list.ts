@@ -4,8 +4,7 @@ import type { OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { EXIT } from '../exit-codes.ts'
 import { describeError } from '../errors.ts'
-import { outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { outputFormat, printRows, type Column } from '../terminal/output.ts'
 
 interface KeptRow {
   readonly brokerId: number

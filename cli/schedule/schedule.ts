@@ -1,14 +1,12 @@
 /** `millrace schedule list` and `remove`. */
 import { Command } from 'commander'
 import type { ScheduleDescription } from '../../src/index.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { requireConfirmation } from '../queue/queue-view.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
 interface RemoveOptions extends ConnectOptions {

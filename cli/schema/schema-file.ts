@@ -1,7 +1,6 @@
 /** Reads the schema that `register` and `check` are given. */
 import { createReadStream } from 'node:fs'
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import type { SchemaDefinition, SchemaReference, SchemaType } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError } from '../errors.ts'

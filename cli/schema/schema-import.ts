@@ -1,8 +1,7 @@
 /** `millrace schema import`. */
 import { Command, Option } from 'commander'
 import type { ClientError, SubjectImport } from '../../src/index.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError, describeError } from '../errors.ts'
 import { counted } from '../terminal/format.ts'

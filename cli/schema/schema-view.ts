@@ -1,13 +1,11 @@
 /** `millrace schema list`, `get` and `diff`. */
 import { Command, Option } from 'commander'
 import type { SchemaDiffLine, SchemaRegistry, SchemaVersion } from '../../src/index.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { addOutputOption, formatJson, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, formatJson, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { parseId, parseVersion } from './registry-flags.ts'
 

@@ -6,18 +6,15 @@ import type {
   RegistryMode,
   SchemaSettings,
 } from '../../src/index.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
-import { addOutputOption, outputFormat, printFields } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printFields, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { parseVersion } from './registry-flags.ts'
-import { addSchemaFile, readSchemaFile } from './schema-file.ts'
-import type { SchemaFileFlags } from './schema-file.ts'
+import { addSchemaFile, readSchemaFile, type SchemaFileFlags } from './schema-file.ts'
 import { importCommand } from './schema-import.ts'
 import { diffCommand, getCommand, listCommand, VERSION_COLUMNS } from './schema-view.ts'
 

@@ -1,6 +1,5 @@
 /** The flags that all `millrace acl` commands share, and the ACLs or filters that they stand for. */
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import type { AclBinding, AclFilter, AclOperation, AclResourceType } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'

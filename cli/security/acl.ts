@@ -2,17 +2,14 @@
 import { Command } from 'commander'
 import { findSubjectLosses } from '../../src/health/subject-acl-losses.ts'
 import type { AclBinding, AclFilter, Client } from '../../src/index.ts'
-import type { OutputOptions } from '../connect.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import { addAclFlags, bindingsOf, filtersOf } from './acl-flags.ts'
-import type { AclFlags } from './acl-flags.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
+import { addAclFlags, bindingsOf, filtersOf, type AclFlags } from './acl-flags.ts'
 
 type Row = Required<AclBinding>
 

@@ -3,13 +3,11 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 import { pushAll } from '../../src/base/arrays.ts'
 import type { QuotaDescription, QuotaTarget, QuotaLimits } from '../../src/index.ts'
 import { parseSize } from '../arguments.ts'
-import type { OutputOptions } from '../connect.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
+import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 
 /** The limit flags are numbers for `set`, and switches for `remove`. */
 interface Options extends OutputOptions {

@@ -2,13 +2,17 @@
 import { Command, Option } from 'commander'
 import type { ScramMechanism, UserDescription } from '../../src/index.ts'
 import { parseCount } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  outputFormat,
+  printRows,
+  type Column,
+  type OutputFormat,
+} from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { promptPassword, readPasswordFromStdin } from './secret-input.ts'
 

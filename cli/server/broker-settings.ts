@@ -2,11 +2,9 @@
  * Reads a broker's settings for `start` and `config explain`. Both share this code, so `config explain` shows exactly what
  * `start` would use.
  */
-import { existsSync } from 'node:fs'
-import { createReadStream } from 'node:fs'
+import { existsSync, createReadStream } from 'node:fs'
 import { hostname } from 'node:os'
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { BrokerConfig, ConfigSources } from '../../src/index.ts'
 import { parsePort, parseSetting } from '../arguments.ts'
 import { decodeText } from '../../src/base/decode-text.ts'

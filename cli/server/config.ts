@@ -1,14 +1,18 @@
 /** `millrace config explain`: every setting of a broker, its value, and who set it. */
 import { Command } from 'commander'
 import type { ExplainedSetting } from '../../src/index.ts'
-import { addBrokerOptions, brokerSources } from './broker-settings.ts'
-import type { BrokerOptions } from './broker-settings.ts'
+import { addBrokerOptions, brokerSources, type BrokerOptions } from './broker-settings.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  outputFormat,
+  printRows,
+  type Column,
+  type OutputFormat,
+} from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
 interface ExplainOptions extends BrokerOptions {

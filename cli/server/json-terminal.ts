@@ -2,8 +2,7 @@
  * Standard error of `millrace start --log-format json`. The command's own messages, such as a startup error, become log
  * entries too, so that a collector can parse every line.
  */
-import { printableJson, Terminal } from '../terminal/terminal.ts'
-import type { TerminalStream } from '../terminal/terminal.ts'
+import { printableJson, Terminal, type TerminalStream } from '../terminal/terminal.ts'
 
 /** How the command marks an error or a warning in text. */
 const LEVEL_BY_PREFIX: ReadonlyMap<string, string> = new Map([

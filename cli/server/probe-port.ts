@@ -9,8 +9,7 @@ import { parseWhole } from '../arguments.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { serveStatus } from '../status-server.ts'
-import type { Page, StatusServer } from '../status-server.ts'
+import { serveStatus, type Page, type StatusServer } from '../status-server.ts'
 
 /** The idle timeout of a probe connection. It exceeds any sensible probe timeout, so that the prober decides when a broker counts as hung. */
 const IDLE_MS = 120_000

@@ -11,10 +11,14 @@ import type { BrokerConfig } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { Settings } from '../../src/env/node/launch/cluster-settings.ts'
-import { defaultsOf, secretVariables } from './child-settings.ts'
-import type { Inherited } from './child-settings.ts'
-import { listenerSettings, loopbackSettings, planAddresses } from './listener-flags.ts'
-import type { Listener, ListenerSettings } from './listener-flags.ts'
+import { defaultsOf, secretVariables, type Inherited } from './child-settings.ts'
+import {
+  listenerSettings,
+  loopbackSettings,
+  planAddresses,
+  type Listener,
+  type ListenerSettings,
+} from './listener-flags.ts'
 import { NODE_ID_STRIDE, processDirectory, processNodeId } from './process-directories.ts'
 import type { BrokerPlan } from './supervisor.ts'
 

@@ -15,8 +15,7 @@ import {
   newClusterId,
   replicationSettings,
 } from '../../src/env/node/launch/cluster-settings.ts'
-import { defaultsOf, secretVariables } from './child-settings.ts'
-import type { Inherited } from './child-settings.ts'
+import { defaultsOf, secretVariables, type Inherited } from './child-settings.ts'
 import {
   checkPortRanges,
   listenerSettings,
@@ -25,8 +24,7 @@ import {
   planAddresses,
   withPeerListener,
 } from './listener-flags.ts'
-import { StartupError, supervise } from './supervisor.ts'
-import type { BrokerPlan, Supervision } from './supervisor.ts'
+import { StartupError, supervise, type BrokerPlan, type Supervision } from './supervisor.ts'
 
 /** The maximum for `--brokers`. Every broker is a voter, and a quorum has at most this many voters. */
 export const BROKERS_MAX = 15

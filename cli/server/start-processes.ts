@@ -10,8 +10,7 @@ import type { Inherited } from './child-settings.ts'
 import { checkNoProcessOmitted, countPartitions } from './process-directories.ts'
 import { describeNodeProcess, nodeFlagsOf } from './process-heap.ts'
 import { planProcesses, PROCESS_LISTENER } from './process-plan.ts'
-import { StartupError, supervise } from './supervisor.ts'
-import type { Supervision } from './supervisor.ts'
+import { StartupError, supervise, type Supervision } from './supervisor.ts'
 
 /** The maximum for `--processes`. Every process connects to every other in the cluster, so more would add more overhead than capacity. */
 export const PROCESSES_MAX = 64

@@ -5,8 +5,7 @@
 import { Command, Option } from 'commander'
 import type { Broker, BrokerConfig, StartBrokerOptions } from '../../src/index.ts'
 import { parseWhole } from '../arguments.ts'
-import { addBrokerOptions, brokerSources } from './broker-settings.ts'
-import type { BrokerOptions } from './broker-settings.ts'
+import { addBrokerOptions, brokerSources, type BrokerOptions } from './broker-settings.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -30,8 +29,12 @@ import {
 } from './startup-banner.ts'
 import { BROKERS_MAX, runCluster } from './start-cluster.ts'
 import { PROCESSES_MAX, runProcesses } from './start-processes.ts'
-import { prepareSecureStart, warnIfSecuredBefore, writeClientAccess } from './start-secure.ts'
-import type { SecureStart } from './start-secure.ts'
+import {
+  prepareSecureStart,
+  warnIfSecuredBefore,
+  writeClientAccess,
+  type SecureStart,
+} from './start-secure.ts'
 
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const
 

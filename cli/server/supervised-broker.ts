@@ -3,8 +3,12 @@
  * because it was requested, for example during `broker decommission`.
  */
 import type { Context } from '../context.ts'
-import { BrokerChild, describeExit } from '../../src/env/node/launch/broker-child.ts'
-import type { Exit, LaunchOptions } from '../../src/env/node/launch/broker-child.ts'
+import {
+  BrokerChild,
+  describeExit,
+  type Exit,
+  type LaunchOptions,
+} from '../../src/env/node/launch/broker-child.ts'
 import type { ProbeStatus } from '../../src/env/node/launch/parent-channel.ts'
 import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import { JsonTerminal } from './json-terminal.ts'

@@ -2,8 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Context } from '../context.ts'
 import { onInterrupt } from '../interrupts.ts'
-import { describeExit, LaunchError } from '../../src/env/node/launch/broker-child.ts'
-import type { Exit, LaunchOptions } from '../../src/env/node/launch/broker-child.ts'
+import {
+  describeExit,
+  LaunchError,
+  type Exit,
+  type LaunchOptions,
+} from '../../src/env/node/launch/broker-child.ts'
 import { followParent, PARENT_VARIABLE } from '../../src/env/node/launch/parent-channel.ts'
 import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import type { Probes } from './probe-port.ts'

@@ -8,13 +8,11 @@
  *
  * Names in JSON are stable. JSON escapes control characters by itself; for the two text forms, this module escapes them.
  */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { maxOf } from '../../src/base/arrays.ts'
 import { humanBytes, humanDuration, isoTime } from './format.ts'
 import { humanCount } from '../../src/base/human-count.ts'
-import { displayWidth, fit, printable, printableJson } from './terminal.ts'
-import type { Style, Terminal } from './terminal.ts'
+import { displayWidth, fit, printable, printableJson, type Style, type Terminal } from './terminal.ts'
 
 export const OUTPUT_FORMATS = ['table', 'plain', 'json', 'ndjson'] as const
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number]

@@ -1,6 +1,5 @@
 /** Waits for a condition in the cluster by polling, and shows a progress line. Ctrl-C ends the wait, but not the operation in the cluster. */
-import { pause } from '../context.ts'
-import type { Context } from '../context.ts'
+import { pause, type Context } from '../context.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
 

@@ -1,12 +1,18 @@
 /** `millrace topic describe`: partitions with their leaders, replicas and offsets, and the settings that are not default. */
 import { Command } from 'commander'
 import type { Client, ConfigEntry, ReplicaDescription, TopicDescription } from '../../src/index.ts'
-import { addConnectOptions, TELL_TIMEOUT_MS, withClient, withTopic } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { addConnectOptions, TELL_TIMEOUT_MS, withClient, withTopic, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printDescriptions, printRows, toObject } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  outputFormat,
+  printDescriptions,
+  printRows,
+  toObject,
+  type Column,
+  type OutputFormat,
+} from '../terminal/output.ts'
 
 interface DescribeOptions extends ConnectOptions {
   readonly output?: OutputFormat

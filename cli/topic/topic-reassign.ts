@@ -14,8 +14,14 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import { addMoveOptions, manageMoves, MOVE_COLUMNS, startMoves } from '../cluster/moves.ts'
-import type { Move, MoveOptions } from '../cluster/moves.ts'
+import {
+  addMoveOptions,
+  manageMoves,
+  MOVE_COLUMNS,
+  startMoves,
+  type Move,
+  type MoveOptions,
+} from '../cluster/moves.ts'
 import { writePlanFile } from '../cluster/plan-file.ts'
 import { countMachines, spread } from './spread.ts'
 

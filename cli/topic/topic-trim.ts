@@ -5,20 +5,22 @@
 import { Command } from 'commander'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Admin, Client } from '../../src/index.ts'
-import { parseFrom, parsePartitions } from '../arguments.ts'
-import type { Position } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import { parseFrom, parsePartitions, type Position } from '../arguments.ts'
+import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { resolvePosition, selectPartitions } from '../offsets.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
-import { listRanges } from '../../src/transfer/partition-ranges.ts'
-import type { PartitionRange } from '../../src/transfer/partition-ranges.ts'
+import {
+  addOutputOption,
+  outputFormat,
+  printRows,
+  type Column,
+  type OutputFormat,
+} from '../terminal/output.ts'
+import { listRanges, type PartitionRange } from '../../src/transfer/partition-ranges.ts'
 import { describeTrimSpace, measureTrim, noneIfFailed } from './trim-space.ts'
 
 interface TrimOptions extends ConnectOptions {

@@ -3,14 +3,24 @@ import { Command, Option } from 'commander'
 import type { Client, CreatedTopic, TopicListing } from '../../src/index.ts'
 import { parsePartitionCount, parseReplicationFactor, parseSetting } from '../arguments.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
-import { addConnectOptions, findTopicMissing, withClient, withTopic } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import {
+  addConnectOptions,
+  findTopicMissing,
+  withClient,
+  withTopic,
+  type ConnectOptions,
+} from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError, codeOf, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import {
+  addOutputOption,
+  outputFormat,
+  printRows,
+  type Column,
+  type OutputFormat,
+} from '../terminal/output.ts'
 import { describeCommand } from './topic-describe.ts'
 import { electCommand } from './topic-elect.ts'
 import { reassignCommand } from './topic-reassign.ts'

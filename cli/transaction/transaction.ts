@@ -1,15 +1,12 @@
 /** `millrace transaction …`: the command tree, and `list` and `describe`. */
 import { Command, Option } from 'commander'
 import type { TransactionDescription, TransactionListing } from '../../src/index.ts'
-import type { OutputOptions } from '../connect.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { placeOf } from '../group/group-view.ts'
 import { counted } from '../terminal/format.ts'
-import { addOutputOption, outputFormat, printFields, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import { findStuckTransactions } from '../../src/health/stuck-transactions.ts'
-import type { StuckTransaction } from '../../src/health/stuck-transactions.ts'
+import { addOutputOption, outputFormat, printFields, printRows, type Column } from '../terminal/output.ts'
+import { findStuckTransactions, type StuckTransaction } from '../../src/health/stuck-transactions.ts'
 import { abortCommand } from './transaction-abort.ts'
 
 interface ListOptions extends OutputOptions {

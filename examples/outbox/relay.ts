@@ -4,8 +4,7 @@
 //   DATABASE_URL=postgres://localhost/shop node examples/outbox/relay.ts
 //   npx millrace tail order-events
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Client } from 'millrace'
-import type { HeldLock } from 'millrace'
+import { Client, type HeldLock } from 'millrace'
 import { connect, inTransaction } from './database.ts'
 
 const { BOOTSTRAP = 'localhost:9092', LOCK_TTL_MS = '15000' } = process.env

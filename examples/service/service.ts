@@ -1,8 +1,7 @@
 // An order service. Its routes write orders to a topic, and its worker stores each order in a database that has an HTTP API.
 // docs/applications/services.md explains it.
 import type { FastifyInstance } from 'fastify'
-import { ClientError, json, RejectError, text } from 'millrace'
-import type { Client } from 'millrace'
+import { ClientError, json, RejectError, text, type Client } from 'millrace'
 import { z } from 'zod'
 
 const Order = z.object({ id: z.string(), customer: z.string(), total: z.number() })

@@ -1,6 +1,5 @@
 /** A metric family in Prometheus' text format 0.0.4: its name, type, help text and samples. */
-import { DURATION_BOUNDS_MS } from './duration-histogram.ts'
-import type { DurationHistogram } from './duration-histogram.ts'
+import { DURATION_BOUNDS_MS, type DurationHistogram } from './duration-histogram.ts'
 
 export interface MetricFamily {
   readonly name: string

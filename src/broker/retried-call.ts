@@ -3,8 +3,7 @@
  *
  * Invariant: after each `now()`, a new call starts unless `stop()` was called. That call sees the state that led to the `now()`.
  */
-import type { BackoffOptions } from '../base/backoff.ts'
-import { backoffMs } from '../base/backoff.ts'
+import { backoffMs, type BackoffOptions } from '../base/backoff.ts'
 import type { Cancel, Env } from '../env/index.ts'
 
 export interface RetriedCallOptions {

@@ -3,8 +3,7 @@
  * that the storage failed. Any error that comes from neither the log nor the disk is a defect. It is
  * rethrown, so that it is logged and handled as one.
  */
-import { FileError } from '../env/index.ts'
-import type { Logger } from '../env/index.ts'
+import { FileError, type Logger } from '../env/index.ts'
 import { ObjectStoreError } from '../env/object-store.ts'
 import { LogError } from '../log/log-error.ts'
 

@@ -4,8 +4,7 @@
  * operation, the cause and, if there is one, the remedy.
  */
 import { brandErrorClass } from '../base/error-brand.ts'
-import { errorByCode } from '../protocol/errors.ts'
-import type { ErrorName } from '../protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../protocol/errors.ts'
 
 /**
  * Codes of errors that the client itself detects. Errors from a broker use Kafka's names. The manual explains each code in

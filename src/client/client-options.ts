@@ -3,13 +3,16 @@ import type { Env, TlsOptions } from '../env/index.ts'
 import type { BackoffOptions } from '../base/backoff.ts'
 import { checkOptions, show } from './check-options.ts'
 import { ClientError } from './client-error.ts'
-import { checkCertificateFunction, checkSasl, checkSaslFunction, checkTls } from './security-options.ts'
-import type {
-  ClientCertificate,
-  LowerCaseSaslOptions,
-  SaslFunction,
-  SaslOptions,
-  SaslPasswordOptions,
+import {
+  checkCertificateFunction,
+  checkSasl,
+  checkSaslFunction,
+  checkTls,
+  type ClientCertificate,
+  type LowerCaseSaslOptions,
+  type SaslFunction,
+  type SaslOptions,
+  type SaslPasswordOptions,
 } from './security-options.ts'
 import type { Unchecked } from './unchecked.ts'
 

@@ -1,12 +1,10 @@
 /** Calls the application's functions that supply a token, a password or a client certificate. Errors never quote what they returned. */
-import { NetworkError } from '../env/index.ts'
-import type { Cancel, Clock, Connection, ConnectOptions } from '../env/index.ts'
+import { NetworkError, type Cancel, type Clock, type Connection, type ConnectOptions } from '../env/index.ts'
 import { CERTIFICATE_UNUSABLE } from '../env/tls.ts'
 import { abortable } from './abortable-waits.ts'
 import { ClientError, toError } from './client-error.ts'
 import type { ClientPorts } from './client-options.ts'
-import { checkCertificate } from './security-options.ts'
-import type { ClientCertificate } from './security-options.ts'
+import { checkCertificate, type ClientCertificate } from './security-options.ts'
 
 export interface CredentialCall {
   readonly clock: Clock

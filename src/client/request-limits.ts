@@ -3,8 +3,7 @@
  * for most APIs can only close the connection, which the client would mistake for a retriable failure. Apache Kafka has no such
  * limits.
  */
-import { apis } from '../protocol/apis.ts'
-import type { ApiName, RequestInputOf } from '../protocol/apis.ts'
+import { apis, type ApiName, type RequestInputOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
 import { decodeRequest, encodeRequest, ITEMS_PER_REQUEST_MAX, RequestLimitError } from '../protocol/frame.ts'
 import { countItems } from '../protocol/schema/request-cost.ts'

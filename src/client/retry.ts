@@ -1,6 +1,5 @@
 /** The retry loop that the client's calls share: attempt, pause with a growing backoff, and attempt again. Control plane. */
-import { backoffMs } from '../base/backoff.ts'
-import type { BackoffOptions } from '../base/backoff.ts'
+import { backoffMs, type BackoffOptions } from '../base/backoff.ts'
 import { pause } from './abortable-waits.ts'
 import { ClientError } from './client-error.ts'
 import type { ClientPorts } from './client-options.ts'

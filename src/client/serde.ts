@@ -16,8 +16,7 @@ import { deferred, withAsyncTwin } from './async-serde.ts'
 import { checkOptions, flag } from './check-options.ts'
 import { ClientError } from './client-error.ts'
 import type { RecordBytes } from './consumed-bytes.ts'
-import { isStandardSchema, validate } from './standard-schema.ts'
-import type { StandardSchema } from './standard-schema.ts'
+import { isStandardSchema, validate, type StandardSchema } from './standard-schema.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 
 /**

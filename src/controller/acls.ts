@@ -4,10 +4,16 @@ import { ITEMS_PER_REQUEST_MAX, SECURITY_ENTRIES_MAX, SECURITY_TEXT_LENGTH_MAX }
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import { aclKey, findAclProblem, findFilterProblem, matchesFilter, patternKey } from '../security/acl.ts'
-import type { Acl, AclIndex } from '../security/acl.ts'
-import { outcomeOf, SUCCESS } from './operation.ts'
-import type { Operation, Decision } from './operation.ts'
+import {
+  aclKey,
+  findAclProblem,
+  findFilterProblem,
+  matchesFilter,
+  patternKey,
+  type Acl,
+  type AclIndex,
+} from '../security/acl.ts'
+import { outcomeOf, SUCCESS, type Operation, type Decision } from './operation.ts'
 
 /**
  * The limit on the number of filters times the number of ACLs in one DeleteAcls request, because the request is decided in one

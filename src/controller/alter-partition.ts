@@ -12,12 +12,10 @@
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { errorCode } from '../protocol/errors.ts'
-import type { ErrorName } from '../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../protocol/errors.ts'
 import type { Operation, DecisionContext } from './operation.ts'
 import { electionRules, isAvailable } from './elections.ts'
-import { changeOf, stateAfter } from './partition-change.ts'
-import type { ElectionRules } from './partition-change.ts'
+import { changeOf, stateAfter, type ElectionRules } from './partition-change.ts'
 
 type AlterPartitionRequest = RequestOf<'AlterPartition'>
 type AlterPartitionResponse = ResponseOf<'AlterPartition'>

@@ -13,8 +13,7 @@
  */
 import type { Clock } from '../env/index.ts'
 import type { DiskCondition } from './disk-conditions.ts'
-import { NOT_PROBED } from './unreachable-leaders.ts'
-import type { Reach } from './unreachable-leaders.ts'
+import { NOT_PROBED, type Reach } from './unreachable-leaders.ts'
 
 interface Session {
   lastContactMs: number

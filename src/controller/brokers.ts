@@ -15,8 +15,15 @@
  */
 import { pushAll } from '../base/arrays.ts'
 import { ZERO_UUID, isUuidText } from '../bytes/uuid.ts'
-import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
-import type { BrokerImage, ListenerImage, TopicImage } from '../metadata/cluster-image.ts'
+import {
+  ALL_BROKERS,
+  BROKER_RESOURCE,
+  configsOf,
+  TOPIC_RESOURCE,
+  type BrokerImage,
+  type ListenerImage,
+  type TopicImage,
+} from '../metadata/cluster-image.ts'
 import { isInMemory } from '../metadata/config-resolution.ts'
 import { excludedConfig, isExcluded } from '../metadata/config-runtime.ts'
 import { FEATURES, isVersionFinalized, VersionLevel } from '../metadata/features.ts'
@@ -24,12 +31,9 @@ import { REGISTRATION_ITEMS_MAX, REGISTRATION_TEXT_LENGTH_MAX } from '../metadat
 import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import { Rejection } from './operation.ts'
-import type { Operation, Decision, DecisionContext } from './operation.ts'
-import { isFarSlower, isStalledAlone } from './disk-conditions.ts'
-import type { DiskCondition } from './disk-conditions.ts'
-import { electForShutdown, electForUnfenced, removeFromPartitions } from './elections.ts'
-import type { Loss } from './elections.ts'
+import { Rejection, type Operation, type Decision, type DecisionContext } from './operation.ts'
+import { isFarSlower, isStalledAlone, type DiskCondition } from './disk-conditions.ts'
+import { electForShutdown, electForUnfenced, removeFromPartitions, type Loss } from './elections.ts'
 import type { Reach } from './unreachable-leaders.ts'
 
 export interface RegisterBroker {

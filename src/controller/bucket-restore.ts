@@ -12,23 +12,32 @@ import {
   configsOf,
   GROUP_RESOURCE,
   TOPIC_RESOURCE,
+  type ClusterImage,
+  type TopicImage,
 } from '../metadata/cluster-image.ts'
-import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
-import { encodeMetadataRecord } from '../metadata/records.ts'
-import type { MetadataRecordInput, MetadataRecordKind } from '../metadata/records.ts'
-import { VERSIONS_PER_WRITER_EPOCH, newClaim } from '../metadata/remote-logs.ts'
-import type { RemoteLogImage } from '../metadata/remote-logs.ts'
+import {
+  encodeMetadataRecord,
+  type MetadataRecordInput,
+  type MetadataRecordKind,
+} from '../metadata/records.ts'
+import { VERSIONS_PER_WRITER_EPOCH, newClaim, type RemoteLogImage } from '../metadata/remote-logs.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
 import { isInternalTopic } from '../metadata/topic-name.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { METADATA_BATCH_BYTES_MAX } from '../raft/metadata-quorum.ts'
 import { entityKey } from '../security/quota.ts'
-import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
-import type { DecisionContext, Operation, Outcome } from './operation.ts'
+import {
+  outcomeOf,
+  Rejection,
+  SUCCESS,
+  type DecisionContext,
+  type Operation,
+  type Outcome,
+} from './operation.ts'
 import {
   getCandidates,
   LoadTally,

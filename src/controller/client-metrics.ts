@@ -1,6 +1,11 @@
 /** Decides whether a client metrics subscription (KIP-714) may be stored. */
-import { CLIENT_METRICS_RESOURCE, configsOf, resourceOfKey } from '../metadata/cluster-image.ts'
-import type { ClusterImage, ConfigResource } from '../metadata/cluster-image.ts'
+import {
+  CLIENT_METRICS_RESOURCE,
+  configsOf,
+  resourceOfKey,
+  type ClusterImage,
+  type ConfigResource,
+} from '../metadata/cluster-image.ts'
 import type { ConfigEntries } from '../metadata/config-table.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import { Rejection } from './operation.ts'

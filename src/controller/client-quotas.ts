@@ -12,10 +12,9 @@ import {
   MUTATION_RATE,
   QUOTA_KEYS,
   USER_ENTITY,
+  type QuotaEntityParts,
 } from '../security/quota.ts'
-import type { QuotaEntityParts } from '../security/quota.ts'
-import { outcomeOf, repeated, SUCCESS } from './operation.ts'
-import type { Operation, Decision } from './operation.ts'
+import { outcomeOf, repeated, SUCCESS, type Operation, type Decision } from './operation.ts'
 import { canonicalAddress } from '../metadata/config-limits.ts'
 
 type Request = RequestOf<'AlterClientQuotas'>

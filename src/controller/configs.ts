@@ -21,8 +21,8 @@ import {
   GROUP_RESOURCE,
   resourceKey,
   TOPIC_RESOURCE,
+  type ConfigResource,
 } from '../metadata/cluster-image.ts'
-import type { ConfigResource } from '../metadata/cluster-image.ts'
 import { checkGroupConstraints, groupConfigs } from '../metadata/config-groups.ts'
 import { checkKeystoreEntry, isKeystoreKey } from '../metadata/config-keystores.ts'
 import { checkConfigLevel } from '../metadata/config-levels.ts'
@@ -37,18 +37,30 @@ import {
 } from '../metadata/config-resolution.ts'
 import { balancerConfigShape, excludedConfig } from '../metadata/config-runtime.ts'
 import { shareConfigShape } from '../metadata/config-share.ts'
-import { ConfigError, quote, splitList } from '../metadata/config-table.ts'
-import type { ConfigEntries, ConfigTable } from '../metadata/config-table.ts'
+import {
+  ConfigError,
+  quote,
+  splitList,
+  type ConfigEntries,
+  type ConfigTable,
+} from '../metadata/config-table.ts'
 import { ImageBuilder } from '../metadata/image-builder.ts'
 import { checkInternalEntries, protectedEntries } from '../metadata/internal-configs.ts'
 import { ITEMS_PER_REQUEST_MAX } from '../metadata/limits.ts'
-import { decodeMetadataRecord, encodeMetadataRecord } from '../metadata/records.ts'
-import type { MetadataRecordInput } from '../metadata/records.ts'
+import { decodeMetadataRecord, encodeMetadataRecord, type MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import { isInternalIn } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
-import type { Operation, DecisionContext, Outcome } from './operation.ts'
+import {
+  layersBelowTopic,
+  outcomeOf,
+  Rejection,
+  repeated,
+  SUCCESS,
+  type Operation,
+  type DecisionContext,
+  type Outcome,
+} from './operation.ts'
 import { checkSubscription } from './client-metrics.ts'
 import { changesIn, isAvailable } from './elections.ts'
 import { checkRemoteConfigs } from './remote-configs.ts'

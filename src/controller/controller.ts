@@ -16,8 +16,7 @@ import { MILLRACE_VERSION } from '../metadata/features.ts'
 import type { ImageDelta } from '../metadata/image-delta.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import type { QuorumError } from '../raft/metadata-quorum.ts'
-import type { MetadataQuorum } from '../raft/metadata-quorum.ts'
+import type { QuorumError, MetadataQuorum } from '../raft/metadata-quorum.ts'
 import { Balancer } from './balancer/balancer.ts'
 import type { DiskUsage } from './balancer/cluster-plan.ts'
 import { findGrowths, growInternalTopics } from './internal-topics.ts'
@@ -29,37 +28,28 @@ import {
   fenceExitedBroker,
   registerBroker,
   unregisterBroker,
-} from './brokers.ts'
-import type {
-  BrokerHeartbeat,
-  BrokerHeartbeatResult,
-  BrokerRegistered,
-  BrokerUnregistered,
-  RegisterBroker,
+  type BrokerHeartbeat,
+  type BrokerHeartbeatResult,
+  type BrokerRegistered,
+  type BrokerUnregistered,
+  type RegisterBroker,
 } from './brokers.ts'
 import { PeriodicTasks } from './periodic-tasks.ts'
-import { outcomeOf } from './operation.ts'
-import type { Operation, ControllerSettings, OwnSetting } from './operation.ts'
+import { outcomeOf, type Operation, type ControllerSettings, type OwnSetting } from './operation.ts'
 import { alterConfigs, incrementalAlterConfigs } from './configs.ts'
-import { CommandProcessor, NOT_ACTIVE } from './command-processor.ts'
-import type { ControllerPorts, BrokerStatus } from './command-processor.ts'
-import { drainBroker } from './drain.ts'
-import type { BrokerDrained } from './drain.ts'
+import { CommandProcessor, NOT_ACTIVE, type ControllerPorts, type BrokerStatus } from './command-processor.ts'
+import { drainBroker, type BrokerDrained } from './drain.ts'
 import { electLeaders } from './elect-leaders.ts'
 import { balanceLeaders, electByReports, electWithoutLateCandidates, relieveBroker } from './elections.ts'
 import { formatCluster, updateFeatures } from './features.ts'
-import { resignReplicas } from './failed-replicas.ts'
-import type { ReplicasResigned, ResignReplicas } from './failed-replicas.ts'
-import { renewLeaderEpochs } from './leader-epochs.ts'
-import type { LeaderEpochsRenewed, RenewLeaderEpochs } from './leader-epochs.ts'
+import { resignReplicas, type ReplicasResigned, type ResignReplicas } from './failed-replicas.ts'
+import { renewLeaderEpochs, type LeaderEpochsRenewed, type RenewLeaderEpochs } from './leader-epochs.ts'
 import { LogReports } from './log-reports.ts'
 import { createPartitions } from './partitions.ts'
-import { allocateProducerIds } from './producer-ids.ts'
-import type { AllocateProducerIds, ProducerIdBlock } from './producer-ids.ts'
+import { allocateProducerIds, type AllocateProducerIds, type ProducerIdBlock } from './producer-ids.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from './reassignments.ts'
 import { createTopics, deleteTopics } from './topics.ts'
-import { replaceUnreachableLeaders } from './unreachable-leaders.ts'
-import type { Comparisons } from './unreachable-leaders.ts'
+import { replaceUnreachableLeaders, type Comparisons } from './unreachable-leaders.ts'
 
 interface Fenced {
   /** When this node saw the broker become fenced, on the monotonic clock. */

@@ -4,8 +4,7 @@
  * Invariant (faults.md D12): a broker is fenced or loses leaderships because of its disk only while most brokers have better
  * disks. When all disks are slow, moving work would not help.
  */
-import { liveBrokers } from '../metadata/cluster-image.ts'
-import type { BrokerImage, ClusterImage } from '../metadata/cluster-image.ts'
+import { liveBrokers, type BrokerImage, type ClusterImage } from '../metadata/cluster-image.ts'
 
 /** The disk condition that a broker reports in its heartbeat. */
 export interface DiskCondition {

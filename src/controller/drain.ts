@@ -4,8 +4,12 @@
  * the fewest replicas. If the only separate machine is down, the replica waits for it instead of sharing a machine with another
  * replica.
  */
-import type { BrokerImage, ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
-import { liveBrokers } from '../metadata/cluster-image.ts'
+import {
+  liveBrokers,
+  type BrokerImage,
+  type ClusterImage,
+  type PartitionImage,
+} from '../metadata/cluster-image.ts'
 import { isExcluded } from '../metadata/config-runtime.ts'
 import { isInternalIn } from '../metadata/topic-name.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../metadata/limits.ts'

@@ -8,11 +8,16 @@ import { ITEMS_PER_REQUEST_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
-import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
-import type { Operation, DecisionContext, Outcome } from './operation.ts'
+import {
+  outcomeOf,
+  Rejection,
+  SUCCESS,
+  type Operation,
+  type DecisionContext,
+  type Outcome,
+} from './operation.ts'
 import { electionRules } from './elections.ts'
-import { changeOf } from './partition-change.ts'
-import type { ElectionRules } from './partition-change.ts'
+import { changeOf, type ElectionRules } from './partition-change.ts'
 
 type ElectLeadersRequest = RequestOf<'ElectLeaders'>
 type ElectLeadersResponse = ResponseOf<'ElectLeaders'>

@@ -4,8 +4,7 @@
  */
 import { isBalancing } from '../metadata/balanced-partitions.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
-import { explainConfig, topicEntries } from '../metadata/config-resolution.ts'
-import type { ConfigLayer } from '../metadata/config-resolution.ts'
+import { explainConfig, topicEntries, type ConfigLayer } from '../metadata/config-resolution.ts'
 import { parseConfig } from '../metadata/config-table.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../metadata/limits.ts'
@@ -13,11 +12,15 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import type { RequestOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import { layersBelowTopic } from './operation.ts'
-import type { Operation, DecisionContext } from './operation.ts'
+import { layersBelowTopic, type Operation, type DecisionContext } from './operation.ts'
 import { machineOf } from './failure-domains.ts'
-import { candidatesOf, changeOf } from './partition-change.ts'
-import type { ComparisonRules, ElectionRules, PartitionTarget } from './partition-change.ts'
+import {
+  candidatesOf,
+  changeOf,
+  type ComparisonRules,
+  type ElectionRules,
+  type PartitionTarget,
+} from './partition-change.ts'
 import { withoutUnreachable, withoutYielding } from './reachable-replicas.ts'
 
 /** Whether the broker may be given new leaderships and replicas. */

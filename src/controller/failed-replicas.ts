@@ -20,8 +20,7 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { Operation } from './operation.ts'
 import { electionRules, isAvailable } from './elections.ts'
-import { candidatesOf, changeOf } from './partition-change.ts'
-import type { ElectionRules } from './partition-change.ts'
+import { candidatesOf, changeOf, type ElectionRules } from './partition-change.ts'
 
 export interface ResignReplicas {
   readonly brokerId: number

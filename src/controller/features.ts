@@ -10,8 +10,7 @@
  * changes. Static broker configurations could differ (KIP-966).
  */
 import { minOf } from '../base/arrays.ts'
-import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from '../metadata/cluster-image.ts'
-import type { ClusterImage } from '../metadata/cluster-image.ts'
+import { ALL_BROKERS, BROKER_RESOURCE, configsOf, type ClusterImage } from '../metadata/cluster-image.ts'
 import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
 import {
@@ -22,14 +21,15 @@ import {
   SHARE_VERSION,
   TRANSACTION_VERSION,
   VersionLevel,
+  type FeatureRange,
+  type NodeFeatures,
+  type SupportedFeature,
 } from '../metadata/features.ts'
-import type { FeatureRange, NodeFeatures, SupportedFeature } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import { LEVEL_3_TOPICS } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { layersBelowTopic, outcomeOf, SUCCESS } from './operation.ts'
-import type { Operation, DecisionContext } from './operation.ts'
+import { layersBelowTopic, outcomeOf, SUCCESS, type Operation, type DecisionContext } from './operation.ts'
 
 type FeatureUpdate = RequestOf<'UpdateFeatures'>['featureUpdates'][number]
 

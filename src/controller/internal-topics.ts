@@ -2,8 +2,15 @@
  * Grows internal topics. Their replication factor and `min.insync.replicas` are capped at the cluster's size when they are
  * created. This adds the missing replicas as brokers join, and then raises `min.insync.replicas`.
  */
-import { configsOf, liveBrokers, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
-import type { BrokerImage, ClusterImage, PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
+import {
+  configsOf,
+  liveBrokers,
+  TOPIC_RESOURCE,
+  type BrokerImage,
+  type ClusterImage,
+  type PartitionImage,
+  type TopicImage,
+} from '../metadata/cluster-image.ts'
 import { balancerConfigOf, isExcluded } from '../metadata/config-runtime.ts'
 import { PARTITIONS_PER_MOVE_MAX, REPLICAS_PER_PARTITION_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'

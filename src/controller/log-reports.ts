@@ -7,8 +7,7 @@
  */
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { RequestOf } from '../protocol/apis.ts'
-import { REPORTED_EPOCHS_MAX } from './log-comparison.ts'
-import type { LogReport } from './log-comparison.ts'
+import { REPORTED_EPOCHS_MAX, type LogReport } from './log-comparison.ts'
 
 interface StoredReport extends LogReport {
   readonly brokerEpoch: number

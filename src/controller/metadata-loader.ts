@@ -6,13 +6,10 @@
  * - Followers get every change once and in order; each delta starts where the last one ended.
  */
 import { assert } from '../base/assert.ts'
-import type { ClusterImage } from '../metadata/cluster-image.ts'
-import { EMPTY_IMAGE } from '../metadata/cluster-image.ts'
+import { EMPTY_IMAGE, type ClusterImage } from '../metadata/cluster-image.ts'
 import { ImageBuilder } from '../metadata/image-builder.ts'
-import { compareImages } from '../metadata/image-delta.ts'
-import type { ImageDelta } from '../metadata/image-delta.ts'
-import { decodeMetadataRecord } from '../metadata/records.ts'
-import type { MetadataRecord } from '../metadata/records.ts'
+import { compareImages, type ImageDelta } from '../metadata/image-delta.ts'
+import { decodeMetadataRecord, type MetadataRecord } from '../metadata/records.ts'
 import { decodeSnapshot, encodeSnapshot } from '../metadata/snapshot.ts'
 import type { CommittedBatch, QuorumError, QuorumListener, QuorumSnapshot } from '../raft/metadata-quorum.ts'
 

@@ -14,10 +14,8 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import { NO_REMOTE_LOG, remoteLogKey } from '../metadata/remote-logs.ts'
 import { isInternalIn } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { MirrorState } from '../protocol/messages/mirrors.ts'
-import type { MirroredPartition, MirroredTopic } from '../protocol/messages/mirrors.ts'
-import { outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
-import type { DecisionContext, Operation } from './operation.ts'
+import { MirrorState, type MirroredPartition, type MirroredTopic } from '../protocol/messages/mirrors.ts'
+import { outcomeOf, Rejection, repeated, SUCCESS, type DecisionContext, type Operation } from './operation.ts'
 
 const { NONE, FOLLOWING, SEALED, REWINDING, ABORTING, SWITCHED, READ_ONLY, RETURNING } = MirrorState
 

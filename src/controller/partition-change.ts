@@ -28,8 +28,9 @@ import {
   findCompleteReplica,
   findProvenReplica,
   findSuccessorOfLoneCandidate,
+  type LogReport,
+  type Verdict,
 } from './log-comparison.ts'
-import type { LogReport, Verdict } from './log-comparison.ts'
 
 /** The size limit of the last known ELR. One change may touch every partition, and must fit in one batch (MQ-11). */
 export const LAST_KNOWN_MAX = 5

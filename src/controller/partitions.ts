@@ -9,8 +9,7 @@ import { ITEMS_PER_REQUEST_MAX, PARTITIONS_PER_TOPIC_MAX } from '../metadata/lim
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { isInternalIn } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
-import type { Operation, DecisionContext } from './operation.ts'
+import { outcomeOf, Rejection, repeated, SUCCESS, type Operation, type DecisionContext } from './operation.ts'
 import { electionRules } from './elections.ts'
 import {
   checkAssignment,

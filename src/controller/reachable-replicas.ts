@@ -4,11 +4,9 @@
  */
 import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
-import { findProvenReplica } from './log-comparison.ts'
-import type { LogReport } from './log-comparison.ts'
+import { findProvenReplica, type LogReport } from './log-comparison.ts'
 import type { DecisionContext } from './operation.ts'
-import { candidatesOf } from './partition-change.ts'
-import type { ElectionRules } from './partition-change.ts'
+import { candidatesOf, type ElectionRules } from './partition-change.ts'
 
 type ReachContext = Pick<DecisionContext, 'image' | 'reachOf' | 'isMetadataStalled'>
 

@@ -11,11 +11,9 @@ import { quote } from '../metadata/config-table.ts'
 import { ITEMS_PER_REQUEST_MAX, REPLICAS_PER_PARTITION_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
-import type { Operation } from './operation.ts'
+import { outcomeOf, Rejection, SUCCESS, type Operation } from './operation.ts'
 import { electionRules } from './elections.ts'
-import { candidatesOf, changeOf } from './partition-change.ts'
-import type { ElectionRules, PartitionTarget } from './partition-change.ts'
+import { candidatesOf, changeOf, type ElectionRules, type PartitionTarget } from './partition-change.ts'
 
 type AlterRequest = RequestOf<'AlterPartitionReassignments'>
 type AlterResponse = ResponseOf<'AlterPartitionReassignments'>

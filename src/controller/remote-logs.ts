@@ -5,8 +5,7 @@
  * - Only the current leader changes a copy, and only from the version that it read. A deposed leader's upload changes nothing.
  * - The start and end offsets of a tiered copy never decrease.
  */
-import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
-import type { ClusterImage } from '../metadata/cluster-image.ts'
+import { configsOf, TOPIC_RESOURCE, type ClusterImage } from '../metadata/cluster-image.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import {
@@ -18,12 +17,12 @@ import {
   partitionOfRemoteLog,
   REMOTE_STORAGE_ENABLE,
   remoteLogKey,
+  type BucketClaim,
+  type RemoteLogImage,
 } from '../metadata/remote-logs.ts'
-import type { BucketClaim, RemoteLogImage } from '../metadata/remote-logs.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { RemoteLogStep } from '../protocol/messages/remote-logs.ts'
-import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
-import type { DecisionContext, Operation } from './operation.ts'
+import { outcomeOf, Rejection, SUCCESS, type DecisionContext, type Operation } from './operation.ts'
 
 type Request = RequestOf<'CommitRemoteLog'>
 

@@ -2,18 +2,21 @@
  * AlterUserScramCredentials (KIP-554). The metadata log stores the salt and two derived keys. It never stores the salted
  * password, which would be sufficient to log in. Deleting a user's last credential also revokes its tokens.
  */
-import { HASH_BYTES } from '../env/crypto.ts'
-import type { Cryptography } from '../env/crypto.ts'
+import { HASH_BYTES, type Cryptography } from '../env/crypto.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import { deriveKeys, findScramVariant, ITERATIONS_MAX, ITERATIONS_MIN } from '../security/sasl/scram.ts'
-import type { ScramKeys } from '../security/sasl/scram.ts'
+import {
+  deriveKeys,
+  findScramVariant,
+  ITERATIONS_MAX,
+  ITERATIONS_MIN,
+  type ScramKeys,
+} from '../security/sasl/scram.ts'
 import { TOKENS_MECHANISM } from '../security/token-format.ts'
-import { outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
-import type { Operation } from './operation.ts'
+import { outcomeOf, Rejection, repeated, SUCCESS, type Operation } from './operation.ts'
 
 type Request = RequestOf<'AlterUserScramCredentials'>
 type Response = ResponseOf<'AlterUserScramCredentials'>

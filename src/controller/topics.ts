@@ -6,13 +6,11 @@
  * is built.
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
-import type { ClusterImage } from '../metadata/cluster-image.ts'
-import { TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
+import { TOPIC_RESOURCE, type ClusterImage } from '../metadata/cluster-image.ts'
 import { describeConfig } from '../metadata/config-codes.ts'
 import { checkConfigLevel } from '../metadata/config-levels.ts'
 import { checkTopicConfig, explainConfig } from '../metadata/config-resolution.ts'
-import { ConfigError, quote } from '../metadata/config-table.ts'
-import type { ConfigEntries } from '../metadata/config-table.ts'
+import { ConfigError, quote, type ConfigEntries } from '../metadata/config-table.ts'
 import {
   ITEMS_PER_REQUEST_MAX,
   PARTITIONS_PER_TOPIC_MAX,
@@ -28,8 +26,16 @@ import {
   TRANSACTION_STATE_TOPIC,
 } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
-import type { Operation, DecisionContext, Outcome } from './operation.ts'
+import {
+  layersBelowTopic,
+  outcomeOf,
+  Rejection,
+  repeated,
+  SUCCESS,
+  type Operation,
+  type DecisionContext,
+  type Outcome,
+} from './operation.ts'
 import {
   checkAssignment,
   checkedGrowth,

@@ -11,8 +11,7 @@ import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { electionRules } from './elections.ts'
 import type { DecisionContext, Operation } from './operation.ts'
-import { changeOf } from './partition-change.ts'
-import type { ElectionRules, PartitionChange } from './partition-change.ts'
+import { changeOf, type ElectionRules, type PartitionChange } from './partition-change.ts'
 import { findSuccessor, reaches, yieldsToComparison } from './reachable-replicas.ts'
 
 /** The results of one broker's reachability probes. Both lists are empty while the broker has no reason to probe. */

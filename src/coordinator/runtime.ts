@@ -15,15 +15,18 @@
  * - A shard that ends fails all waiting requests with NOT_COORDINATOR, and cancels its timers.
  * - At most `LOADS_MAX` shards load at a time.
  */
-import { backoffMs } from '../base/backoff.ts'
-import type { BackoffOptions } from '../base/backoff.ts'
+import { backoffMs, type BackoffOptions } from '../base/backoff.ts'
 import type { Cancel, Clock, Logger, Random } from '../env/index.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { AppendRounds } from './append-rounds.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
 import type { RecordCodec } from './record-codec.ts'
-import { CoordinatorFailure } from './shard-context.ts'
-import type { ShardRead, ShardWrite, TransactionReplay } from './shard-context.ts'
+import {
+  CoordinatorFailure,
+  type ShardRead,
+  type ShardWrite,
+  type TransactionReplay,
+} from './shard-context.ts'
 import { loadShard } from './shard-loader.ts'
 import { findReadOnlyEnd, ShardWriter } from './shard-writer.ts'
 

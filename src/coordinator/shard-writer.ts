@@ -28,8 +28,7 @@ import { recordBytesMax } from './batch-size.ts'
 import type { CoordinatorAppend, CoordinatorLog } from './coordinator-log.ts'
 import { ReadBarrier } from './read-barrier.ts'
 import type { EncodedRecord, RecordCodec } from './record-codec.ts'
-import { CoordinatorFailure } from './shard-context.ts'
-import type { TransactionalWrite, TransactionReplay } from './shard-context.ts'
+import { CoordinatorFailure, type TransactionalWrite, type TransactionReplay } from './shard-context.ts'
 import { writeFailure } from './write-failure.ts'
 
 /**

@@ -11,8 +11,7 @@
  * Data plane. Pure, so that the simulation runs the same code over its byte streams.
  */
 import { assert, broken } from '../base/assert.ts'
-import { holdersOf } from '../base/buffer-pool.ts'
-import type { BufferPool } from '../base/buffer-pool.ts'
+import { holdersOf, type BufferPool } from '../base/buffer-pool.ts'
 import { MessageAssembler } from './message-assembler.ts'
 import { TLS_REQUIRED } from './tls.ts'
 

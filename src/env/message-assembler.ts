@@ -10,8 +10,7 @@
  *
  * Data plane. Pure, so that the simulation runs the same code over its byte streams.
  */
-import { holdersOf } from '../base/buffer-pool.ts'
-import type { BufferPool } from '../base/buffer-pool.ts'
+import { holdersOf, type BufferPool } from '../base/buffer-pool.ts'
 
 /** The minimum size of the first buffer for a message that spans several chunks. */
 const FIRST_BUFFER_BYTES = 4096

@@ -1,6 +1,5 @@
 /** What all object store adapters share: URLs, valid keys, the default deadline and the form of errors. */
-import { ObjectStoreError } from './object-store.ts'
-import type { ObjectStoreErrorCode } from './object-store.ts'
+import { ObjectStoreError, type ObjectStoreErrorCode } from './object-store.ts'
 
 export const STORE_TIMEOUT_MS_DEFAULT = 30_000
 

@@ -1,10 +1,14 @@
 /** Health findings about low disk space and set-aside records. */
 import { humanCount } from '../base/human-count.ts'
-import { ClientError } from '../client.ts'
-import type { Admin, AdminOptions, LogDirDescription, TopicDescription } from '../client.ts'
+import {
+  ClientError,
+  type Admin,
+  type AdminOptions,
+  type LogDirDescription,
+  type TopicDescription,
+} from '../client.ts'
 import type { Finding } from './finding.ts'
-import { adviseOnSpace } from './space-advice.ts'
-import type { TopicConfigs } from './space-advice.ts'
+import { adviseOnSpace, type TopicConfigs } from './space-advice.ts'
 
 type LogDir = Pick<LogDirDescription, 'brokerId' | 'path'> &
   Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside' | 'keptLogs'>>

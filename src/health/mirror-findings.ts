@@ -2,8 +2,7 @@
 import { millraceCommand, nameOrPlaceholder } from '../base/shell-command.ts'
 import { humanCount } from '../base/human-count.ts'
 import type { Finding } from './finding.ts'
-import { isStale, MIRROR_STATUS_PREFIX } from './mirror-status.ts'
-import type { MirrorStatus } from './mirror-status.ts'
+import { isStale, MIRROR_STATUS_PREFIX, type MirrorStatus } from './mirror-status.ts'
 
 export interface MirrorFacts {
   readonly statuses: readonly MirrorStatus[]

@@ -1,7 +1,6 @@
 /** The status that a running mirror reports. The mirror stores it in the target's key store, where the CLI and the console read it. */
 import { MIRROR_KEY_PREFIX } from '../base/mirror-keys.ts'
-import { ClientError } from '../client.ts'
-import type { AdminOptions, Client } from '../client.ts'
+import { ClientError, type AdminOptions, type Client } from '../client.ts'
 
 export const MIRROR_STATUS_PREFIX = `${MIRROR_KEY_PREFIX}status/`
 /** How often the active instance stores its status. */

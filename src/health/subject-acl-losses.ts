@@ -3,8 +3,7 @@
  * names the subject, so the first such ACL can lock other users out.
  */
 import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../base/subject-names.ts'
-import { ClientError } from '../client.ts'
-import type { AclBinding, Admin } from '../client.ts'
+import { ClientError, type AclBinding, type Admin } from '../client.ts'
 
 /** The rights on a subject that an ACL for each operation grants. */
 const RIGHTS: Readonly<Record<string, readonly string[]>> = {

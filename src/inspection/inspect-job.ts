@@ -10,11 +10,9 @@ import { findOutcome, isSameJob } from '../client/jobs/job-lookups.ts'
 import { isUnread } from '../health/queue-findings.ts'
 import { LISTED_JOBS_MAX } from '../protocol/messages/queue-jobs.ts'
 import { JOB_NAME_HEADER } from '../records/job-names.ts'
-import { outcomeKey } from '../records/job-outcomes.ts'
-import type { JobIdentity } from '../records/job-outcomes.ts'
+import { outcomeKey, type JobIdentity } from '../records/job-outcomes.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
-import { findHeader, placeText, priorityOf } from './job-text.ts'
-import type { ReadOptions } from './job-text.ts'
+import { findHeader, placeText, priorityOf, type ReadOptions } from './job-text.ts'
 import { readRecords } from './read-records.ts'
 
 export interface JobDetails {

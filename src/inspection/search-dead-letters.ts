@@ -5,8 +5,7 @@
  */
 import type { Client, DeadLetter, DeadLetterOptions } from '../client.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
-import { containsText, findHeader, placeText } from './job-text.ts'
-import type { ReadOptions } from './job-text.ts'
+import { containsText, findHeader, placeText, type ReadOptions } from './job-text.ts'
 import type { Found } from './search-jobs.ts'
 
 export type LetterPlace = Pick<DeadLetter, 'partition' | 'offset'>

@@ -1,8 +1,7 @@
 /** Finds one page of unfinished jobs. The brokers have no index, so a search lists the jobs in steps and compares them here. */
 import type { Client, Job, JobState, QueueOffset } from '../client.ts'
 import { JOB_PREVIEW_BYTES } from '../protocol/messages/queue-jobs.ts'
-import { containsText, placeText } from './job-text.ts'
-import type { ReadOptions } from './job-text.ts'
+import { containsText, placeText, type ReadOptions } from './job-text.ts'
 import { readRecords } from './read-records.ts'
 
 /** The state of a search after a step. */

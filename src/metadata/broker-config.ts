@@ -16,8 +16,9 @@ import {
   intConfig,
   longConfig,
   wordConfig,
+  type ConfigDefinition,
+  type ConfigOf,
 } from './config-table.ts'
-import type { ConfigDefinition, ConfigOf } from './config-table.ts'
 import { throttleRateShape } from './config-throttles.ts'
 import { balancerConfigShape, excludedConfig, runtimeConfigShape } from './config-runtime.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'

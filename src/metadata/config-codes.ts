@@ -3,8 +3,7 @@
  * DescribeConfigs and CreateTopics return.
  */
 import type { ExplainedConfig } from './config-resolution.ts'
-import { splitList } from './config-table.ts'
-import type { ConfigSource, ConfigType } from './config-table.ts'
+import { splitList, type ConfigSource, type ConfigType } from './config-table.ts'
 
 export const configSourceCodes: Readonly<Record<ConfigSource, number>> = {
   'dynamic topic': 1,

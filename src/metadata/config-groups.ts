@@ -2,13 +2,17 @@
  * Per-group settings (resource type 32), with Kafka's keys. They are stored in the metadata log independently of the
  * group, so they can be set before it exists and remain after it is deleted.
  */
-import { configsOf, GROUP_RESOURCE } from './cluster-image.ts'
-import type { ClusterImage } from './cluster-image.ts'
-import { resolveConfigs } from './config-resolution.ts'
-import type { ConfigLayer } from './config-resolution.ts'
+import { configsOf, GROUP_RESOURCE, type ClusterImage } from './cluster-image.ts'
+import { resolveConfigs, type ConfigLayer } from './config-resolution.ts'
 import { shareConfigShape } from './config-share.ts'
-import { ConfigError, ConfigTable, intConfig } from './config-table.ts'
-import type { ConfigDefinition, ConfigEntries, ConfigOf } from './config-table.ts'
+import {
+  ConfigError,
+  ConfigTable,
+  intConfig,
+  type ConfigDefinition,
+  type ConfigEntries,
+  type ConfigOf,
+} from './config-table.ts'
 
 const INERT = {
   isInert: true,

@@ -1,10 +1,7 @@
 /** The keystore and truststore of one listener as dynamic configs of one broker (KIP-226): `listener.name.NAME.ssl.…`. */
-import { ALL_BROKERS, BROKER_RESOURCE, resourceOfKey } from './cluster-image.ts'
-import type { ClusterImage } from './cluster-image.ts'
-import { ConfigError, defineConfig } from './config-table.ts'
-import type { ConfigDefinition, ConfigEntries } from './config-table.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from './features.ts'
-import type { FinalizedFeatures } from './features.ts'
+import { ALL_BROKERS, BROKER_RESOURCE, resourceOfKey, type ClusterImage } from './cluster-image.ts'
+import { ConfigError, defineConfig, type ConfigDefinition, type ConfigEntries } from './config-table.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel, type FinalizedFeatures } from './features.ts'
 import { ImageBuilder } from './image-builder.ts'
 
 const KEY =

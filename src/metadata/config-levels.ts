@@ -4,10 +4,8 @@
  *
  * The table describes released code and must not change. Anything it does not list needs level 2.
  */
-import { BROKER_RESOURCE, TOPIC_RESOURCE } from './cluster-image.ts'
-import type { ClusterImage } from './cluster-image.ts'
-import { ConfigError, INT64_MAX, quote, splitList } from './config-table.ts'
-import type { ConfigEntries } from './config-table.ts'
+import { BROKER_RESOURCE, TOPIC_RESOURCE, type ClusterImage } from './cluster-image.ts'
+import { ConfigError, INT64_MAX, quote, splitList, type ConfigEntries } from './config-table.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from './features.ts'
 import { topicConfigs } from './topic-config.ts'
 import { balancerConfigShape, excludedConfig, runtimeConfigShape } from './config-runtime.ts'

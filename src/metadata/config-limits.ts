@@ -1,8 +1,7 @@
 /** Connection limits. They can be set statically, and changed at run time for one broker or for all. */
 import type { ClusterImage } from './cluster-image.ts'
 import { brokerLayers, resolveConfigs } from './config-resolution.ts'
-import { defineConfig, intConfig, splitList } from './config-table.ts'
-import type { ConfigEntries, ConfigOf } from './config-table.ts'
+import { defineConfig, intConfig, splitList, type ConfigEntries, type ConfigOf } from './config-table.ts'
 
 export const connectionLimitShape = {
   connectionsMax: intConfig({

@@ -9,14 +9,27 @@
  * Resolution never fails. The metadata log is replayed at every start, so a stored value that this version cannot parse
  * would stop the broker permanently; it is replaced by the setting's `failSafe` value, or else skipped.
  */
-import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from './cluster-image.ts'
-import type { ClusterImage } from './cluster-image.ts'
-import { ConfigError, INT64_MAX, isValidConfig, parseConfig } from './config-table.ts'
-import type { ConfigDefinition, ConfigEntries, ConfigOf, ConfigShape, ConfigSource } from './config-table.ts'
+import {
+  ALL_BROKERS,
+  BROKER_RESOURCE,
+  configsOf,
+  TOPIC_RESOURCE,
+  type ClusterImage,
+} from './cluster-image.ts'
+import {
+  ConfigError,
+  INT64_MAX,
+  isValidConfig,
+  parseConfig,
+  type ConfigDefinition,
+  type ConfigEntries,
+  type ConfigOf,
+  type ConfigShape,
+  type ConfigSource,
+} from './config-table.ts'
 import { isVersionFinalized, VersionLevel } from './features.ts'
 import { protectedEntries, withKeyStoreDefaults } from './internal-configs.ts'
-import { topicConfigs } from './topic-config.ts'
-import type { TopicConfig } from './topic-config.ts'
+import { topicConfigs, type TopicConfig } from './topic-config.ts'
 import { isInternalIn, KEYS_TOPIC } from './topic-name.ts'
 
 /** The settings from one source. Layers are passed in order of precedence, highest first. The `default` layer is implied. */

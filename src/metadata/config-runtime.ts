@@ -1,9 +1,15 @@
 /** Settings of the log cleaner, producers, tiered storage and the balancer. From feature level 3 they can be changed at run time. */
-import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from './cluster-image.ts'
-import type { ClusterImage } from './cluster-image.ts'
+import { ALL_BROKERS, BROKER_RESOURCE, configsOf, type ClusterImage } from './cluster-image.ts'
 import { brokerLayers, resolveConfigs } from './config-resolution.ts'
-import { booleanConfig, doubleConfig, INT64_MAX, intConfig, longConfig } from './config-table.ts'
-import type { ConfigEntries, ConfigOf } from './config-table.ts'
+import {
+  booleanConfig,
+  doubleConfig,
+  INT64_MAX,
+  intConfig,
+  longConfig,
+  type ConfigEntries,
+  type ConfigOf,
+} from './config-table.ts'
 
 const MIB = 2 ** 20
 

@@ -1,8 +1,14 @@
 /** The group settings that govern delivery in a share group: Kafka's (KIP-932, KIP-1191), and Millrace's delays. */
 import type { Principal } from '../security/principal.ts'
 import { arePriorities, DEFAULT_PRIORITY, PRIORITIES_RULE } from '../protocol/queue-topics.ts'
-import { booleanConfig, defineConfig, intConfig, splitList, wordConfig } from './config-table.ts'
-import type { ConfigOf } from './config-table.ts'
+import {
+  booleanConfig,
+  defineConfig,
+  intConfig,
+  splitList,
+  wordConfig,
+  type ConfigOf,
+} from './config-table.ts'
 import { findTopicNameProblem } from './topic-name.ts'
 
 /** Where a group starts without a stored position. A number is a duration before now, in ms. */

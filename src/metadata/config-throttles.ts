@@ -2,8 +2,7 @@
  * Replication throttle settings (KIP-73). A topic lists its throttled replicas, and a broker sets the rate that all its
  * throttled replicas share. `kafka-reassign-partitions --throttle` sets both.
  */
-import { defineConfig, INT64_MAX, longConfig, splitList } from './config-table.ts'
-import type { ConfigDefinition } from './config-table.ts'
+import { defineConfig, INT64_MAX, longConfig, splitList, type ConfigDefinition } from './config-table.ts'
 
 export type ThrottleSide = 'leader' | 'follower'
 

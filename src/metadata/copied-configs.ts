@@ -1,9 +1,7 @@
 /** Decides which configs the copy of a topic gets, by the rules in topic-config.ts. Backups, bucket restores and mirrors all use it. Pure. */
 import { millraceCommand } from '../base/shell-command.ts'
-import { explainConfig } from './config-resolution.ts'
-import type { ConfigLayer } from './config-resolution.ts'
-import { isValidConfig } from './config-table.ts'
-import type { ConfigEntries } from './config-table.ts'
+import { explainConfig, type ConfigLayer } from './config-resolution.ts'
+import { isValidConfig, type ConfigEntries } from './config-table.ts'
 import type { TopicConfigUse } from './topic-config-use.ts'
 import { TOPIC_CONFIGS } from './topic-config.ts'
 

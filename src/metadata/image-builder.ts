@@ -7,34 +7,35 @@
  */
 import { assert, assertNever } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
-import type {
-  BrokerImage,
-  ClusterImage,
-  ConfigResource,
-  PartitionImage,
-  TopicImage,
-} from './cluster-image.ts'
 import {
   BROKER_RESOURCE,
   CLIENT_METRICS_RESOURCE,
   GROUP_RESOURCE,
   resourceKey,
   TOPIC_RESOURCE,
+  type BrokerImage,
+  type ClusterImage,
+  type ConfigResource,
+  type PartitionImage,
+  type TopicImage,
 } from './cluster-image.ts'
 import { FEATURES, isVersionFinalized, VersionLevel } from './features.ts'
-import { makeDelta } from './image-delta.ts'
-import type { ImageDelta } from './image-delta.ts'
+import { makeDelta, type ImageDelta } from './image-delta.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 import { MetadataError } from './metadata-error.ts'
 import { changePartition, newPartition } from './partition-replay.ts'
 import type { MetadataRecord, RecordOfKind } from './records.ts'
-import { enablesTiering, REMOTE_STORAGE_ENABLE, remoteLogKey } from './remote-logs.ts'
-import type { BucketClaim, RemoteLogImage } from './remote-logs.ts'
+import {
+  enablesTiering,
+  REMOTE_STORAGE_ENABLE,
+  remoteLogKey,
+  type BucketClaim,
+  type RemoteLogImage,
+} from './remote-logs.ts'
 import type { ShardedMapDraft } from './sharded-map.ts'
 import { findTopicNameProblem, topicCollisionKey } from './topic-name.ts'
 import { SecurityBuilder } from './security-image.ts'
-import { MirrorState } from '../protocol/messages/mirrors.ts'
-import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
+import { MirrorState, type MirroredTopic } from '../protocol/messages/mirrors.ts'
 
 /** A mutable copy of a topic. Its partition list belongs to the builder. */
 interface TopicDraft {

@@ -3,8 +3,7 @@
  * records. Anything that was created and removed within it does not appear, but the epochs show that changes happened in between
  * (faults.md MQ-13).
  */
-import type { ClusterImage, ConfigResource, TopicImage } from './cluster-image.ts'
-import { resourceOfKey } from './cluster-image.ts'
+import { resourceOfKey, type ClusterImage, type ConfigResource, type TopicImage } from './cluster-image.ts'
 
 export interface ImageDelta {
   readonly before: ClusterImage

@@ -2,8 +2,7 @@
  * The settings that an internal topic requires. A request for another value is rejected. Deleting such a setting, a broker
  * default, or a value stored by an earlier release has no effect on it.
  */
-import { ConfigError, quote } from './config-table.ts'
-import type { ConfigEntries } from './config-table.ts'
+import { ConfigError, quote, type ConfigEntries } from './config-table.ts'
 import { enablesTiering, REMOTE_STORAGE_ENABLE } from './remote-logs.ts'
 import { TOPIC_CONFIGS, topicConfigs } from './topic-config.ts'
 import { INTERNAL_TOPIC_RULES } from './topic-name.ts'

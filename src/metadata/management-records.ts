@@ -10,8 +10,8 @@ import {
   string,
   struct,
   uuid,
+  type Infer,
 } from '../protocol/schema/fields.ts'
-import type { Infer } from '../protocol/schema/fields.ts'
 
 /** Replaces the state of the balancer's latest run. The rest of the plan is not stored: a new controller plans again. */
 export const BalanceRunRecord = message(

@@ -1,7 +1,11 @@
 /** The metadata of mirrored topics, and what each state allows. It needs feature level 4. */
 import { ZERO_UUID } from '../bytes/uuid.ts'
-import { MirrorState, mirrorShape, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
-import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
+import {
+  MirrorState,
+  mirrorShape,
+  NEW_MIRRORED_PARTITION,
+  type MirroredTopic,
+} from '../protocol/messages/mirrors.ts'
 import { message } from '../protocol/schema/fields.ts'
 import type { ClusterImage, TopicImage } from './cluster-image.ts'
 

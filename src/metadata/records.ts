@@ -28,8 +28,9 @@ import {
   struct,
   uint16,
   uuid,
+  type Infer,
+  type InferInput,
 } from '../protocol/schema/fields.ts'
-import type { Infer, InferInput } from '../protocol/schema/fields.ts'
 import { commitPointStruct } from './commit-point.ts'
 import { MetadataError } from './metadata-error.ts'
 import { BucketClaimRecord, RemoteLogRecord } from './remote-logs.ts'

@@ -3,8 +3,7 @@
  * object that no committed pointer leads to is not part of any log. This metadata does not grow with the number of objects.
  */
 import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
-import { array, bool, int32, int64, message, struct, uuid } from '../protocol/schema/fields.ts'
-import type { Infer } from '../protocol/schema/fields.ts'
+import { array, bool, int32, int64, message, struct, uuid, type Infer } from '../protocol/schema/fields.ts'
 import { remoteLogShape } from '../protocol/messages/remote-logs.ts'
 
 /** The committed state of one partition's copy. See `remoteLogShape` for the fields. */

@@ -2,14 +2,18 @@
  * The ACLs, client quotas and SCRAM credentials of a cluster image, and the builder that applies their records. A part that no record
  * changes keeps its identity from one image to the next, which is how caches detect changes.
  */
-import { findAclProblem, patternKey, PatternType } from '../security/acl.ts'
-import type { Acl, AclIndex, PatternAcls } from '../security/acl.ts'
-import { entityKey, sortEntity } from '../security/quota.ts'
-import type { EntityQuotas } from '../security/quota.ts'
+import {
+  findAclProblem,
+  patternKey,
+  PatternType,
+  type Acl,
+  type AclIndex,
+  type PatternAcls,
+} from '../security/acl.ts'
+import { entityKey, sortEntity, type EntityQuotas } from '../security/quota.ts'
 import { MetadataError } from './metadata-error.ts'
 import type { RecordOfKind } from './records.ts'
-import { ShardedMap } from './sharded-map.ts'
-import type { ShardedMapDraft } from './sharded-map.ts'
+import { ShardedMap, type ShardedMapDraft } from './sharded-map.ts'
 
 export interface AclImage extends AclIndex {
   readonly byId: ShardedMap<Acl>

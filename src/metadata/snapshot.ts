@@ -6,12 +6,21 @@
  * The order does not depend on the image's history, so equal images have equal snapshots, and a hash of the snapshot is a hash of
  * the image (faults.md M6). raft/snapshot-file.ts handles the file that holds the records.
  */
-import type { BrokerImage, ClusterImage, PartitionImage } from './cluster-image.ts'
-import { EMPTY_IMAGE, resourceOfKey } from './cluster-image.ts'
+import {
+  EMPTY_IMAGE,
+  resourceOfKey,
+  type BrokerImage,
+  type ClusterImage,
+  type PartitionImage,
+} from './cluster-image.ts'
 import { ImageBuilder } from './image-builder.ts'
 import { NO_LEADER } from './partition-replay.ts'
-import { decodeMetadataRecord, encodeMetadataRecord } from './records.ts'
-import type { MetadataRecord, MetadataRecordInput } from './records.ts'
+import {
+  decodeMetadataRecord,
+  encodeMetadataRecord,
+  type MetadataRecord,
+  type MetadataRecordInput,
+} from './records.ts'
 import { partitionOfRemoteLog } from './remote-logs.ts'
 
 /**

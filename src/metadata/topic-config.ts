@@ -16,11 +16,10 @@ import {
   longConfig,
   splitList,
   wordConfig,
+  type ConfigOf,
 } from './config-table.ts'
-import type { ConfigOf } from './config-table.ts'
 import { throttledReplicasConfig } from './config-throttles.ts'
-import { used } from './topic-config-use.ts'
-import type { TopicConfigDefinition } from './topic-config-use.ts'
+import { used, type TopicConfigDefinition } from './topic-config-use.ts'
 
 const HOUR_MS = 3_600_000
 const MINUTE_MS = 60_000

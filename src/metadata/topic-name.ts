@@ -5,8 +5,7 @@
  * Names like `__proto__` are legal in Kafka and are ordinary here: names are only ever keys of a Map, never of an
  * object (X22).
  */
-import { isVersionFinalized, VersionLevel } from './features.ts'
-import type { FinalizedFeatures } from './features.ts'
+import { isVersionFinalized, VersionLevel, type FinalizedFeatures } from './features.ts'
 import type { Strictness } from './topic-config-use.ts'
 
 /**

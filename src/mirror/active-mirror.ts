@@ -5,8 +5,9 @@ import {
   MIRROR_STATUS_INTERVAL_MS,
   MIRROR_STATUS_PREFIX,
   serializeMirrorStatus,
+  type MirrorFinding,
+  type MirrorStatus,
 } from '../health/mirror-status.ts'
-import type { MirrorFinding, MirrorStatus } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { Copier } from './copier.ts'
 import { copyCut } from './copy-cut.ts'
@@ -15,19 +16,16 @@ import type { FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, isError, MirrorError } from './findings.ts'
 import { findLateWrites } from './late-writes.ts'
 import { exclusively } from './locks.ts'
-import { readPositions, UNKNOWN_POSITIONS, writePositions } from './positions.ts'
+import { readPositions, UNKNOWN_POSITIONS, writePositions, type Positions } from './positions.ts'
 import type { Link, Sides } from './side.ts'
-import { copyState } from './state-copier.ts'
-import type { StateCopier } from './state-copier.ts'
+import { copyState, type StateCopier } from './state-copier.ts'
 import { buildStatus, readStatus } from './status.ts'
 import type { TopicFilter } from './topic-filter.ts'
-import { linkTopics } from './topic-links.ts'
-import type { LinkedTopics } from './topic-links.ts'
+import { linkTopics, type LinkedTopics } from './topic-links.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { updateSwitchedTopics } from './switched-topics.ts'
 import { IdleThrottle } from './idle-throttle.ts'
 import { identify } from './survey.ts'
-import type { Positions } from './positions.ts'
 
 const TOPICS_INTERVAL_MS = 5000
 const POSITIONS_INTERVAL_MS = 2000

@@ -3,8 +3,7 @@
  * (docs/development/faults.md MR5).
  */
 import { atSource } from './findings.ts'
-import { partitionsOf } from './side.ts'
-import type { Sides } from './side.ts'
+import { partitionsOf, type Sides } from './side.ts'
 
 /**
  * Call after taking the cut, so that the source knows the producer of each transaction in it.

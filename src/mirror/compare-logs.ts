@@ -1,11 +1,9 @@
 /** Compares the committed records of a partition in both clusters, by offset and checksum. */
 import { crc32c } from '../bytes/crc32c.ts'
-import { readBatches } from '../client/backup/read-batches.ts'
-import type { BatchChunk } from '../client/backup/read-batches.ts'
+import { readBatches, type BatchChunk } from '../client/backup/read-batches.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { CodecSet } from '../records/compression/codec-set.ts'
-import { readRecords } from '../records/record-reader.ts'
-import type { RecordView } from '../records/record-reader.ts'
+import { readRecords, type RecordView } from '../records/record-reader.ts'
 import { atSource } from './findings.ts'
 import type { Side, Sides } from './side.ts'
 

@@ -22,8 +22,7 @@ import { stampBatch, summarizeBatch } from '../records/mirrored-batches.ts'
 import { BATCHES_MAX, FILLER_OFFSETS_MAX } from '../records/restored-batches.ts'
 import { finding, findLateStart } from './findings.ts'
 import { LagClock } from './lag-clock.ts'
-import { historyOf, nameOf, partitionOf, sinceMsOf } from './side.ts'
-import type { History, Link, LogEnd } from './side.ts'
+import { historyOf, nameOf, partitionOf, sinceMsOf, type History, type Link, type LogEnd } from './side.ts'
 import type { FetchResult } from './source-fetch.ts'
 
 /** How long the copy may wait for an open transaction before that is reported. Shorter waits are routine. */

@@ -2,8 +2,7 @@
 import type { MirrorFinding, MirrorStatus } from '../health/mirror-status.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { finding } from './findings.ts'
-import { isSelected } from './topic-filter.ts'
-import type { TopicFilter } from './topic-filter.ts'
+import { isSelected, type TopicFilter } from './topic-filter.ts'
 import type { LinkedTopics } from './topic-links.ts'
 
 /** @param seen - The result of a comparison that linked no new topics. */

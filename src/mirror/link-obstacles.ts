@@ -1,8 +1,7 @@
 /** Why a topic cannot be copied, as far as the metadata of both clusters shows. Pure. */
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
-import { finding } from './findings.ts'
-import type { FindingCode } from './findings.ts'
+import { finding, type FindingCode } from './findings.ts'
 import type { Link, Topic } from './side.ts'
 import type { Survey } from './survey.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'

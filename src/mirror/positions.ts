@@ -9,8 +9,12 @@
 import { Admin } from '../client/admin/admin.ts'
 import type { AdminOptions, ListingGap } from '../client/admin/admin-types.ts'
 import { gapError } from '../client/admin/listing-gap.ts'
-import { hasMembers, readGroupPositions } from '../client/backup/read-group-positions.ts'
-import type { GroupPositions, Position } from '../client/backup/read-group-positions.ts'
+import {
+  hasMembers,
+  readGroupPositions,
+  type GroupPositions,
+  type Position,
+} from '../client/backup/read-group-positions.ts'
 import { ClientError } from '../client/client-error.ts'
 import type { Client } from '../client/client.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'

@@ -4,8 +4,7 @@ import { Copier } from './copier.ts'
 import type { FollowedTopic } from './cursor.ts'
 import { finding } from './findings.ts'
 import { previewGaps } from './record-gaps.ts'
-import { nameOf } from './side.ts'
-import type { Sides } from './side.ts'
+import { nameOf, type Sides } from './side.ts'
 import { findGaps } from './status.ts'
 
 const POLL_MS = 20

@@ -2,8 +2,7 @@
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { finding, MirrorError } from './findings.ts'
-import { nameOf } from './side.ts'
-import type { Link, LinkedPartition, Side, Topic } from './side.ts'
+import { nameOf, type Link, type LinkedPartition, type Side, type Topic } from './side.ts'
 
 const POLL_MS = 100
 

@@ -1,9 +1,7 @@
 /** Stores what the source removed before it was copied, so that the gap is reported even if this instance crashes. */
 import { groupBy } from '../base/group-by.ts'
 import type { Cursor } from './cursor.ts'
-import { nameOf, partitionOf } from './side.ts'
-import type { Sides } from './side.ts'
-import type { Link } from './side.ts'
+import { nameOf, partitionOf, type Sides, type Link } from './side.ts'
 import { readPositions } from './positions.ts'
 
 type Gap = Pick<Cursor, 'expired' | 'mayLackTombstones'> & { readonly cursor: Cursor }

@@ -3,11 +3,17 @@ import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { finding, throwIfAny } from './findings.ts'
 import { awaitFinalEnds, makeReadOnly } from './read-only.ts'
-import { beginTruncation, finishTruncation, setTailsAside } from './rejoin.ts'
-import type { PrefixBound, RejoinOptions, RejoinReport, Tail } from './rejoin.ts'
+import {
+  beginTruncation,
+  finishTruncation,
+  setTailsAside,
+  type PrefixBound,
+  type RejoinOptions,
+  type RejoinReport,
+  type Tail,
+} from './rejoin.ts'
 import { linkedPartitions } from './select-links.ts'
-import { nameOf } from './side.ts'
-import type { Link, Sides } from './side.ts'
+import { nameOf, type Link, type Sides } from './side.ts'
 import type { Survey } from './survey.ts'
 
 interface RejoinPlan {

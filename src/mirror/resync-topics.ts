@@ -4,16 +4,20 @@ import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, throwIfAny } from './findings.ts'
 import { findObstacle } from './link-obstacles.ts'
 import { exclusively } from './locks.ts'
-import { beginTruncation, finishTruncation, setTailsAside } from './rejoin.ts'
-import type { PrefixBound, RejoinOptions, RejoinReport, Tail } from './rejoin.ts'
+import {
+  beginTruncation,
+  finishTruncation,
+  setTailsAside,
+  type PrefixBound,
+  type RejoinOptions,
+  type RejoinReport,
+  type Tail,
+} from './rejoin.ts'
 import { linkedPartitions, selectLinks } from './select-links.ts'
-import { historyOf, nameOf, partitionOf, sinceMsOf } from './side.ts'
-import type { Link, LogEnd, Sides } from './side.ts'
-import { survey } from './survey.ts'
-import type { Survey } from './survey.ts'
-import type { TopicFilter } from './topic-filter.ts'
+import { historyOf, nameOf, partitionOf, sinceMsOf, type Link, type LogEnd, type Sides } from './side.ts'
+import { survey, type Survey } from './survey.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
-import { isSelected } from './topic-filter.ts'
+import { isSelected, type TopicFilter } from './topic-filter.ts'
 import { findPlannedSwitch, hasTakenOver, undoTakeover } from './undo-takeover.ts'
 
 const { FOLLOWING, SEALED, RETURNING } = MirrorState

@@ -1,8 +1,7 @@
 /** Runs one instance of a mirror until the signal aborts. It stands by while another instance is active. */
 import { ClientError } from '../client/client-error.ts'
 import { CoordinationError } from '../client/keys/coordination-error.ts'
-import { ActiveMirror } from './active-mirror.ts'
-import type { RunOptions } from './active-mirror.ts'
+import { ActiveMirror, type RunOptions } from './active-mirror.ts'
 import { whileActive } from './locks.ts'
 import type { Sides } from './side.ts'
 

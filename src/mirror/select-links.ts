@@ -1,9 +1,7 @@
 /** The topics that a command acts on. */
 import { finding, MirrorError } from './findings.ts'
-import { partitionsOf } from './side.ts'
-import type { Link, LinkedPartition, Topic } from './side.ts'
-import { isSelected } from './topic-filter.ts'
-import type { TopicFilter } from './topic-filter.ts'
+import { partitionsOf, type Link, type LinkedPartition, type Topic } from './side.ts'
+import { isSelected, type TopicFilter } from './topic-filter.ts'
 
 /** @throws {MirrorError} If a pattern matches none, because a misspelled name must not pass for success. */
 export function selectLinks(links: Iterable<Link>, filter: TopicFilter, what: string): Link[] {

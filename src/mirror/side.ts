@@ -13,8 +13,12 @@ import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { EARLIEST, LATEST, lookUpOffsets } from '../client/offset-lookup.ts'
 import type { Clock } from '../env/index.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
-import { DESCRIBE_END, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
-import type { MirroredPartition, MirroredTopic } from '../protocol/messages/mirrors.ts'
+import {
+  DESCRIBE_END,
+  NEW_MIRRORED_PARTITION,
+  type MirroredPartition,
+  type MirroredTopic,
+} from '../protocol/messages/mirrors.ts'
 
 const NO_RECORDS: readonly Uint8Array[] = []
 /** The FindCoordinator key types of groups and transactions. */

@@ -1,7 +1,6 @@
 /** One Fetch of many partitions from a mirror's source. Data plane. */
 import { ZERO_UUID } from '../bytes/uuid.ts'
-import { abortedBatchTest, takeBatches } from '../client/backup/take-batches.ts'
-import type { Fetched } from '../client/backup/take-batches.ts'
+import { abortedBatchTest, takeBatches, type Fetched } from '../client/backup/take-batches.ts'
 import { brokerError, ClientError } from '../client/client-error.ts'
 import type { BrokerLink } from '../client/cluster/broker-link.ts'
 import { LAST_VERSION_WITH_NAMES } from '../client/consumer/fetch-request.ts'

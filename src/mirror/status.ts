@@ -1,11 +1,16 @@
 /** Builds the status that the active instance stores. Values that it has not learned yet come from the previous status. */
-import { MIRROR_STATUS_PREFIX, parseMirrorStatus, serializeMirrorStatus } from '../health/mirror-status.ts'
-import type { MirrorFinding, MirrorPartitionStatus, MirrorStatus } from '../health/mirror-status.ts'
+import {
+  MIRROR_STATUS_PREFIX,
+  parseMirrorStatus,
+  serializeMirrorStatus,
+  type MirrorFinding,
+  type MirrorPartitionStatus,
+  type MirrorStatus,
+} from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import type { Copier } from './copier.ts'
 import { finding, isError } from './findings.ts'
-import { nameOf, partitionsOf, sinceMsOf } from './side.ts'
-import type { Link, Sides } from './side.ts'
+import { nameOf, partitionsOf, sinceMsOf, type Link, type Sides } from './side.ts'
 import { ClientError } from '../client/client-error.ts'
 import { CoordinationError } from '../client/keys/coordination-error.ts'
 import { PositionCeilings } from './position-ceilings.ts'

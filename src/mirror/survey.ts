@@ -1,8 +1,7 @@
 /** Reads the topics of both clusters, and their mirror states. */
 import { VersionLevel } from '../metadata/features.ts'
 import { RESERVED_TOPIC_NAMES } from '../metadata/topic-name.ts'
-import { MirrorState } from '../protocol/messages/mirrors.ts'
-import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
+import { MirrorState, type MirroredTopic } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, MirrorError } from './findings.ts'
 import type { Link, Sides, Topic } from './side.ts'
 import { readSwitchedTopics } from './switched-topics.ts'

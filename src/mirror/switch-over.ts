@@ -16,8 +16,7 @@ import { survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { linkTopics } from './topic-links.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
-import { Switch } from './switch-steps.ts'
-import type { SwitchOptions, SwitchReport } from './switch-steps.ts'
+import { Switch, type SwitchOptions, type SwitchReport } from './switch-steps.ts'
 
 /** @throws {MirrorError | ClientError} If the switch fails. It is then undone, as far as both clusters respond. */
 export function switchOver(sides: Sides, options: SwitchOptions): Promise<SwitchReport> {

@@ -1,26 +1,28 @@
 /** The checks and steps of one planned switch. See switch-over.ts. */
 import { pushAll } from '../base/arrays.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
-import { isStale } from '../health/mirror-status.ts'
-import type { MirrorFinding, MirrorStatus } from '../health/mirror-status.ts'
+import { isStale, type MirrorFinding, type MirrorStatus } from '../health/mirror-status.ts'
 import { VersionLevel } from '../metadata/features.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { Copier } from './copier.ts'
 import type { Cursor, FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, findLateStart, MirrorError, throwIfAny } from './findings.ts'
 import { findLateWrites } from './late-writes.ts'
-import { checkPositions, findActiveGroups, readPositions, writePositions } from './positions.ts'
+import {
+  checkPositions,
+  findActiveGroups,
+  readPositions,
+  writePositions,
+  type Positions,
+} from './positions.ts'
 import { awaitFinalEnds, makeReadOnly } from './read-only.ts'
 import { linkedPartitions } from './select-links.ts'
-import { nameOf, partitionOf, partitionsOf } from './side.ts'
-import type { Link, Sides } from './side.ts'
-import { copyState } from './state-copier.ts'
-import type { StateCopier } from './state-copier.ts'
+import { nameOf, partitionOf, partitionsOf, type Link, type Sides } from './side.ts'
+import { copyState, type StateCopier } from './state-copier.ts'
 import { dropFromStatus, findGaps, readStatus } from './status.ts'
 import { survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import type { LinkedTopics } from './topic-links.ts'
-import type { Positions } from './positions.ts'
 import { findLeftBehind } from './left-behind.ts'
 import { addSwitchedTopics } from './switched-topics.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'

@@ -12,13 +12,10 @@ import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirror
 import type { FollowedTopic } from './cursor.ts'
 import { atSource, failureAt, findExtraPartitions, finding } from './findings.ts'
 import { findObstacle } from './link-obstacles.ts'
-import { partitionsOf } from './side.ts'
-import type { Link, Side, Sides, Topic } from './side.ts'
-import { newLink, survey } from './survey.ts'
-import type { Survey } from './survey.ts'
+import { partitionsOf, type Link, type Side, type Sides, type Topic } from './side.ts'
+import { newLink, survey, type Survey } from './survey.ts'
 import { planConfigs, tombstoneMsOf } from './topic-configs.ts'
-import { isSelected } from './topic-filter.ts'
-import type { TopicFilter } from './topic-filter.ts'
+import { isSelected, type TopicFilter } from './topic-filter.ts'
 import { chooseReplicas, findFewerReplicas } from '../transfer/replicas.ts'
 
 /** The most topics per request. This keeps a response with all configs small, and a creation within the controller's limits. */

@@ -2,8 +2,7 @@
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { finding } from './findings.ts'
-import { nameOf } from './side.ts'
-import type { Sides } from './side.ts'
+import { nameOf, type Sides } from './side.ts'
 
 export async function findUnderMinIsr(
   { target, signal }: Omit<Sides, 'source'>,

@@ -1,7 +1,6 @@
 /** Compares both sides of a mirror: the records that both should have, the positions and the other state. It writes nothing. */
 import { pushAll } from '../base/arrays.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
-import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { compareRange, keysIn } from './compare-logs.ts'
 import { atSource, findExtraPartitions, finding, findingsOf } from './findings.ts'
@@ -10,16 +9,14 @@ import { findLeftBehind, isWithoutCopy } from './left-behind.ts'
 import { mapConcurrently } from '../base/map-concurrently.ts'
 import { comparePositions } from './positions.ts'
 import { selectLinks } from './select-links.ts'
-import { nameOf, partitionOf, partitionsOf } from './side.ts'
-import type { Link, Side, Sides } from './side.ts'
-import { copyState } from './state-copier.ts'
-import type { StateCopier } from './state-copier.ts'
+import { nameOf, partitionOf, partitionsOf, type Link, type Side, type Sides } from './side.ts'
+import { copyState, type StateCopier } from './state-copier.ts'
 import { findGaps, readStatus } from './status.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { linkTopics } from './topic-links.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { findCompacted } from './config-queries.ts'
-import { isStale } from '../health/mirror-status.ts'
+import { isStale, type MirrorFinding } from '../health/mirror-status.ts'
 
 const PARTITIONS_AT_ONCE = 4
 

@@ -1,7 +1,6 @@
 /** Installs Node's facilities in the portable client's runtime. This happens once per process, when the module is loaded. */
 import { runtime } from '../client/runtime.ts'
-import { RecordBuffer } from '../env/node/record-buffer.ts'
-import type { NodeBytes } from '../env/node/record-buffer.ts'
+import { RecordBuffer, type NodeBytes } from '../env/node/record-buffer.ts'
 import { nodeDiagnostics } from '../env/node/diagnostics.ts'
 import { NodeCallContext } from '../env/node/node-call-context.ts'
 import { findSignalListeners } from '../env/node/node-signal-listeners.ts'

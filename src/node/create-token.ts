@@ -4,8 +4,12 @@ import { ClientError } from '../client/client-error.ts'
 import { wholeNumber } from '../client/client-options.ts'
 import { checkCredential } from '../client/security-options.ts'
 import { NodeClock } from '../env/node/node-clock.ts'
-import { findScopeProblem, TOKEN_LIFETIME_MS_MAX, TOKEN_SECRET_LENGTH_MIN } from '../security/token-format.ts'
-import type { TokenOperation } from '../security/token-format.ts'
+import {
+  findScopeProblem,
+  TOKEN_LIFETIME_MS_MAX,
+  TOKEN_SECRET_LENGTH_MIN,
+  type TokenOperation,
+} from '../security/token-format.ts'
 
 /** Options of `createToken`. A resource name that ends with `*` is a prefix. */
 export interface TokenOptions {

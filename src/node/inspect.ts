@@ -17,8 +17,7 @@ import {
 } from '../records/batch-header.ts'
 import { CODEC_NAMES } from '../records/compression/codec.ts'
 import { CodecSet } from '../records/compression/codec-set.ts'
-import { decodeRecords } from '../records/record-reader.ts'
-import type { RecordView } from '../records/record-reader.ts'
+import { decodeRecords, type RecordView } from '../records/record-reader.ts'
 
 /**
  * Yields the batches of a segment file in order, and then the fault that ended the walk, if any.

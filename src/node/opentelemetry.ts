@@ -2,8 +2,20 @@
  * Turns the client's tracing channels into OpenTelemetry spans, which follow the semantic conventions for messaging and for Kafka.
  * It shares only those channels with the client, so it covers every client in the process, from whichever package or bundle.
  */
-import { context, propagation, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
-import type { Attributes, Context, Link, Span, Tracer, TracerProvider } from '@opentelemetry/api'
+import {
+  context,
+  propagation,
+  ROOT_CONTEXT,
+  SpanKind,
+  SpanStatusCode,
+  trace,
+  type Attributes,
+  type Context,
+  type Link,
+  type Span,
+  type Tracer,
+  type TracerProvider,
+} from '@opentelemetry/api'
 import { PACKAGE_VERSION } from '../base/build-info.ts'
 import type { ProcessBatchTrace, ProcessTrace } from '../client/group/process-tracing.ts'
 import type { Delivery } from '../client/producer/producer-options.ts'

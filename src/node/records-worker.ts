@@ -1,8 +1,7 @@
 /** Entry point of the thread on which a broker decompresses, validates and recompresses large batches. */
 import './native.ts'
 import { serveJobs } from '../env/node/node-worker.ts'
-import { RecordsValidator } from '../records/produced-records.ts'
-import type { RecordsJob } from '../records/produced-records.ts'
+import { RecordsValidator, type RecordsJob } from '../records/produced-records.ts'
 
 const validator = new RecordsValidator()
 

@@ -11,14 +11,12 @@ import { flagsOf, type Settings } from '../broker/config/broker-config.ts'
 import { Links } from '../env/memory/links.ts'
 import { nodeEnv } from '../env/node/index.ts'
 import type { Client } from './client.ts'
-import { UnreferencedClients } from './unreferenced-client.ts'
-import type { TestClientOptions } from './unreferenced-client.ts'
+import { UnreferencedClients, type TestClientOptions } from './unreferenced-client.ts'
 import { keepProcessAlive } from './keep-process-alive.ts'
 import { IN_PROCESS_SUFFIX } from './in-process.ts'
 import { startBrokerOn } from './start-broker.ts'
 import { ClusterBroker } from './test-machine.ts'
-import { adminOptions, createTestSecurity, requireSecurity } from './test-security.ts'
-import type { TestSecurity } from './test-security.ts'
+import { adminOptions, createTestSecurity, requireSecurity, type TestSecurity } from './test-security.ts'
 
 export interface ClusterOptions {
   /** Number of brokers, from 1 to 9. Default 3. */

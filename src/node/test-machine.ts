@@ -11,8 +11,12 @@ import { gatedNetwork } from '../env/memory/gated-network.ts'
 import type { Links } from '../env/memory/links.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import { RunningClock } from '../env/memory/running-clock.ts'
-import type { DiskFailure, DiskSlowness } from '../env/memory/disk-fault-injector.ts'
-import { DiskFaultInjector, withDiskFaults } from '../env/memory/disk-fault-injector.ts'
+import {
+  DiskFaultInjector,
+  withDiskFaults,
+  type DiskFailure,
+  type DiskSlowness,
+} from '../env/memory/disk-fault-injector.ts'
 import { keepProcessAlive } from './keep-process-alive.ts'
 
 /** `failed`: the broker stopped on an error. `down`: the test stopped or killed it. */

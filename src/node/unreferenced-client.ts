@@ -9,8 +9,7 @@ import { adaptLogger } from '../client/adapt-logger.ts'
 import type { LogFields, Logger } from '../env/index.ts'
 import { NodeClock } from '../env/node/node-clock.ts'
 import { lineLogger, writeToStandardError } from '../env/node/node-logger.ts'
-import { Client } from './client.ts'
-import type { NodeClientOptions } from './client.ts'
+import { Client, type NodeClientOptions } from './client.ts'
 import { keepProcessAlive } from './keep-process-alive.ts'
 
 /** The client methods that return a sub-client, such as a producer, whose own methods return promises. */

@@ -4,8 +4,7 @@
  * Every swap of replicas lowers the sum of the squares of the brokers' bytes, so the algorithm terminates. A swap must also gain
  * enough to justify its copies, so that partitions of about the same size do not keep trading places as they grow.
  */
-import { hasRoom, mayMove, moveReplica } from './layout.ts'
-import type { Layout, Node, Slot } from './layout.ts'
+import { hasRoom, mayMove, moveReplica, type Layout, type Node, type Slot } from './layout.ts'
 
 /** A broker counts as balanced if its bytes differ from the mean by at most `TOLERANCE` of the mean, or by at most `TOLERANCE_BYTES_MIN`. */
 const TOLERANCE = 0.1

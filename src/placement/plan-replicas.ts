@@ -21,8 +21,11 @@ import {
   moveReplica,
   overlap,
   removeReplica,
+  type Node,
+  type PlanBroker,
+  type PlanPartition,
+  type Slot,
 } from './layout.ts'
-import type { Node, PlanBroker, PlanPartition, Slot } from './layout.ts'
 
 /** `repair` is step 1 alone, and `counts` omits step 4. */
 export type PlanGoal = 'repair' | 'counts' | 'disks'

@@ -206,8 +206,7 @@ import {
 } from './messages/delete-share-group-offsets.ts'
 import { assert } from '../base/assert.ts'
 import type { Infer, InferInput, Message } from './schema/fields.ts'
-import { hasVersion, parseVersions } from './schema/versions.ts'
-import type { VersionRange } from './schema/versions.ts'
+import { hasVersion, parseVersions, type VersionRange } from './schema/versions.ts'
 import {
   ManageMirrorsRequest,
   ManageMirrorsResponse,

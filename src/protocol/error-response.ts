@@ -2,10 +2,8 @@
  * Builds the response that fails a whole request, from the schemas, so that no API can be left out. The error goes in the
  * response's own error field if its version has one, and otherwise in a result for each item of the request.
  */
-import { apis } from './apis.ts'
-import type { ClientApiName, RequestOf, ResponseInputOf } from './apis.ts'
-import { errorCode } from './errors.ts'
-import type { ErrorName } from './errors.ts'
+import { apis, type ClientApiName, type RequestOf, type ResponseInputOf } from './apis.ts'
+import { errorCode, type ErrorName } from './errors.ts'
 import type { Field, Shape } from './schema/fields.ts'
 import { hasVersion } from './schema/versions.ts'
 

@@ -19,17 +19,18 @@ import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
 import { DecodeError } from '../bytes/decode-error.ts'
 import { EncodeError } from '../bytes/encode-error.ts'
-import { apis, findApi } from './apis.ts'
-import type {
-  Api,
-  ApiKey,
-  ApiName,
-  Audience,
-  ClientApiName,
-  RequestInputOf,
-  RequestOf,
-  ResponseInputOf,
-  ResponseOf,
+import {
+  apis,
+  findApi,
+  type Api,
+  type ApiKey,
+  type ApiName,
+  type Audience,
+  type ClientApiName,
+  type RequestInputOf,
+  type RequestOf,
+  type ResponseInputOf,
+  type ResponseOf,
 } from './apis.ts'
 import { errorCode } from './errors.ts'
 import { decodeMessage, encodeMessage } from './schema/codec.ts'

@@ -1,8 +1,13 @@
 /** The API table and the request decoder as `millrace/protocol` exports them: without the extension APIs. */
-import { findApi as findAnyApi, isServed as isAnyServed, publicApis } from './apis.ts'
-import type { Audience, ClientApiName, RequestOf } from './apis.ts'
-import { decodeRequest as decodeAnyRequest } from './frame.ts'
-import type { RequestHeader } from './frame.ts'
+import {
+  findApi as findAnyApi,
+  isServed as isAnyServed,
+  publicApis,
+  type Audience,
+  type ClientApiName,
+  type RequestOf,
+} from './apis.ts'
+import { decodeRequest as decodeAnyRequest, type RequestHeader } from './frame.ts'
 
 type Apis = typeof publicApis
 export type ApiName = keyof Apis

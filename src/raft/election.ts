@@ -20,8 +20,7 @@
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
 import type { FetchResponse, VoteResponse } from './raft-messages.ts'
-import { BaseRole } from './role.ts'
-import type { DiskEvent, Transitions } from './role.ts'
+import { BaseRole, type DiskEvent, type Transitions } from './role.ts'
 import type { Voter } from './voter-set.ts'
 
 /** Sends vote requests to the other voters and counts the granted votes. */

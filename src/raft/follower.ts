@@ -24,13 +24,10 @@
  * longer than the interval between them. Responses to other requests or from other epochs are dropped.
  */
 import { assert } from '../base/assert.ts'
-import { isBeforeRecovery } from './core-state.ts'
-import type { Anchor, CoreState, SoleVoterEnd } from './core-state.ts'
+import { isBeforeRecovery, type Anchor, type CoreState, type SoleVoterEnd } from './core-state.ts'
 import type { RefusalReason } from './founding.ts'
-import { RAFT_ERRORS } from './raft-messages.ts'
-import type { FetchResponse, FetchSnapshotResponse } from './raft-messages.ts'
-import { BaseRole } from './role.ts'
-import type { DiskEvent, Transitions } from './role.ts'
+import { RAFT_ERRORS, type FetchResponse, type FetchSnapshotResponse } from './raft-messages.ts'
+import { BaseRole, type DiskEvent, type Transitions } from './role.ts'
 import { SnapshotFetch } from './snapshot-fetch.ts'
 import { foreignLeaderError } from './stale-voter.ts'
 

@@ -4,8 +4,7 @@
  * leader would keep each other from electing a new one.
  */
 import type { CoreState } from './core-state.ts'
-import { RAFT_ERRORS } from './raft-messages.ts'
-import type { FetchResponse } from './raft-messages.ts'
+import { RAFT_ERRORS, type FetchResponse } from './raft-messages.ts'
 
 /** How many recent queries still accept a response. A round trip can take longer than the interval between two queries. */
 const OPEN_QUERIES_MAX = 10

@@ -10,15 +10,11 @@
  * - It never truncates its log or installs another node's snapshot (M7).
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
-import { isBeforeRecovery } from './core-state.ts'
-import type { CoreState } from './core-state.ts'
+import { isBeforeRecovery, type CoreState } from './core-state.ts'
 import { staleVoterError } from './stale-voter.ts'
-import type { FetchRequest, FetchSnapshotRequest } from './raft-messages.ts'
-import { NO_RECORDS, RAFT_ERRORS } from './raft-messages.ts'
-import { BaseRole } from './role.ts'
-import type { DiskEvent, Transitions } from './role.ts'
-import { Tracker } from './tracker.ts'
-import type { Replica } from './tracker.ts'
+import { NO_RECORDS, RAFT_ERRORS, type FetchRequest, type FetchSnapshotRequest } from './raft-messages.ts'
+import { BaseRole, type DiskEvent, type Transitions } from './role.ts'
+import { Tracker, type Replica } from './tracker.ts'
 import type { Voter } from './voter-set.ts'
 
 /** The number of consecutive durable writes that a follower may make between two fetches. */

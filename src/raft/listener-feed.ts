@@ -9,8 +9,7 @@
 import { assert } from '../base/assert.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { committedBatches } from './log-reader.ts'
-import type { QuorumError } from './metadata-quorum.ts'
-import type { QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
+import type { QuorumError, QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
 
 /** The log bytes delivered without yielding to the event loop; at least one batch. */
 const DELIVERY_BYTES = 1024 * 1024

@@ -15,8 +15,7 @@ import { findBatchFault } from '../records/batch-validator.ts'
 import { findFounding, findLeaderChangeVoters, findVoters, readBatch } from './batches.ts'
 import type { Anchor, SoleVoterEnd } from './core-state.ts'
 import type { Founding } from './founding.ts'
-import { QuorumError } from './metadata-quorum.ts'
-import type { CommittedBatch } from './metadata-quorum.ts'
+import { QuorumError, type CommittedBatch } from './metadata-quorum.ts'
 import type { VotersRecord } from './voter-set.ts'
 
 const noRecords: readonly Uint8Array[] = []

@@ -5,16 +5,19 @@
 import { isFileManagerFile } from '../base/file-manager-files.ts'
 import type { FileSystem, Logger } from '../env/index.ts'
 import { LOG_SUFFIX, METADATA_TOPIC } from '../log/fs/file-names.ts'
-import { DEFAULT_LOG_CONFIG } from '../log/log-config.ts'
-import type { LogConfig, LogPorts } from '../log/log-config.ts'
+import { DEFAULT_LOG_CONFIG, type LogConfig, type LogPorts } from '../log/log-config.ts'
 import { PartitionLog } from '../log/partition-log.ts'
 import { writeIncompleteMarker } from '../log/state/incomplete-marker.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import { readRecoveryPoint } from './recovery-point.ts'
-import { NO_STATE, QUORUM_STATE_FILE, readQuorumState } from './quorum-state.ts'
-import type { QuorumState } from './quorum-state.ts'
-import { listSnapshots, readSnapshot, snapshotFileName } from './snapshot-file.ts'
-import type { ReadSnapshot, SnapshotId } from './snapshot-file.ts'
+import { NO_STATE, QUORUM_STATE_FILE, readQuorumState, type QuorumState } from './quorum-state.ts'
+import {
+  listSnapshots,
+  readSnapshot,
+  snapshotFileName,
+  type ReadSnapshot,
+  type SnapshotId,
+} from './snapshot-file.ts'
 import { findInstall, finishInstall } from './snapshot-install.ts'
 
 /** Kafka's topic ID and directory name for the metadata log. */

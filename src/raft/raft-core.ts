@@ -13,22 +13,21 @@
  */
 import { assert, broken } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
-import { isBeforeRecovery } from './core-state.ts'
-import type { CoreState, Ready } from './core-state.ts'
+import { isBeforeRecovery, type CoreState, type Ready } from './core-state.ts'
 import { Candidate, Prospective } from './election.ts'
 import { Follower } from './follower.ts'
 import { areForeign } from './founding.ts'
-import { Leader } from './leader.ts'
-import type { VoterChangeError } from './leader.ts'
+import { Leader, type VoterChangeError } from './leader.ts'
 import { QuorumError } from './metadata-quorum.ts'
-import { NO_RECORDS, RAFT_ERRORS } from './raft-messages.ts'
-import type {
-  BeginQuorumEpochRequest,
-  EndQuorumEpochRequest,
-  FetchRequest,
-  FetchSnapshotRequest,
-  RaftMessage,
-  VoteRequest,
+import {
+  NO_RECORDS,
+  RAFT_ERRORS,
+  type BeginQuorumEpochRequest,
+  type EndQuorumEpochRequest,
+  type FetchRequest,
+  type FetchSnapshotRequest,
+  type RaftMessage,
+  type VoteRequest,
 } from './raft-messages.ts'
 import type { DiskEvent, Role, Transitions } from './role.ts'
 import { foreignLeaderError, staleVoterError } from './stale-voter.ts'

@@ -29,8 +29,9 @@ import {
   struct,
   uint16,
   uuid,
+  type Infer,
+  type Shape,
 } from '../protocol/schema/fields.ts'
-import type { Infer, Shape } from '../protocol/schema/fields.ts'
 
 const envelope = {
   fromId: int32(),

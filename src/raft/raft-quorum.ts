@@ -20,30 +20,35 @@ import { findDeviceFailure, isResourceExhausted } from '../log/fs/atomic-file.ts
 import type { PartitionLog } from '../log/partition-log.ts'
 import { readBatchHeader } from '../records/batch-header.ts'
 import { dataBatch } from './batches.ts'
-import { CoreState } from './core-state.ts'
-import type { SoleVoterEnd, RaftEffect, RoleKind } from './core-state.ts'
+import { CoreState, type SoleVoterEnd, type RaftEffect, type RoleKind } from './core-state.ts'
 import type { Founding } from './founding.ts'
 import type { VoterChangeError } from './leader.ts'
 import { ListenerFeed } from './listener-feed.ts'
 import { findSoleVoterEnd, scanQuorumRecords } from './log-reader.ts'
-import { METADATA_BATCH_BYTES_MAX, PENDING_APPENDS_MAX, QuorumError } from './metadata-quorum.ts'
-import type { LeaderContact, MetadataQuorum, QuorumListener } from './metadata-quorum.ts'
+import {
+  METADATA_BATCH_BYTES_MAX,
+  PENDING_APPENDS_MAX,
+  QuorumError,
+  type LeaderContact,
+  type MetadataQuorum,
+  type QuorumListener,
+} from './metadata-quorum.ts'
 import { MetadataLogView } from './metadata-log-view.ts'
-import { openMetadataLog } from './metadata-log.ts'
-import type { OpenedMetadataLog } from './metadata-log.ts'
-import { writeQuorumState } from './quorum-state.ts'
-import type { QuorumState } from './quorum-state.ts'
-import { RaftCore } from './raft-core.ts'
-import type { RaftEvent } from './raft-core.ts'
+import { openMetadataLog, type OpenedMetadataLog } from './metadata-log.ts'
+import { writeQuorumState, type QuorumState } from './quorum-state.ts'
+import { RaftCore, type RaftEvent } from './raft-core.ts'
 import { decodeRaftMessage } from './raft-messages.ts'
 import { RaftEffects } from './raft-effects.ts'
-import { RAFT_SETTINGS } from './raft-options.ts'
-import type { QuorumDescription, RaftPorts, RaftQuorumOptions } from './raft-options.ts'
+import {
+  RAFT_SETTINGS,
+  type QuorumDescription,
+  type RaftPorts,
+  type RaftQuorumOptions,
+} from './raft-options.ts'
 import { RecoveryPoint } from './recovery-point.ts'
 import { checkNotStale, writeStaleMarker } from './stale-voter.ts'
 import { SnapshotTaker } from './snapshot-taker.ts'
-import { VoterHistory, VoterSet } from './voter-set.ts'
-import type { Endpoint, Voter, VotersLayout } from './voter-set.ts'
+import { VoterHistory, VoterSet, type Endpoint, type Voter, type VotersLayout } from './voter-set.ts'
 
 /** The delay before retrying the `quorum-state` write on a full disk. */
 const DISK_FULL_RETRY_MS = 250

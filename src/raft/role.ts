@@ -11,8 +11,8 @@ import type {
   FetchResponse,
   FetchSnapshotRequest,
   FetchSnapshotResponse,
+  VoteResponse,
 } from './raft-messages.ts'
-import type { VoteResponse } from './raft-messages.ts'
 import type { Anchor, RoleKind } from './core-state.ts'
 import type { Founding } from './founding.ts'
 import type { SnapshotId } from './snapshot-file.ts'

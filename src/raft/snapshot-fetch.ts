@@ -4,8 +4,7 @@
  * snapshot (MQ-8).
  */
 import type { CoreState } from './core-state.ts'
-import { RAFT_ERRORS } from './raft-messages.ts'
-import type { FetchSnapshotResponse } from './raft-messages.ts'
+import { RAFT_ERRORS, type FetchSnapshotResponse } from './raft-messages.ts'
 import type { SnapshotId } from './snapshot-file.ts'
 import type { Voter } from './voter-set.ts'
 

@@ -33,8 +33,7 @@ import {
   votersBatch,
 } from './batches.ts'
 import type { Founding } from './founding.ts'
-import { QuorumError } from './metadata-quorum.ts'
-import type { QuorumSnapshot } from './metadata-quorum.ts'
+import { QuorumError, type QuorumSnapshot } from './metadata-quorum.ts'
 import type { VoterSet, VotersLayout } from './voter-set.ts'
 
 export interface SnapshotId {

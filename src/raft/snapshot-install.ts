@@ -11,13 +11,11 @@
  * Each step is durable before the next. Without the marker, a log that ends before a snapshot has lost records and is
  * rejected (M11). With it, the next start runs steps 4 and 5 if step 3 was done.
  */
-import { FileError } from '../env/index.ts'
-import type { File, FileSystem } from '../env/index.ts'
+import { FileError, type File, type FileSystem } from '../env/index.ts'
 import { isResourceExhausted } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { QuorumError } from './metadata-quorum.ts'
-import { readSnapshot, snapshotFileName } from './snapshot-file.ts'
-import type { ReadSnapshot, SnapshotId } from './snapshot-file.ts'
+import { readSnapshot, snapshotFileName, type ReadSnapshot, type SnapshotId } from './snapshot-file.ts'
 
 const PART_SUFFIX = '.part'
 const MARKER_SUFFIX = '.installing'

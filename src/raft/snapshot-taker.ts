@@ -10,8 +10,7 @@ import { isResourceExhausted } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { Founding } from './founding.ts'
 import type { QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
-import { listSnapshots, snapshotFileName, writeSnapshot } from './snapshot-file.ts'
-import type { SnapshotId } from './snapshot-file.ts'
+import { listSnapshots, snapshotFileName, writeSnapshot, type SnapshotId } from './snapshot-file.ts'
 import type { VoterHistory, VotersLayout } from './voter-set.ts'
 
 /** The default number of records between snapshots, which bounds the replay time at startup. */

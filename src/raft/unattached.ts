@@ -5,8 +5,7 @@
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
 import type { FetchResponse } from './raft-messages.ts'
-import { BaseRole } from './role.ts'
-import type { DiskEvent, Transitions } from './role.ts'
+import { BaseRole, type DiskEvent, type Transitions } from './role.ts'
 
 export class Unattached extends BaseRole {
   readonly kind = 'unattached'

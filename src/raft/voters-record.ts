@@ -19,8 +19,7 @@ import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import { array, int16, int32, message, string, struct, uint16, uuid } from '../protocol/schema/fields.ts'
 import { endpoints } from './raft-messages.ts'
-import { VoterSet } from './voter-set.ts'
-import type { Endpoint, Voter, VotersLayout } from './voter-set.ts'
+import { VoterSet, type Endpoint, type Voter, type VotersLayout } from './voter-set.ts'
 
 const LegacyVotersRecord = message(
   'VotersRecord',

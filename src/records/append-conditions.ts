@@ -4,14 +4,11 @@
  */
 import { keyHash, partitionOfHash } from '../bytes/key-hash.ts'
 import { xxHash32 } from './compression/xxhash32.ts'
-import { isValidName, JOB_NAME_HEADER, JOB_REPLACES_HEADER, nameText } from './job-names.ts'
-import type { NamedRecord } from './job-names.ts'
+import { isValidName, JOB_NAME_HEADER, JOB_REPLACES_HEADER, nameText, type NamedRecord } from './job-names.ts'
 import { NOT_BEFORE_HEADER, parseNotBefore } from './not-before.ts'
-import { reject } from './produce-rejection.ts'
-import type { BatchRejection } from './produce-rejection.ts'
+import { reject, type BatchRejection } from './produce-rejection.ts'
 import { VarintCursor } from './varint-cursor.ts'
-import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText } from './record-ids.ts'
-import type { BatchIds } from './record-ids.ts'
+import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText, type BatchIds } from './record-ids.ts'
 
 /** The header with the offset that its record must get, on a topic with `conditional.append.enable`. */
 export const EXPECTED_OFFSET_HEADER = 'millrace-expected-offset'

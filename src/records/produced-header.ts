@@ -19,13 +19,12 @@ import {
   NO_PRODUCER_ID,
   readBatchHeader,
   writeBatchHeader,
+  type BatchHeader,
 } from './batch-header.ts'
-import type { BatchHeader } from './batch-header.ts'
 import { findCrcFault } from './batch-validator.ts'
 import { CODEC_NAMES } from './compression/codec.ts'
 import { fitWindows } from './compression/zstd-frames.ts'
-import { reject } from './produce-rejection.ts'
-import type { BatchRejection } from './produce-rejection.ts'
+import { reject, type BatchRejection } from './produce-rejection.ts'
 import type { ValidRecords } from './produced-records.ts'
 import { isStorableTimestamp } from './record-walk.ts'
 

@@ -2,19 +2,15 @@
  * Validates the records of a produced batch, compressed or not, and converts them to the topic's codec. Synchronous and pure;
  * jobs and results are plain data, so that the broker can run large jobs on another thread.
  */
-import { readConditions } from './append-conditions.ts'
-import type { AppendConditions, Placement } from './append-conditions.ts'
-import { BATCH_HEADER_BYTES, codecId } from './batch-header.ts'
-import type { BatchHeader } from './batch-header.ts'
+import { readConditions, type AppendConditions, type Placement } from './append-conditions.ts'
+import { BATCH_HEADER_BYTES, codecId, type BatchHeader } from './batch-header.ts'
 import { CodecSet } from './compression/codec-set.ts'
 import type { CodecName } from './compression/codec.ts'
 import { assertInteroperable, findInteroperableWindow } from './compression/interoperability.ts'
-import { reject } from './produce-rejection.ts'
-import type { BatchRejection } from './produce-rejection.ts'
+import { reject, type BatchRejection } from './produce-rejection.ts'
 import { RecordError } from './record-error.ts'
 import { INFLATED_BYTES_MAX } from './record-reader.ts'
-import { walkRecords } from './record-walk.ts'
-import type { RecordRules } from './record-walk.ts'
+import { walkRecords, type RecordRules } from './record-walk.ts'
 
 export interface RecordsJob {
   /** The batch, which has passed `checkFraming` and `checkHeader`. It is not modified. */

@@ -10,13 +10,16 @@
  *
  * @see KIP-82 for headers, KIP-98 for the record format.
  */
-import { isLogAppendTime, NO_TIMESTAMP } from './batch-header.ts'
-import type { BatchHeader } from './batch-header.ts'
-import { RECORD_ERRORS_MAX, reject } from './produce-rejection.ts'
-import type { InvalidRecord, ProduceFault, BatchRejection } from './produce-rejection.ts'
+import { isLogAppendTime, NO_TIMESTAMP, type BatchHeader } from './batch-header.ts'
+import {
+  RECORD_ERRORS_MAX,
+  reject,
+  type InvalidRecord,
+  type ProduceFault,
+  type BatchRejection,
+} from './produce-rejection.ts'
 import { RecordError } from './record-error.ts'
-import { SchemaIdCheck } from './schema-id.ts'
-import type { SchemaIdRules } from './schema-id.ts'
+import { SchemaIdCheck, type SchemaIdRules } from './schema-id.ts'
 import { VarintCursor } from './varint-cursor.ts'
 
 /** The smallest possible record: one byte each for the length, attributes, timestamp, offset, key, value and header count. */

@@ -13,8 +13,8 @@ import {
   NO_SEQUENCE,
   readBatchHeader,
   writeBatchHeader,
+  type BatchHeader,
 } from './batch-header.ts'
-import type { BatchHeader } from './batch-header.ts'
 import { findBatchFault } from './batch-validator.ts'
 import { CODEC_NAMES } from './compression/codec.ts'
 import { isStorableTimestamp } from './record-walk.ts'

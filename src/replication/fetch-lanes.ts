@@ -17,8 +17,12 @@ import type { Clock } from '../env/index.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { NO_SESSION } from './fetch-sessions.ts'
 import type { Partition } from './partition.ts'
-import { ReplicaFetcher } from './replica-fetcher.ts'
-import type { FetchLink, ReplicaFetcherOptions, ReplicaFetcherPorts } from './replica-fetcher.ts'
+import {
+  ReplicaFetcher,
+  type FetchLink,
+  type ReplicaFetcherOptions,
+  type ReplicaFetcherPorts,
+} from './replica-fetcher.ts'
 
 /** The connection of the bulk lane. */
 export interface BulkLink extends FetchLink {

@@ -26,13 +26,16 @@
  */
 import type { Cancel, Clock, Logger } from '../env/index.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
-import { IsrState } from './isr-state.ts'
-import type { AlterOutcome, IsrMember, Proposal } from './isr-state.ts'
+import { IsrState, type AlterOutcome, type IsrMember, type Proposal } from './isr-state.ts'
 import { JoinHold } from './join-hold.ts'
 import { LeadershipCheck } from './leadership-check.ts'
 import { CopyingFollowers } from './missed-tombstones.ts'
-import { effectiveMinIsr } from './partition-state.ts'
-import type { IsrChange, LeaderOptions, PartitionState } from './partition-state.ts'
+import {
+  effectiveMinIsr,
+  type IsrChange,
+  type LeaderOptions,
+  type PartitionState,
+} from './partition-state.ts'
 import { commonDurableEnd, MARKS_PER_LAG_TIME, NO_POSITION, ReplicaPosition } from './replica-position.ts'
 
 /** Delay before retrying a proposal with an unknown outcome; the controller may be failing over. */

@@ -7,8 +7,7 @@
 import { SmallSet } from '../base/small-set.ts'
 import type { Clock } from '../env/index.ts'
 import type { ReplicaWatcher } from './partition-events.ts'
-import { WaitingAcks } from './waiting-acks.ts'
-import type { AckFailure } from './waiting-acks.ts'
+import { WaitingAcks, type AckFailure } from './waiting-acks.ts'
 
 export class PartitionWaiters {
   /**

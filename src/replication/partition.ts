@@ -39,15 +39,17 @@ import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { type BatchHeader, isControl, readBatchHeader } from '../records/batch-header.ts'
 import { buildEndTransactionMarker } from '../records/control-batch.ts'
 import { CommitPointSource } from './commit-point-source.ts'
-import { FollowerState, endsInsideFirstBatch, findCommittedEnd } from './follower-state.ts'
-import type { EpochEnd } from './follower-state.ts'
-import { LeaderState } from './leader-state.ts'
-import type { FetchPosition, FetchVerdict, ReplicaIdentity } from './leader-state.ts'
+import { FollowerState, endsInsideFirstBatch, findCommittedEnd, type EpochEnd } from './follower-state.ts'
+import { LeaderState, type FetchPosition, type FetchVerdict, type ReplicaIdentity } from './leader-state.ts'
 import { LogCompleteness } from './log-completeness.ts'
-import { followerErrorOf } from './partition-events.ts'
-import type { EpochError, FollowerWatcher, ReplicaWatcher, StopReason } from './partition-events.ts'
-import { IDLE, lagOf } from './partition-role.ts'
-import type { Role } from './partition-role.ts'
+import {
+  followerErrorOf,
+  type EpochError,
+  type FollowerWatcher,
+  type ReplicaWatcher,
+  type StopReason,
+} from './partition-events.ts'
+import { IDLE, lagOf, type Role } from './partition-role.ts'
 import type { PartitionOptions, PartitionState } from './partition-state.ts'
 import { PartitionWaiters } from './partition-waiters.ts'
 import type { RateLimiter } from './rate-limiter.ts'
@@ -59,13 +61,11 @@ import {
   restartFromLeader,
   startOffsetOf,
 } from './remote-part.ts'
-import { ackWaiter } from './waiting-acks.ts'
-import type { AckFailure, AckWaiter } from './waiting-acks.ts'
+import { ackWaiter, type AckFailure, type AckWaiter } from './waiting-acks.ts'
 import type { MoveThrottle } from './move-throttle.ts'
 import type { MirrorRules } from '../metadata/mirrored-topics.ts'
 import { needsMirrorTruncation, truncateForMirror } from './mirror-truncation.ts'
-import { CLIENT, findWriteRefusal, MARKER } from './writer.ts'
-import type { Writer, WriteRefusal } from './writer.ts'
+import { CLIENT, findWriteRefusal, MARKER, type Writer, type WriteRefusal } from './writer.ts'
 
 const NO_EPOCH = -1
 

@@ -10,12 +10,10 @@
 import type { BufferLease } from '../base/buffer-pool.ts'
 import type { LogSlice } from '../log/log-slice.ts'
 import type { RequestOf, ResponseInputOf } from '../protocol/apis.ts'
-import { errorCode } from '../protocol/errors.ts'
-import type { ErrorName } from '../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../protocol/errors.ts'
 import type { FetchVerdict, ReplicaIdentity } from './leader-state.ts'
 import type { Partition } from './partition.ts'
-import { followerErrorOf } from './partition-events.ts'
-import type { ReplicaWatcher } from './partition-events.ts'
+import { followerErrorOf, type ReplicaWatcher } from './partition-events.ts'
 
 type PartitionRequest = RequestOf<'Fetch'>['topics'][number]['partitions'][number]
 export type PartitionResponse = ResponseInputOf<'Fetch'>['responses'][number]['partitions'][number]

@@ -3,8 +3,7 @@
  *
  * Invariant: a partition is fetched from at most one leader, in the leader epoch of the current image.
  */
-import { FetchLanes } from './fetch-lanes.ts'
-import type { BulkLink } from './fetch-lanes.ts'
+import { FetchLanes, type BulkLink } from './fetch-lanes.ts'
 import { RateLimiter } from './rate-limiter.ts'
 import type { Partition } from './partition.ts'
 import type { FetchLink, ReplicaFetcherPorts } from './replica-fetcher.ts'

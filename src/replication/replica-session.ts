@@ -42,8 +42,7 @@
 import { Alarm } from '../base/alarm.ts'
 import type { BufferLease } from '../base/buffer-pool.ts'
 import { Deque } from '../base/deque.ts'
-import { FileError } from '../env/index.ts'
-import type { Clock } from '../env/index.ts'
+import { FileError, type Clock } from '../env/index.ts'
 import { LogError } from '../log/log-error.ts'
 import type { LogSlice } from '../log/log-slice.ts'
 import type { RequestOf, ResponseInputOf } from '../protocol/apis.ts'
@@ -52,8 +51,7 @@ import { REPLICATED_BATCH_BYTES_MAX } from './batch-limit.ts'
 import type { ReplicaIdentity } from './leader-state.ts'
 import type { Partition } from './partition.ts'
 import { ReplicaResponseBuilder } from './replica-response-builder.ts'
-import { ReplicaEntry } from './replica-entry.ts'
-import type { ReplicaEntryHost } from './replica-entry.ts'
+import { ReplicaEntry, type ReplicaEntryHost } from './replica-entry.ts'
 
 export type ReplicaFetchRequest = RequestOf<'Fetch'>
 export type ReplicaFetchResponse = ResponseInputOf<'Fetch'>

@@ -10,16 +10,20 @@
  * - Once a broker epoch has been seen, the node's older epochs are rejected.
  */
 import type { BufferLease } from '../base/buffer-pool.ts'
-import { errorCode } from '../protocol/errors.ts'
-import type { ErrorName } from '../protocol/errors.ts'
-import { FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION } from './fetch-sessions.ts'
-import type { FetchSession, FetchSessions } from './fetch-sessions.ts'
-import { ReplicaSession } from './replica-session.ts'
-import type {
-  ReplicaConnection,
-  ReplicaFetchRequest,
-  ReplicaFetchResponse,
-  ReplicaSessionPorts,
+import { errorCode, type ErrorName } from '../protocol/errors.ts'
+import {
+  FINAL_EPOCH,
+  INITIAL_EPOCH,
+  NO_SESSION,
+  type FetchSession,
+  type FetchSessions,
+} from './fetch-sessions.ts'
+import {
+  ReplicaSession,
+  type ReplicaConnection,
+  type ReplicaFetchRequest,
+  type ReplicaFetchResponse,
+  type ReplicaSessionPorts,
 } from './replica-session.ts'
 
 export class ReplicaSessions {

@@ -8,16 +8,25 @@
 import type { Cancel, Clock, Connection, Logger, Network, Random } from '../env/index.ts'
 import type { MovedNodes } from './moved-nodes.ts'
 import { PeerError } from './peer-error.ts'
-import { AcceptorHandshake, DIALLED_ITSELF, DiallerHandshake } from './peer-handshake.ts'
-import type { Handshake, HandshakeContext, HandshakeStep, PeerIdentity, PeerSelf } from './peer-handshake.ts'
+import {
+  AcceptorHandshake,
+  DIALLED_ITSELF,
+  DiallerHandshake,
+  type Handshake,
+  type HandshakeContext,
+  type HandshakeStep,
+  type PeerIdentity,
+  type PeerSelf,
+} from './peer-handshake.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
 import {
   encodePeerMessage,
   HANDSHAKE_BYTES_MAX,
   rejectionMessage,
   WELCOME_BYTES_MAX,
+  type PeerPurpose,
+  type RejectionReason,
 } from './peer-messages.ts'
-import type { PeerPurpose, RejectionReason } from './peer-messages.ts'
 import { VerifiedAddresses } from './verified-addresses.ts'
 
 export interface PeerPorts {

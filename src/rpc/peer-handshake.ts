@@ -17,21 +17,17 @@ import {
   PEER_VERSIONS,
   purposeNumber,
   rejectionReason,
+  type PeerChallenge,
+  type PeerHello,
+  type PeerMessage,
+  type PeerPurpose,
+  type PeerRefusal,
+  type PeerWelcome,
+  type RejectionCode,
+  type RejectionReason,
 } from './peer-messages.ts'
-import type {
-  PeerChallenge,
-  PeerHello,
-  PeerMessage,
-  PeerPurpose,
-  PeerRefusal,
-  PeerWelcome,
-  RejectionCode,
-  RejectionReason,
-} from './peer-messages.ts'
-import { isSameProof, makeProof } from './peer-proof.ts'
-import type { ProverRole } from './peer-proof.ts'
-import type { ServedApi } from './peer-versions.ts'
-import { acceptsLongWelcome, apisFor } from './peer-versions.ts'
+import { isSameProof, makeProof, type ProverRole } from './peer-proof.ts'
+import { acceptsLongWelcome, apisFor, type ServedApi } from './peer-versions.ts'
 
 /** The range of levels that a node supports for one feature. */
 export type PeerFeature = Readonly<PeerHello['features'][number]>

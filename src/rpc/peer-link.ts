@@ -5,8 +5,7 @@
  *   idle -> waiting (backoff) -> dialling -> up -> idle          any state -> closed, which is final
  */
 import { backoffMs } from '../base/backoff.ts'
-import { isTlsFailure } from '../env/index.ts'
-import type { Cancel } from '../env/index.ts'
+import { isTlsFailure, type Cancel } from '../env/index.ts'
 import type { PeerAddresses } from './peer-addresses.ts'
 import type { PeerAuthenticator, PeerPorts } from './peer-authenticator.ts'
 import { PeerError } from './peer-error.ts'

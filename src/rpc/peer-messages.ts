@@ -32,8 +32,9 @@ import {
   string,
   struct,
   uuid,
+  type Infer,
+  type Shape,
 } from '../protocol/schema/fields.ts'
-import type { Infer, Shape } from '../protocol/schema/fields.ts'
 
 /** The versions of the protocol after the handshake that this node supports. */
 export const PEER_VERSIONS = { first: 1, last: 1 } as const

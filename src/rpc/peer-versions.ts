@@ -3,8 +3,7 @@
  * handshake, and each request uses the highest version that both nodes support. The list belongs to one connection:
  * the peer may run another release after a reconnect.
  */
-import { apiList } from '../protocol/apis.ts'
-import type { ApiName } from '../protocol/apis.ts'
+import { apiList, type ApiName } from '../protocol/apis.ts'
 import { ChannelError } from './client-channel.ts'
 
 export interface ServedApi {

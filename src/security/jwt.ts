@@ -1,6 +1,15 @@
 /** Signs and verifies JSON Web Tokens with `jose`. Import this module dynamically, so that `jose` loads only if needed. */
-import { CompactSign, createLocalJWKSet, decodeProtectedHeader, errors, jwtVerify } from 'jose'
-import type { JSONWebKeySet, JWTPayload, JWTVerifyOptions, JWTVerifyResult } from 'jose'
+import {
+  CompactSign,
+  createLocalJWKSet,
+  decodeProtectedHeader,
+  errors,
+  jwtVerify,
+  type JSONWebKeySet,
+  type JWTPayload,
+  type JWTVerifyOptions,
+  type JWTVerifyResult,
+} from 'jose'
 import type { Principal, PrincipalScope } from './principal.ts'
 import { SaslError } from './sasl/mechanism.ts'
 import {

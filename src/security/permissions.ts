@@ -10,8 +10,12 @@ import {
   ResourceType,
   WILDCARD,
   WILDCARD_PRINCIPAL,
+  type Acl,
+  type AclIndex,
+  type OperationName,
+  type PatternAcls,
+  type ResourceTypeName,
 } from './acl.ts'
-import type { Acl, AclIndex, OperationName, PatternAcls, ResourceTypeName } from './acl.ts'
 import type { PrincipalScope } from './principal.ts'
 
 export const EVERY_OPERATION = -1

@@ -1,9 +1,13 @@
 /** A broker in a simulated world, with the faults that a test can inject into it and its machine. */
-import type { DiskFailure, DiskOperation, DiskSlowness } from '../env/memory/disk-fault-injector.ts'
-import { failing, SLOW_DISK } from '../env/memory/disk-fault-injector.ts'
+import {
+  failing,
+  SLOW_DISK,
+  type DiskFailure,
+  type DiskOperation,
+  type DiskSlowness,
+} from '../env/memory/disk-fault-injector.ts'
 import type { PowerCutModes } from '../env/sim/disk-image.ts'
-import type { DiskOperationKind } from '../env/sim/sim-disk.ts'
-import { USUAL_LATENCY } from '../env/sim/sim-disk.ts'
+import { USUAL_LATENCY, type DiskOperationKind } from '../env/sim/sim-disk.ts'
 import type { Host } from './sim-host.ts'
 import type { SimCluster } from './sim-cluster.ts'
 import type { VirtualTime } from './virtual-time.ts'

@@ -6,8 +6,7 @@ import type {
   ConfigSource,
 } from '../client/admin/admin-types.ts'
 import type { Client } from '../client/client.ts'
-import { copyRuleOf } from '../metadata/copied-configs.ts'
-import type { Configs, SourceConfigs } from '../metadata/copied-configs.ts'
+import { copyRuleOf, type Configs, type SourceConfigs } from '../metadata/copied-configs.ts'
 import { codeOf } from './transfer-error.ts'
 
 /** The values that are set at one level. */

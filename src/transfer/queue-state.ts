@@ -8,8 +8,8 @@ import {
   moveMarks,
   moveSpans,
   unpackMarks,
+  type QueueDelivery,
 } from '../protocol/messages/queue-delivery.ts'
-import type { QueueDelivery } from '../protocol/messages/queue-delivery.ts'
 
 /** Limits a consumer group's or queue's position to a log that ends at `endOffset`. */
 export function clampPosition<P extends Position>(position: P, endOffset: number): P {

@@ -3,8 +3,7 @@
  * share: at most 64 MiB more is held, the broker goes on serving others, nothing counts as a defect, and who attacks is
  * cut off by a deadline of the configuration.
  */
-import { connect as connectTcp } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect as connectTcp, type Socket } from 'node:net'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import WebSocket from 'ws'
 import { Broker } from '../../src/server/broker.ts'
@@ -13,8 +12,7 @@ import { silentLogger } from '../../src/env/index.ts'
 import { MemoryFileSystem } from '../../src/env/memory/memory-file-system.ts'
 import { nodeEnv } from '../../src/env/node/index.ts'
 import { NodeNetwork } from '../../src/env/node/node-network.ts'
-import { clientApiList } from '../../src/protocol/apis.ts'
-import type { Api } from '../../src/protocol/apis.ts'
+import { clientApiList, type Api } from '../../src/protocol/apis.ts'
 import { decodeResponse, encodeRequest } from '../../src/protocol/frame.ts'
 import { heldBytes } from '../support/held-memory.ts'
 import { fixedValue } from '../support/protocol-values.ts'

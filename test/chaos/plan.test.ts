@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { drawRounds } from './plan.ts'
-import type { Act, Counts, Means, Round } from './plan.ts'
+import { drawRounds, type Act, type Counts, type Means, type Round } from './plan.ts'
 
 const COUNTS: Counts = {
   kills: 60,

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
-import { formatOutcome, KIND_OF, Tally, VERDICT_KINDS } from './tally.ts'
-import type { Outcome, Verdict } from './tally.ts'
+import { formatOutcome, KIND_OF, Tally, VERDICT_KINDS, type Outcome, type Verdict } from './tally.ts'
 
 const outcome = (tally: Tally, faults: Verdict['faults'] = []): Outcome => ({
   seed: 42,

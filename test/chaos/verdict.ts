@@ -5,10 +5,8 @@
 import { verifyDataDirectory } from '../../src/index.ts'
 import type { LogFault } from '../support/log-checker.ts'
 import { compareReplicas } from '../support/replica-files.ts'
-import { PARTITIONS, STEP_MS_MAX, TOPIC } from './scene.ts'
-import type { Scene } from './scene.ts'
-import { KIND_OF } from './tally.ts'
-import type { Verdict } from './tally.ts'
+import { PARTITIONS, STEP_MS_MAX, TOPIC, type Scene } from './scene.ts'
+import { KIND_OF, type Verdict } from './tally.ts'
 
 export type VerdictFault = Verdict['faults'][number]
 

@@ -1,6 +1,5 @@
 /** What a shell is offered at each place of a line. */
-import { Writable } from 'node:stream'
-import { Readable } from 'node:stream'
+import { Writable, Readable } from 'node:stream'
 import { beforeAll, describe, expect, it } from 'vitest'
 import type { Command } from 'commander'
 import { complete } from '../../cli/completion.ts'

@@ -3,8 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
 import { json, text } from '../../src/client/serde.ts'
 import type { CodecName } from '../../src/records/compression/codec.ts'
-import { startBroker } from '../../src/testing.ts'
-import type { TestBroker } from '../../src/testing.ts'
+import { startBroker, type TestBroker } from '../../src/testing.ts'
 
 let broker: TestBroker
 beforeAll(async () => {

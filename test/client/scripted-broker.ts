@@ -5,16 +5,12 @@
 import { Client } from '../../src/client/client.ts'
 import type { ClientOptions } from '../../src/client/client-options.ts'
 import { InProcessNetwork } from '../../src/env/memory/in-process-network.ts'
-import type { Connection } from '../../src/env/index.ts'
-import { silentLogger } from '../../src/env/index.ts'
+import { silentLogger, type Connection } from '../../src/env/index.ts'
 import { Simulation } from '../../src/env/sim/simulation.ts'
-import { apiList } from '../../src/protocol/apis.ts'
-import type { ApiName, RequestOf, ResponseInputOf } from '../../src/protocol/apis.ts'
-import { errorCode } from '../../src/protocol/errors.ts'
-import type { ErrorName } from '../../src/protocol/errors.ts'
+import { apiList, type ApiName, type RequestOf, type ResponseInputOf } from '../../src/protocol/apis.ts'
+import { errorCode, type ErrorName } from '../../src/protocol/errors.ts'
 import { decodeRequest, encodeResponse } from '../../src/protocol/frame.ts'
-import { readBatchHeader } from '../../src/records/batch-header.ts'
-import type { BatchHeader } from '../../src/records/batch-header.ts'
+import { readBatchHeader, type BatchHeader } from '../../src/records/batch-header.ts'
 
 /** Fixed: a script expects one order of events. */
 const SEED = 20260407

@@ -1,9 +1,8 @@
 /** Partitions that a scripted broker serves to consumers: batches as they lie on disk, and the rules that read them. */
 import { errorCode } from '../../src/protocol/errors.ts'
 import type { RequestOf, ResponseInputOf } from '../../src/protocol/apis.ts'
-import { BatchBuilder } from '../../src/records/batch-builder.ts'
+import { BatchBuilder, type SealOptions } from '../../src/records/batch-builder.ts'
 import { assignOffsets, baseOffsetAt, lastOffsetAt, maxTimestampAt } from '../../src/records/batch-header.ts'
-import type { SealOptions } from '../../src/records/batch-builder.ts'
 import type { Rules } from './scripted-broker.ts'
 
 const encoder = new TextEncoder()

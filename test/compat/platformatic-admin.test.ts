@@ -10,8 +10,8 @@ import {
   ListOffsetTimestamps,
   Producer,
   stringSerializers,
+  type ProducerOptions,
 } from '@platformatic/kafka'
-import type { ProducerOptions } from '@platformatic/kafka'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { readAll, readValues, textOf } from '../support/collect.ts'

@@ -2,8 +2,7 @@
  * What every adapter of the file port promises, whatever it stands on: `src/env/files.ts` as claims.
  */
 import { describe, expect, test } from 'vitest'
-import type { FileSystem } from '../../src/env/files.ts'
-import { FileError } from '../../src/env/files.ts'
+import { FileError, type FileSystem } from '../../src/env/files.ts'
 import { Gate } from '../../src/env/memory/gate.ts'
 import { MemoryFileSystem } from '../../src/env/memory/memory-file-system.ts'
 import { DiskFaultInjector, withDiskFaults } from '../../src/env/memory/disk-fault-injector.ts'

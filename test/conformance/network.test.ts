@@ -3,16 +3,17 @@
  */
 import { describe, expect, test } from 'vitest'
 import { WebSocket } from 'ws'
-import type {
-  Connection,
-  ConnectOptions,
-  ListenLimits,
-  Listener,
-  ListenOptions,
-  Network,
-  Subprotocol,
+import {
+  NetworkError,
+  silentLogger,
+  type Connection,
+  type ConnectOptions,
+  type ListenLimits,
+  type Listener,
+  type ListenOptions,
+  type Network,
+  type Subprotocol,
 } from '../../src/env/index.ts'
-import { NetworkError, silentLogger } from '../../src/env/index.ts'
 import { browserEnv } from '../../src/env/browser/browser-env.ts'
 import type { WebSocketConstructor } from '../../src/env/browser/browser-network.ts'
 import { Gate } from '../../src/env/memory/gate.ts'

@@ -1,8 +1,7 @@
 /** IncrementalAlterConfigs and AlterConfigs as the controller decides them. */
 import { describe, expect, it } from 'vitest'
 import { BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../../src/metadata/cluster-image.ts'
-import { create, nameOf, startController, topicRequest } from './support.ts'
-import type { TestController } from './support.ts'
+import { create, nameOf, startController, topicRequest, type TestController } from './support.ts'
 
 const SET = 0
 const DELETE = 1

@@ -11,8 +11,15 @@ import type { ClusterImage, PartitionImage } from '../../src/metadata/cluster-im
 import { compareImages } from '../../src/metadata/image-delta.ts'
 import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts'
 import { imageHash } from '../support/image-hash.ts'
-import { joinBroker, nameOf, SeededRandom, setMinIsr, startAtLevel2, topicRequest } from './support.ts'
-import type { TestController } from './support.ts'
+import {
+  joinBroker,
+  nameOf,
+  SeededRandom,
+  setMinIsr,
+  startAtLevel2,
+  topicRequest,
+  type TestController,
+} from './support.ts'
 
 const BROKERS = [1, 2, 3, 4, 5]
 const TOPIC = 't'

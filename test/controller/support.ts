@@ -1,6 +1,5 @@
 /** What the tests of the controller share: a quorum in memory, seeded randomness, requests in short. */
-import type { Clock, Random } from '../../src/env/index.ts'
-import { silentLogger } from '../../src/env/index.ts'
+import { silentLogger, type Clock, type Random } from '../../src/env/index.ts'
 import { Controller } from '../../src/controller/controller.ts'
 import type { ControllerSettings } from '../../src/controller/operation.ts'
 import { clusterConfigShape } from '../../src/metadata/broker-config.ts'
@@ -8,8 +7,12 @@ import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
 import { resolveConfigs } from '../../src/metadata/config-resolution.ts'
 import type { RequestOf } from '../../src/protocol/apis.ts'
 import { errorByCode } from '../../src/protocol/errors.ts'
-import { QuorumError } from '../../src/raft/metadata-quorum.ts'
-import type { LeaderContact, MetadataQuorum, QuorumListener } from '../../src/raft/metadata-quorum.ts'
+import {
+  QuorumError,
+  type LeaderContact,
+  type MetadataQuorum,
+  type QuorumListener,
+} from '../../src/raft/metadata-quorum.ts'
 
 /** A quorum whose commits the test lets through, one by one or all at once. */
 export class FakeQuorum implements MetadataQuorum {

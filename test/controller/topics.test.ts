@@ -2,8 +2,14 @@
 import { describe, expect, it } from 'vitest'
 import { configsOf, TOPIC_RESOURCE } from '../../src/metadata/cluster-image.ts'
 import { ZERO_UUID } from '../../src/bytes/uuid.ts'
-import { create, nameOf, partitionsOf, startController, topicRequest } from './support.ts'
-import type { TestController } from './support.ts'
+import {
+  create,
+  nameOf,
+  partitionsOf,
+  startController,
+  topicRequest,
+  type TestController,
+} from './support.ts'
 
 const INT32_MAX = 2 ** 31 - 1
 

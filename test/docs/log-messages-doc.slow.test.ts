@@ -2,8 +2,7 @@
 import { beforeAll, expect, it } from 'vitest'
 import { expectPageToEndWith } from '../support/generated-page.ts'
 import { ADVICE, COMPUTED_FIELDS } from './log-advice.ts'
-import { findLogLines } from './log-calls.ts'
-import type { LogLine } from './log-calls.ts'
+import { findLogLines, type LogLine } from './log-calls.ts'
 
 /** The sections of the page, each with the first words of its events. */
 const AREAS: Record<string, readonly string[]> = {

@@ -4,16 +4,13 @@
  * same command in this process, with streams of its own, since starting one takes longer than the command. One broker on a
  * free port serves all tests that need one; those that are about starting have their own.
  */
-import { spawn } from 'node:child_process'
-import type { ChildProcessWithoutNullStreams } from 'node:child_process'
+import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { runCommand as run } from '../support/run-command.ts'
-import type { CommandResult as Result } from '../support/run-command.ts'
+import { runCommand as run, type CommandResult as Result } from '../support/run-command.ts'
 
 const COMMAND = join(import.meta.dirname, '../../dist/cli/main.js')
 

@@ -9,9 +9,13 @@ import { afterAll, expect, it } from 'vitest'
 import { Client } from '../../src/index.ts'
 import { ClientLogs, within } from '../support/client-logs.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
-import { ClusterProcesses, SESSION_MS, until } from '../support/cluster-processes.ts'
+import {
+  ClusterProcesses,
+  SESSION_MS,
+  until,
+  type ClusterProcessesOptions,
+} from '../support/cluster-processes.ts'
 import { inSync } from '../support/every-broker.ts'
-import type { ClusterProcessesOptions } from '../support/cluster-processes.ts'
 import { Namespaces } from '../support/namespaces.ts'
 import { confluentKafka, withReason } from '../support/programs.ts'
 import { compareReplicas } from '../support/replica-files.ts'

@@ -2,8 +2,16 @@
  * kafkajs 2: producer and admin, over TCP and, by our socket factory, over WebSocket. The matrix in test/compat has its codecs,
  * idempotence and consumers. What it logs as warnings or errors is part of each check.
  */
-import { ConfigResourceTypes, Kafka, logLevel, Partitioners } from 'kafkajs'
-import type { Admin, LogEntry, Producer, ProducerConfig } from 'kafkajs'
+import {
+  ConfigResourceTypes,
+  Kafka,
+  logLevel,
+  Partitioners,
+  type Admin,
+  type LogEntry,
+  type Producer,
+  type ProducerConfig,
+} from 'kafkajs'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { webSocketSocketFactory } from '../../src/kafkajs.ts'
 import { BrokerProcess } from '../support/broker-process.ts'

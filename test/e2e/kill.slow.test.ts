@@ -9,11 +9,22 @@ import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs'
 import { afterAll, expect, it } from 'vitest'
 import { silentLogger } from '../../src/env/logger.ts'
 import { Prng } from '../../src/env/sim/prng.ts'
-import { Client, verifyDataDirectory } from '../../src/index.ts'
-import type { Consumer, ConsumerRecord, Producer } from '../../src/index.ts'
+import {
+  Client,
+  verifyDataDirectory,
+  type Consumer,
+  type ConsumerRecord,
+  type Producer,
+} from '../../src/index.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
-import { checkLogs, formatFaults, LogHistory } from '../support/log-checker.ts'
-import type { LogRead, ReadRecord, SentRecord } from '../support/log-checker.ts'
+import {
+  checkLogs,
+  formatFaults,
+  LogHistory,
+  type LogRead,
+  type ReadRecord,
+  type SentRecord,
+} from '../support/log-checker.ts'
 import { seedFromEnv } from '../support/seed.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 

@@ -1,7 +1,6 @@
 /** What a log does when its disk fails, fills up, or gives back other bytes than it got. */
 import { describe, expect, it } from 'vitest'
-import { FileError } from '../../src/env/index.ts'
-import type { Env } from '../../src/env/index.ts'
+import { FileError, type Env } from '../../src/env/index.ts'
 import { MemoryFileSystem } from '../../src/env/memory/memory-file-system.ts'
 import type { LogError } from '../../src/log/log-error.ts'
 import { LogManager } from '../../src/log/manager/log-manager.ts'

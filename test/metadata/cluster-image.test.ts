@@ -1,13 +1,15 @@
 /** The fold of metadata records: what it refuses, that it shares, and that snapshots are equal to replay (M6). */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
-import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
+import { EMPTY_IMAGE, type ClusterImage } from '../../src/metadata/cluster-image.ts'
 import { ImageBuilder } from '../../src/metadata/image-builder.ts'
 import { compareImages } from '../../src/metadata/image-delta.ts'
 import { MetadataError } from '../../src/metadata/metadata-error.ts'
-import { decodeMetadataRecord, encodeMetadataRecord } from '../../src/metadata/records.ts'
-import type { MetadataRecordInput } from '../../src/metadata/records.ts'
+import {
+  decodeMetadataRecord,
+  encodeMetadataRecord,
+  type MetadataRecordInput,
+} from '../../src/metadata/records.ts'
 import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts'
 import { imageHash } from '../support/image-hash.ts'
 

@@ -4,8 +4,11 @@
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { decodeMetadataRecord, encodeMetadataRecord } from '../../src/metadata/records.ts'
-import type { MetadataRecordInput } from '../../src/metadata/records.ts'
+import {
+  decodeMetadataRecord,
+  encodeMetadataRecord,
+  type MetadataRecordInput,
+} from '../../src/metadata/records.ts'
 import { parseSnapshot, snapshotBatches } from '../../src/raft/snapshot-file.ts'
 
 const FOLDER = new URL('../golden/metadata/v1/', import.meta.url)

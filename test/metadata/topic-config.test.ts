@@ -2,8 +2,12 @@
 import { describe, expect, it } from 'vitest'
 import { brokerConfigs } from '../../src/metadata/broker-config.ts'
 import { describeConfig } from '../../src/metadata/config-codes.ts'
-import { checkTopicConfig, explainConfig, resolveTopicConfig } from '../../src/metadata/config-resolution.ts'
-import type { ConfigLayer } from '../../src/metadata/config-resolution.ts'
+import {
+  checkTopicConfig,
+  explainConfig,
+  resolveTopicConfig,
+  type ConfigLayer,
+} from '../../src/metadata/config-resolution.ts'
 import { CONFIG_VALUE_LENGTH_MAX, ConfigError } from '../../src/metadata/config-table.ts'
 import { topicConfigs } from '../../src/metadata/topic-config.ts'
 

@@ -1,6 +1,5 @@
 /** Consumer groups of kafkajs, a client of others that is not changed for this, against a real broker on a socket. */
-import { Kafka, logLevel } from 'kafkajs'
-import type { Consumer } from 'kafkajs'
+import { Kafka, logLevel, type Consumer } from 'kafkajs'
 import { expect, it } from 'vitest'
 import { startBroker } from '../../src/testing.ts'
 

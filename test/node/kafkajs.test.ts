@@ -4,15 +4,12 @@
  */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
-import { Kafka, logLevel, Partitioners } from 'kafkajs'
-import type { KafkaConfig, LogEntry } from 'kafkajs'
+import { Kafka, logLevel, Partitioners, type KafkaConfig, type LogEntry } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { WebSocketServer } from 'ws'
-import type { WebSocket } from 'ws'
+import { WebSocketServer, type WebSocket } from 'ws'
 import { openWebSocketStream } from '../../src/env/node/websocket-stream.ts'
 import { webSocketSocketFactory } from '../../src/kafkajs.ts'
-import { startBroker } from '../../src/testing.ts'
-import type { TestBroker } from '../../src/testing.ts'
+import { startBroker, type TestBroker } from '../../src/testing.ts'
 
 const NO_RETRY = { retry: { retries: 0 } }
 

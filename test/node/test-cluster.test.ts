@@ -5,8 +5,7 @@ import { NodeClock } from '../../src/env/node/node-clock.ts'
 import { liveBrokers } from '../../src/metadata/cluster-image.ts'
 import { silentLogger } from '../../src/env/logger.ts'
 import { Client } from '../../src/index.ts'
-import { Cluster } from '../../src/testing.ts'
-import type { ClusterBroker, ClusterOptions } from '../../src/testing.ts'
+import { Cluster, type ClusterBroker, type ClusterOptions } from '../../src/testing.ts'
 
 /** What a slow disk or link costs is at least so much real time. */
 const realClock = new NodeClock()

@@ -7,8 +7,7 @@ import type { Connection, Env, ListenLimits, Logger } from '../../src/env/index.
 import type { RaftTransport } from '../../src/raft/raft-transport.ts'
 import type { PeerLimits } from '../../src/rpc/peer-limits.ts'
 import { Peers } from '../../src/rpc/peers.ts'
-import { directoryId, RaftCluster } from './support/raft-cluster.ts'
-import type { Member } from './support/raft-cluster.ts'
+import { directoryId, RaftCluster, type Member } from './support/raft-cluster.ts'
 
 const firstSeed = Number(process.env['SEED'] ?? 1)
 const seedCount = Number(process.env['SIM_SEEDS'] ?? 12)

@@ -8,8 +8,7 @@ import { resolveConfigs } from '../../src/metadata/config-resolution.ts'
 import { imageHash } from '../support/image-hash.ts'
 import { RaftQuorum } from '../../src/raft/raft-quorum.ts'
 import { InProcessRaftHub } from './support/in-process-raft-hub.ts'
-import { directoryId, RaftCluster, SIM_SETTINGS } from './support/raft-cluster.ts'
-import type { Member } from './support/raft-cluster.ts'
+import { directoryId, RaftCluster, SIM_SETTINGS, type Member } from './support/raft-cluster.ts'
 
 const seed = Number(process.env['SEED'] ?? 1)
 console.log(`raft scenarios: SEED=${seed}`)

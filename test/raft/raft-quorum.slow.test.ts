@@ -1,8 +1,7 @@
 /** The quorum of several voters under seeded faults: invariants after every event, and an end in which all are equal. */
 import { describe, expect, it } from 'vitest'
 import type { Prng } from '../../src/env/sim/prng.ts'
-import { RaftCluster } from './support/raft-cluster.ts'
-import type { Member } from './support/raft-cluster.ts'
+import { RaftCluster, type Member } from './support/raft-cluster.ts'
 
 const firstSeed = Number(process.env['SEED'] ?? 1)
 const seedCount = Number(process.env['SIM_SEEDS'] ?? 12)

@@ -4,8 +4,7 @@ import { sleep } from '../../src/base/wait.ts'
 import type { Health } from '../../src/health/assess-health.ts'
 import { SimCluster } from '../../src/sim/sim-cluster.ts'
 import { DIRECTORY } from '../../src/sim/sim-host.ts'
-import { runCommand } from '../support/run-command.ts'
-import type { CommandResult } from '../support/run-command.ts'
+import { runCommand, type CommandResult } from '../support/run-command.ts'
 
 export const MIB = 2 ** 20
 /** Its reserve is 3 MiB, and it is low below 6 MiB. */

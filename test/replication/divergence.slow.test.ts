@@ -7,8 +7,7 @@ import { readBatchHeader } from '../../src/records/batch-header.ts'
 import type { LogSlice } from '../../src/log/partition-log.ts'
 import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { makeBatch } from '../log/support.ts'
-import type { ClusterOptions, Produced } from './support/replica-cluster.ts'
-import { ReplicaCluster } from './support/replica-cluster.ts'
+import { ReplicaCluster, type ClusterOptions, type Produced } from './support/replica-cluster.ts'
 import type { NodeLife } from './support/replica-node.ts'
 
 const THREE = { nodes: 3, partitions: [[1, 2, 3]], minIsr: 2 } as const

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { Simulation } from '../../src/env/sim/simulation.ts'
-import { FetchSessions, NO_SESSION } from '../../src/replication/fetch-sessions.ts'
-import type { FetchSession } from '../../src/replication/fetch-sessions.ts'
+import { FetchSessions, NO_SESSION, type FetchSession } from '../../src/replication/fetch-sessions.ts'
 
 class Probe implements FetchSession {
   readonly size: number

@@ -1,8 +1,11 @@
 /** The cut rule of followers, for all pairs of short logs (docs/development/faults.md RP-2; KIP-279). */
 import { describe, expect, it } from 'vitest'
 import { LeaderEpochCache } from '../../src/log/state/leader-epoch-cache.ts'
-import { findTruncationOffset, lastRecordEpoch } from '../../src/replication/follower-state.ts'
-import type { EpochHistory } from '../../src/replication/follower-state.ts'
+import {
+  findTruncationOffset,
+  lastRecordEpoch,
+  type EpochHistory,
+} from '../../src/replication/follower-state.ts'
 
 /** The leader epoch of each record of a log. */
 type History = readonly number[]

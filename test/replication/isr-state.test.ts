@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { IsrState } from '../../src/replication/isr-state.ts'
-import type { IsrMember } from '../../src/replication/isr-state.ts'
+import { IsrState, type IsrMember } from '../../src/replication/isr-state.ts'
 
 const members = (...ids: number[]): IsrMember[] => ids.map((brokerId) => ({ brokerId, brokerEpoch: 10 }))
 

@@ -7,8 +7,7 @@ import { readBatchHeader } from '../../src/records/batch-header.ts'
 import { USUAL_LATENCY } from '../../src/env/sim/sim-disk.ts'
 import { makeBatch } from '../log/support.ts'
 import { TOPIC } from './support/oracle-controller.ts'
-import type { ClusterOptions, Produced } from './support/replica-cluster.ts'
-import { ReplicaCluster } from './support/replica-cluster.ts'
+import { ReplicaCluster, type ClusterOptions, type Produced } from './support/replica-cluster.ts'
 import type { NodeLife } from './support/replica-node.ts'
 
 const THREE = { nodes: 3, partitions: [[1, 2, 3]], minIsr: 2 } as const

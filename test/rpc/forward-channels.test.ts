@@ -2,11 +2,14 @@
 import { describe, expect, it } from 'vitest'
 import { Simulation } from '../../src/env/sim/simulation.ts'
 import type { ChannelError } from '../../src/rpc/client-channel.ts'
-import { ForwardChannels } from '../../src/rpc/forward-channels.ts'
-import type { ForwardKind, ForwardLease, ForwardLinkEvents } from '../../src/rpc/forward-channels.ts'
+import {
+  ForwardChannels,
+  type ForwardKind,
+  type ForwardLease,
+  type ForwardLinkEvents,
+} from '../../src/rpc/forward-channels.ts'
 import type { PeerChannel } from '../../src/rpc/peer-channel.ts'
-import { PEER_LIMITS } from '../../src/rpc/peer-limits.ts'
-import type { PeerLimits } from '../../src/rpc/peer-limits.ts'
+import { PEER_LIMITS, type PeerLimits } from '../../src/rpc/peer-limits.ts'
 
 interface FakeWay {
   readonly nodeId: number

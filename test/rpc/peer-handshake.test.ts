@@ -1,9 +1,13 @@
 /** The handshake without a network: what each end does for each thing the other may say. */
 import { describe, expect, test } from 'vitest'
-import { AcceptorHandshake, DiallerHandshake } from '../../src/rpc/peer-handshake.ts'
-import type { HandshakeContext, HandshakeStep, PeerSelf } from '../../src/rpc/peer-handshake.ts'
-import { decodePeerMessage, encodePeerMessage } from '../../src/rpc/peer-messages.ts'
-import type { PeerMessage } from '../../src/rpc/peer-messages.ts'
+import {
+  AcceptorHandshake,
+  DiallerHandshake,
+  type HandshakeContext,
+  type HandshakeStep,
+  type PeerSelf,
+} from '../../src/rpc/peer-handshake.ts'
+import { decodePeerMessage, encodePeerMessage, type PeerMessage } from '../../src/rpc/peer-messages.ts'
 import { proofKey } from '../../src/rpc/peer-proof.ts'
 
 const id = (text: string): string => text.padEnd(21, 'x') + 'A'

@@ -8,8 +8,8 @@ import {
   HANDSHAKE_BYTES_MAX,
   rejectionMessage,
   rejectionReason,
+  type PeerMessage,
 } from '../../src/rpc/peer-messages.ts'
-import type { PeerMessage } from '../../src/rpc/peer-messages.ts'
 import { seedFromEnv } from '../support/seed.ts'
 
 const ID = 'disk1of1xxxxxxxxxxxxxA'

@@ -4,8 +4,7 @@ import { Simulation } from '../../src/env/sim/simulation.ts'
 import type { ChannelError } from '../../src/rpc/client-channel.ts'
 import type { PeerLimits } from '../../src/rpc/peer-limits.ts'
 import { seedFromEnv } from '../support/seed.ts'
-import { PeerCluster, simWorld } from './support/peer-world.ts'
-import type { PeerNode } from './support/peer-world.ts'
+import { PeerCluster, simWorld, type PeerNode } from './support/peer-world.ts'
 
 const SEED = seedFromEnv('peers under faults')
 

@@ -10,11 +10,19 @@ import { encodeRequest } from '../../src/protocol/frame.ts'
 import { ChannelError } from '../../src/rpc/client-channel.ts'
 import { PeerError } from '../../src/rpc/peer-error.ts'
 import { DiallerHandshake } from '../../src/rpc/peer-handshake.ts'
-import { decodePeerMessage, encodePeerMessage } from '../../src/rpc/peer-messages.ts'
-import type { PeerMessage } from '../../src/rpc/peer-messages.ts'
+import { decodePeerMessage, encodePeerMessage, type PeerMessage } from '../../src/rpc/peer-messages.ts'
 import { proofKey } from '../../src/rpc/peer-proof.ts'
-import { answer, CLUSTER, PeerCluster, SECRET, simWorld, socketWorld } from './support/peer-world.ts'
-import type { NodeOptions, PeerNode, World } from './support/peer-world.ts'
+import {
+  answer,
+  CLUSTER,
+  PeerCluster,
+  SECRET,
+  simWorld,
+  socketWorld,
+  type NodeOptions,
+  type PeerNode,
+  type World,
+} from './support/peer-world.ts'
 
 const worlds: Record<string, () => World> = {
   sockets: socketWorld,

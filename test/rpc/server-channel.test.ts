@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { ByteBudget } from '../../src/rpc/byte-budget.ts'
-import { ServerChannel } from '../../src/rpc/server-channel.ts'
-import type { Exchange, ServerChannelOptions } from '../../src/rpc/server-channel.ts'
+import { ServerChannel, type Exchange, type ServerChannelOptions } from '../../src/rpc/server-channel.ts'
 import { FakeConnection } from '../support/fake-connection.ts'
 
 /** Requests named from 100 on may overlap, and so may those from 200 on, with each other. */

@@ -7,8 +7,7 @@ import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { BrokerChild } from '../../src/env/node/launch/broker-child.ts'
 import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
-import { killAtEnd } from './child-process.ts'
-import type { Exit } from './child-process.ts'
+import { killAtEnd, type Exit } from './child-process.ts'
 import { REPOSITORY } from './repository.ts'
 
 export const MAIN = join(REPOSITORY, 'dist/cli/main.js')

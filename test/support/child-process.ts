@@ -2,8 +2,7 @@
  * Child processes as tests want them: what they print is read line by line as it comes, so that a test waits for the line
  * that it needs and never for a time. Every process still running when the test file ends is killed (end-of-file.ts).
  */
-import { spawn } from 'node:child_process'
-import type { ChildProcessWithoutNullStreams } from 'node:child_process'
+import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { once } from 'node:events'
 import { StringDecoder } from 'node:string_decoder'
 

@@ -10,8 +10,15 @@ import { crc32c } from '../../src/bytes/crc32c.ts'
 import { Prng } from '../../src/env/sim/prng.ts'
 import type { Consumer, ConsumerRecord, Producer } from '../../src/index.ts'
 import { Librdkafka } from './librdkafka.ts'
-import { checkLogs, formatFaults, LogHistory } from './log-checker.ts'
-import type { LogFault, LogRead, ReadRecord, SentRecord } from './log-checker.ts'
+import {
+  checkLogs,
+  formatFaults,
+  LogHistory,
+  type LogFault,
+  type LogRead,
+  type ReadRecord,
+  type SentRecord,
+} from './log-checker.ts'
 import { securityMode } from './security-mode.ts'
 
 export interface ClusterLoadOptions {

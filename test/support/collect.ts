@@ -1,6 +1,5 @@
 /** Reads with our own client, for tests that look at what foreign clients wrote. */
-import { Client } from '../../src/index.ts'
-import type { ConsumerRecord } from '../../src/index.ts'
+import { Client, type ConsumerRecord } from '../../src/index.ts'
 
 export type Record = ConsumerRecord<Uint8Array | null, Uint8Array | null>
 

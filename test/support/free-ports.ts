@@ -4,8 +4,7 @@
  * broker's port and keep it from coming back.
  */
 import { randomInt } from 'node:crypto'
-import { createServer } from 'node:net'
-import type { Server } from 'node:net'
+import { createServer, type Server } from 'node:net'
 
 /** Linux gives 32,768 and above to outgoing connections; well-known services sit below 20,000. */
 const FIRST_PORT = 20_000

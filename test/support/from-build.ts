@@ -4,8 +4,7 @@
  */
 import { existsSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
-import { normalizePath } from 'vite'
-import type { Plugin } from 'vite'
+import { normalizePath, type Plugin } from 'vite'
 import { REPOSITORY } from './repository.ts'
 
 /** What Node is to load. From the repository on: that may lie in a folder with any name, such as `/build/src/millrace`. */

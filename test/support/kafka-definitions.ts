@@ -9,8 +9,12 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import type { Field, Message, Shape } from '../../src/protocol/schema/fields.ts'
-import { hasVersion, parseVersions } from '../../src/protocol/schema/versions.ts'
-import type { VersionRange, Versions } from '../../src/protocol/schema/versions.ts'
+import {
+  hasVersion,
+  parseVersions,
+  type VersionRange,
+  type Versions,
+} from '../../src/protocol/schema/versions.ts'
 import { fallbackOf } from './protocol-values.ts'
 
 const KAFKA_MESSAGES_DIR = process.env['KAFKA_MESSAGES_DIR']

@@ -2,8 +2,7 @@
  * A load balancer for TCP, as in front of a cluster: one port, behind which each connection gets the next target that can be
  * reached.
  */
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Server, Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 
 const HOST = '127.0.0.1'
 

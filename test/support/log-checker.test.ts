@@ -1,7 +1,14 @@
 /** The checker of logs finds each kind of fault when it is planted, and nothing else. */
 import { describe, expect, it } from 'vitest'
-import { checkLogs, formatFaults, LogHistory } from './log-checker.ts'
-import type { FaultKind, LogRead, ReadRecord, SentRecord } from './log-checker.ts'
+import {
+  checkLogs,
+  formatFaults,
+  LogHistory,
+  type FaultKind,
+  type LogRead,
+  type ReadRecord,
+  type SentRecord,
+} from './log-checker.ts'
 
 /** Ten records of two producers in one log, acknowledged at the offsets 0 to 9: a0 b0 a1 b1 … */
 function tenAcknowledged(): { history: LogHistory; log: ReadRecord[] } {

@@ -1,6 +1,5 @@
 /** Helpers for tests of the object store adapters. */
-import { ObjectStoreError } from '../../src/env/object-store.ts'
-import type { ObjectStore } from '../../src/env/object-store.ts'
+import { ObjectStoreError, type ObjectStore } from '../../src/env/object-store.ts'
 
 export const utf8 = (text: string): Uint8Array[] => [new TextEncoder().encode(text)]
 

@@ -4,8 +4,7 @@
  */
 import { expect } from 'vitest'
 import type { Connection } from '../../src/env/index.ts'
-import { apis } from '../../src/protocol/apis.ts'
-import type { ApiName, RequestInputOf, ResponseOf } from '../../src/protocol/apis.ts'
+import { apis, type ApiName, type RequestInputOf, type ResponseOf } from '../../src/protocol/apis.ts'
 import { decodeResponse, encodeRequest } from '../../src/protocol/frame.ts'
 
 export class RawClient {

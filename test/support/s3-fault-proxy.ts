@@ -4,8 +4,14 @@
  * The seed fixes the sequence of faults; which request gets which depends on the order in which they arrive.
  */
 import { once } from 'node:events'
-import { Agent, createServer, request as httpRequest } from 'node:http'
-import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import {
+  Agent,
+  createServer,
+  request as httpRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type ServerResponse,
+} from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Prng } from '../../src/env/sim/prng.ts'
 

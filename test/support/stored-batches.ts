@@ -1,7 +1,6 @@
 /** What a broker has written into a partition's first segment: the truth about what a client really sent. */
 import { join } from 'node:path'
-import { describeAttributes, dumpSegmentFile } from '../../src/index.ts'
-import type { DumpedBatch } from '../../src/index.ts'
+import { describeAttributes, dumpSegmentFile, type DumpedBatch } from '../../src/index.ts'
 
 type StoredBatch = Extract<DumpedBatch, { kind: 'batch' }>
 

@@ -12,8 +12,7 @@
  *            healed the other end is reset, too, as whoever sends to a host that knows nothing of the connection
  */
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Server, Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises'
 
 const HOST = '127.0.0.1'

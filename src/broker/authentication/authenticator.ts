@@ -4,21 +4,21 @@ import type { Env } from '../../env/index.ts'
 import { ConfigError } from '../../metadata/config-table.ts'
 import type { VerifiedToken } from '../../security/jwt.ts'
 import type { AuditLog } from '../../security/audit.ts'
-import { principalText } from '../../security/principal.ts'
-import type { Principal } from '../../security/principal.ts'
-import { checkAuthorizationId, invalidCredentials, SaslError } from '../../security/sasl/mechanism.ts'
-import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
+import { principalText, type Principal } from '../../security/principal.ts'
+import {
+  checkAuthorizationId,
+  invalidCredentials,
+  SaslError,
+  type SaslMechanism,
+} from '../../security/sasl/mechanism.ts'
 import { parseBearer, parsePlain } from '../../security/sasl/messages.ts'
 import { SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { listenerSettings } from '../config/listener-settings.ts'
-import { findSaslProblem, saslSettingsShape } from '../config/sasl-settings.ts'
-import type { SaslSettings } from '../config/sasl-settings.ts'
-import { CredentialStore } from './credential-store.ts'
-import type { CredentialStoreOptions, LoginClient } from './credential-store.ts'
+import { findSaslProblem, saslSettingsShape, type SaslSettings } from '../config/sasl-settings.ts'
+import { CredentialStore, type CredentialStoreOptions, type LoginClient } from './credential-store.ts'
 import { scramServer } from './scram-server.ts'
-import { EMPTY_REPLY } from './server-mechanism.ts'
-import type { SaslStep } from './server-mechanism.ts'
+import { EMPTY_REPLY, type SaslStep } from './server-mechanism.ts'
 import { TokenVerifier } from './token-verifier.ts'
 
 export type AuthenticatorPorts = Pick<Env, 'clock' | 'random' | 'logger' | 'cryptography' | 'readUrl'>

@@ -4,12 +4,17 @@
  * An unknown user gets a decoy credential that no password matches. Its login therefore takes the same steps and the same
  * work as a wrong password (docs/development/faults.md X7).
  */
-import { HASH_BYTES } from '../../env/crypto.ts'
-import type { Cryptography } from '../../env/crypto.ts'
+import { HASH_BYTES, type Cryptography } from '../../env/crypto.ts'
 import type { ScramCredentialImage } from '../../metadata/security-image.ts'
 import { toBase64, toBytes } from '../../security/sasl/mechanism.ts'
-import { deriveKeys, formatSalt, ITERATIONS_MIN, SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
-import type { ScramVariant } from '../../security/sasl/scram.ts'
+import {
+  deriveKeys,
+  formatSalt,
+  ITERATIONS_MIN,
+  SCRAM,
+  SCRAM_VARIANTS,
+  type ScramVariant,
+} from '../../security/sasl/scram.ts'
 import type { PasswordQueue } from './password-queue.ts'
 
 /** The maximum number of cached successful logins. A full cache is cleared. */

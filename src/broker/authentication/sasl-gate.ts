@@ -11,18 +11,13 @@
 import { DecodeError } from '../../bytes/decode-error.ts'
 import type { Cancel } from '../../env/index.ts'
 import { apis } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
-import { decodeRequest, encodeResponse } from '../../protocol/frame.ts'
-import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
+import { errorCode, type ErrorName } from '../../protocol/errors.ts'
+import { decodeRequest, encodeResponse, type RequestFrame, type RequestHeader } from '../../protocol/frame.ts'
 import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'
-import { ANONYMOUS, principalText } from '../../security/principal.ts'
-import type { Principal } from '../../security/principal.ts'
-import { SaslError, SaslUnavailableError } from '../../security/sasl/mechanism.ts'
-import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
+import { ANONYMOUS, principalText, type Principal } from '../../security/principal.ts'
+import { SaslError, SaslUnavailableError, type SaslMechanism } from '../../security/sasl/mechanism.ts'
 import type { Authenticator } from './authenticator.ts'
-import { EMPTY_REPLY } from './server-mechanism.ts'
-import type { SaslStep, SaslSuccess } from './server-mechanism.ts'
+import { EMPTY_REPLY, type SaslStep, type SaslSuccess } from './server-mechanism.ts'
 
 /** The maximum number of ApiVersions requests before authentication: enough to negotiate the version of ApiVersions itself. */
 const API_VERSIONS_REQUESTS_MAX = 4

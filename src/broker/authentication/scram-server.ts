@@ -2,8 +2,7 @@
 import type { Cryptography } from '../../env/crypto.ts'
 import { invalidCredentials, SaslError, toBase64, toBytes } from '../../security/sasl/mechanism.ts'
 import { parseClientFinal, parseClientFirst } from '../../security/sasl/messages.ts'
-import { xor } from '../../security/sasl/scram.ts'
-import type { ScramVariant } from '../../security/sasl/scram.ts'
+import { xor, type ScramVariant } from '../../security/sasl/scram.ts'
 import type { CredentialStore } from './credential-store.ts'
 import type { SaslStep } from './server-mechanism.ts'
 

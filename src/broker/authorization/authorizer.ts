@@ -4,8 +4,7 @@ import type { Clock, LogFields, Logger } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isInternalIn, KEYS_TOPIC, SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
-import { CLUSTER_NAME } from '../../security/acl.ts'
-import type { AclIndex, OperationName, ResourceTypeName } from '../../security/acl.ts'
+import { CLUSTER_NAME, type AclIndex, type OperationName, type ResourceTypeName } from '../../security/acl.ts'
 import { AuditLog } from '../../security/audit.ts'
 import {
   aclOperations,
@@ -18,10 +17,9 @@ import {
   representativeTopics,
   scopeOperations,
   UNNAMED,
+  type Subject,
 } from '../../security/permissions.ts'
-import type { Subject } from '../../security/permissions.ts'
-import { principalText } from '../../security/principal.ts'
-import type { Principal, PrincipalScope } from '../../security/principal.ts'
+import { principalText, type Principal, type PrincipalScope } from '../../security/principal.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { MIRROR_SALT_KEY } from '../../base/mirror-keys.ts'
 

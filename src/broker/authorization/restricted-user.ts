@@ -1,6 +1,5 @@
 /** Decides which users are subject to the per-user limits. */
-import { principalText } from '../../security/principal.ts'
-import type { Principal } from '../../security/principal.ts'
+import { principalText, type Principal } from '../../security/principal.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 
 /** The name of a user whom ACLs or a token's scope restrict. Null for any other client, which can administer the cluster anyway. */

@@ -16,8 +16,13 @@ import { within } from '../../base/wait.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized } from '../../metadata/features.ts'
-import { apis } from '../../protocol/apis.ts'
-import type { ApiName, RequestInputOf, RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import {
+  apis,
+  type ApiName,
+  type RequestInputOf,
+  type RequestOf,
+  type ResponseOf,
+} from '../../protocol/apis.ts'
 import { withDefaults } from '../../protocol/schema/defaults.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { Peers } from '../../rpc/peers.ts'

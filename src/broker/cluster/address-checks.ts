@@ -3,8 +3,7 @@
  * (rpc/verified-addresses.ts). Two followers otherwise have no connection until their leader or the controller stops. Control plane.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
-import { liveBrokers } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { liveBrokers, type ClusterImage } from '../../metadata/cluster-image.ts'
 import type { Peers } from '../../rpc/peers.ts'
 
 const INTERVAL_MS = 1000

@@ -21,8 +21,7 @@
  */
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
-import { describeRefusal, LOST_VOTERS_REMEDY } from '../../raft/founding.ts'
-import type { RefusalReason } from '../../raft/founding.ts'
+import { describeRefusal, LOST_VOTERS_REMEDY, type RefusalReason } from '../../raft/founding.ts'
 import type { QuorumDescription } from '../../raft/raft-options.ts'
 import type { PeerError, PeerErrorCode } from '../../rpc/peer-error.ts'
 import { BrokerError } from '../broker-error.ts'

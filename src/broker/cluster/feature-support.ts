@@ -9,12 +9,10 @@ import {
   listFeatures,
   MILLRACE_VERSION,
   VersionLevel,
-} from '../../metadata/features.ts'
-import type {
-  FeatureRange,
-  FinalizedFeatures,
-  NodeFeatures,
-  SupportedFeature,
+  type FeatureRange,
+  type FinalizedFeatures,
+  type NodeFeatures,
+  type SupportedFeature,
 } from '../../metadata/features.ts'
 import { initialLevel } from '../../controller/features.ts'
 import type { QuorumDescription } from '../../raft/raft-options.ts'

@@ -12,8 +12,7 @@
  */
 import { sleep, within } from '../../base/wait.ts'
 import type { DiskCondition } from '../../controller/disk-conditions.ts'
-import { NOT_PROBED } from '../../controller/unreachable-leaders.ts'
-import type { Reach } from '../../controller/unreachable-leaders.ts'
+import { NOT_PROBED, type Reach } from '../../controller/unreachable-leaders.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'

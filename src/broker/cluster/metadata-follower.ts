@@ -9,8 +9,7 @@
  * - Changes are applied in the order of the metadata log, each once, and their disk work runs in the same order.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { EMPTY_IMAGE, type ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 
 /**

@@ -10,8 +10,8 @@ import {
   RECOVERY_OFFSET_STEP,
   recoveredCandidates,
   recoveredRecords,
+  type QuorumSurvivor,
 } from '../../controller/recovered-image.ts'
-import type { QuorumSurvivor } from '../../controller/recovered-image.ts'
 import { readWhole } from '../../log/fs/atomic-file.ts'
 import { META_PROPERTIES } from '../../log/fs/file-names.ts'
 import type { LogPorts } from '../../log/log-config.ts'
@@ -23,15 +23,13 @@ import { encodeMetadataRecord } from '../../metadata/records.ts'
 import { RECOVERY_EPOCH_STEP } from '../../raft/core-state.ts'
 import type { Founding } from '../../raft/founding.ts'
 import { committedBatches, scanQuorumRecords } from '../../raft/log-reader.ts'
-import { hasNeverJoined, openMetadataLog } from '../../raft/metadata-log.ts'
-import type { OpenedMetadataLog } from '../../raft/metadata-log.ts'
+import { hasNeverJoined, openMetadataLog, type OpenedMetadataLog } from '../../raft/metadata-log.ts'
 import { QuorumError } from '../../raft/metadata-quorum.ts'
 import { NO_STATE, writeQuorumState } from '../../raft/quorum-state.ts'
 import { snapshotBatches } from '../../raft/snapshot-file.ts'
 import { SnapshotReceiver } from '../../raft/snapshot-install.ts'
 import { STALE_MARKER } from '../../raft/stale-voter.ts'
-import { VoterSet } from '../../raft/voter-set.ts'
-import type { Voter } from '../../raft/voter-set.ts'
+import { VoterSet, type Voter } from '../../raft/voter-set.ts'
 
 const READ_BYTES = 1024 * 1024
 const EPOCH_MAX = 2 ** 31 - 1

@@ -8,15 +8,12 @@
  * docs/development/node-identity.md has the safety argument.
  */
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
-import type { FinalizedFeatures } from '../../metadata/features.ts'
+import { isVersionFinalized, VersionLevel, type FinalizedFeatures } from '../../metadata/features.ts'
 import { QuorumError } from '../../raft/metadata-quorum.ts'
 import type { QuorumDescription } from '../../raft/raft-options.ts'
-import { VoterSet } from '../../raft/voter-set.ts'
-import type { Endpoint, Voter } from '../../raft/voter-set.ts'
+import { VoterSet, type Endpoint, type Voter } from '../../raft/voter-set.ts'
 import { identifyingAddresses, shareAddress } from './node-address.ts'
-import { isHeard } from './voter-changes.ts'
-import type { ChangingQuorum } from './voter-changes.ts'
+import { isHeard, type ChangingQuorum } from './voter-changes.ts'
 
 /** The minimum number of voters for a renewal. With fewer, the remaining voters are not a majority. */
 const VOTERS_MIN = 3

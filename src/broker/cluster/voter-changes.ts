@@ -15,11 +15,9 @@ import { sleep } from '../../base/wait.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { Clock } from '../../env/index.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../protocol/errors.ts'
 import type { QuorumDescription } from '../../raft/raft-options.ts'
-import type { Voter } from '../../raft/voter-set.ts'
-import { VOTERS_MAX, VoterSet } from '../../raft/voter-set.ts'
+import { VOTERS_MAX, VoterSet, type Voter } from '../../raft/voter-set.ts'
 
 /** The part of `RaftQuorum` that a voter change needs. */
 export interface ChangingQuorum {

@@ -4,16 +4,21 @@
  * Sources, highest precedence first: flags, `MILLRACE_*` variables, `KAFKA_*` variables if enabled, the properties file,
  * defaults. Every source is checked against one table, and all errors are reported together.
  */
-import { brokerConfigTable, clusterConfigShape } from '../../metadata/broker-config.ts'
-import type { ClusterConfig } from '../../metadata/broker-config.ts'
+import { brokerConfigTable, clusterConfigShape, type ClusterConfig } from '../../metadata/broker-config.ts'
 import { findLockout } from '../../metadata/config-limits.ts'
 import { multiplied, resolveConfigs } from '../../metadata/config-resolution.ts'
-import { ConfigError, isValidConfig, quote, splitList } from '../../metadata/config-table.ts'
-import type { ConfigEntries, ConfigOf, ConfigTable } from '../../metadata/config-table.ts'
+import {
+  ConfigError,
+  isValidConfig,
+  quote,
+  splitList,
+  type ConfigEntries,
+  type ConfigOf,
+  type ConfigTable,
+} from '../../metadata/config-table.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
 import { isKnownKey, readKafkaVariables, readMillraceVariables } from './environment-source.ts'
-import { ConfigReport } from './given-setting.ts'
-import type { GivenSetting, GivenSettings, LocalFiles } from './given-setting.ts'
+import { ConfigReport, type GivenSetting, type GivenSettings, type LocalFiles } from './given-setting.ts'
 import {
   findUnsupported,
   isKafkaKey,
@@ -23,10 +28,8 @@ import {
   UNLIMITED_VALUES,
   ONCE_INERT_KEYS,
 } from './kafka-keys.ts'
-import { resolveTopology } from './kafka-topology.ts'
-import type { Topology } from './kafka-topology.ts'
-import { baseKey } from './listener-settings.ts'
-import type { ListenerEntries } from './listener-settings.ts'
+import { resolveTopology, type Topology } from './kafka-topology.ts'
+import { baseKey, type ListenerEntries } from './listener-settings.ts'
 import { readProperties } from './properties-source.ts'
 import { checkRemoteSettings } from './remote-settings.ts'
 import { checkSecurity } from './security-checks.ts'

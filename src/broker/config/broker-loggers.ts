@@ -3,10 +3,15 @@
  * log, and a restart resets them.
  */
 import type { Logger } from '../../env/index.ts'
-import { LEVEL_NAMES, levelsOf, LOGGER_NAMES, ROOT_LOGGER } from '../../env/log-levels.ts'
-import type { LevelName, LogLevels } from '../../env/log-levels.ts'
-import { DELETE_OPERATION, SET_OPERATION } from '../../metadata/config-codes.ts'
-import type { DescribedConfig } from '../../metadata/config-codes.ts'
+import {
+  LEVEL_NAMES,
+  levelsOf,
+  LOGGER_NAMES,
+  ROOT_LOGGER,
+  type LevelName,
+  type LogLevels,
+} from '../../env/log-levels.ts'
+import { DELETE_OPERATION, SET_OPERATION, type DescribedConfig } from '../../metadata/config-codes.ts'
 import { quote } from '../../metadata/config-table.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 

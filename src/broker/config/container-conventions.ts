@@ -4,8 +4,13 @@
  */
 import { shellWord } from '../../base/shell-command.ts'
 import { parseJaasFile } from '../../base/jaas.ts'
-import { readText } from './given-setting.ts'
-import type { ConfigReport, GivenSetting, GivenSettings, LocalFiles } from './given-setting.ts'
+import {
+  readText,
+  type ConfigReport,
+  type GivenSetting,
+  type GivenSettings,
+  type LocalFiles,
+} from './given-setting.ts'
 import { withoutQuotes } from './container-escapes.ts'
 import { isKafkaDirectory } from './kafka-directory.ts'
 import { baseKey, overrideKey } from './listener-settings.ts'

@@ -1,9 +1,12 @@
 /** Kafka's keys that tools read from DescribeConfigs, and that Millrace derives from its own settings. */
-import { ConfigTable, defineConfig } from '../../metadata/config-table.ts'
-import type { ConfigEntries, ConfigType } from '../../metadata/config-table.ts'
+import {
+  ConfigTable,
+  defineConfig,
+  type ConfigEntries,
+  type ConfigType,
+} from '../../metadata/config-table.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
-import { brokerTable } from './broker-config.ts'
-import type { BrokerConfig } from './broker-config.ts'
+import { brokerTable, type BrokerConfig } from './broker-config.ts'
 
 const DERIVED: readonly (readonly [
   name: string,

@@ -2,17 +2,14 @@
  * Validates dynamic keystore configs. A node checks them when they are set and again when it applies them, so no request
  * can make it open a path outside `dynamic.keystore.directories`.
  */
-import { BROKER_RESOURCE, configsOf } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { BROKER_RESOURCE, configsOf, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { keystoreEntries } from '../../metadata/config-keystores.ts'
-import { quote } from '../../metadata/config-table.ts'
-import type { ConfigEntries } from '../../metadata/config-table.ts'
+import { quote, type ConfigEntries } from '../../metadata/config-table.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { overrideKey } from './listener-settings.ts'
 import type { ListenerSecurity } from './listener-spec.ts'
 import { findTlsProblem } from './security-checks.ts'
-import { tlsSettingsOf } from './tls-settings.ts'
-import type { ListenerTlsSettings } from './tls-settings.ts'
+import { tlsSettingsOf, type ListenerTlsSettings } from './tls-settings.ts'
 
 export function storedKeystores(image: ClusterImage, nodeId: number): Map<string, string> {
   return keystoreEntries(configsOf(image, { type: BROKER_RESOURCE, name: String(nodeId) }))

@@ -3,8 +3,7 @@
  * environment is shared with other software, so a variable that names no setting is not an error.
  */
 import { editDistance } from '../../base/edit-distance.ts'
-import { isValidConfig } from '../../metadata/config-table.ts'
-import type { ConfigTable } from '../../metadata/config-table.ts'
+import { isValidConfig, type ConfigTable } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 import { isKafkaKey } from './kafka-keys.ts'
 import { CONTAINER_VARIABLE } from './container-conventions.ts'

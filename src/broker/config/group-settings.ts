@@ -2,10 +2,8 @@
  * Settings about groups and committed offsets, as a broker reads them when it starts. Names and defaults are Kafka's, except for
  * the group sizes, which Kafka does not bound.
  */
-import { DEFAULT_GROUP_CONFIG, MIGRATION_POLICIES } from '../../coordinator/group-config.ts'
-import type { GroupConfig } from '../../coordinator/group-config.ts'
-import { intConfig, listConfig, wordConfig } from '../../metadata/config-table.ts'
-import type { ConfigOf } from '../../metadata/config-table.ts'
+import { DEFAULT_GROUP_CONFIG, MIGRATION_POLICIES, type GroupConfig } from '../../coordinator/group-config.ts'
+import { intConfig, listConfig, wordConfig, type ConfigOf } from '../../metadata/config-table.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../metadata/limits.ts'
 
 const MINUTE_MS = 60_000

@@ -1,6 +1,5 @@
 /** Recognizes a data directory of Apache Kafka. Its file names are the same as ours, but its metadata is not. */
-import { readText } from './given-setting.ts'
-import type { LocalFiles } from './given-setting.ts'
+import { readText, type LocalFiles } from './given-setting.ts'
 
 /**
  * Matches Kafka's meta.properties, by the `version=0` of a ZooKeeper broker or by the date comment that Java writes into every

@@ -4,8 +4,12 @@
  */
 import { splitList } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSettings } from './given-setting.ts'
-import { isLoopbackHost, parseListenerSpec } from './listener-spec.ts'
-import type { ListenerSecurity, ListenerSpec } from './listener-spec.ts'
+import {
+  isLoopbackHost,
+  parseListenerSpec,
+  type ListenerSecurity,
+  type ListenerSpec,
+} from './listener-spec.ts'
 import type { QuorumVoter } from './quorum-voters.ts'
 import { SecurityProtocols } from './security-protocols.ts'
 

@@ -1,6 +1,5 @@
 /** Settings that limit the memory and other resources that clients can use on a broker (docs/reference/limits.md). */
-import { intConfig, longConfig } from '../../metadata/config-table.ts'
-import type { ConfigDefinition } from '../../metadata/config-table.ts'
+import { intConfig, longConfig, type ConfigDefinition } from '../../metadata/config-table.ts'
 
 /** The setting value that makes the broker derive the limit itself. */
 export const DERIVED = -1

@@ -1,6 +1,5 @@
 /** Converts topic and broker settings into the options of logs. */
-import { DEFAULT_LOG_CONFIG, SEGMENT_BYTES_MAX } from '../../log/log-config.ts'
-import type { LogConfig } from '../../log/log-config.ts'
+import { DEFAULT_LOG_CONFIG, SEGMENT_BYTES_MAX, type LogConfig } from '../../log/log-config.ts'
 import type { JournalOptions } from '../../log/journal/journal.ts'
 import type { LogManagerOptions } from '../../log/manager/log-manager-options.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'

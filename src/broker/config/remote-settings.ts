@@ -1,6 +1,12 @@
 /** Settings of tiered storage. Keys that Kafka has keep its names. */
-import { booleanConfig, ConfigError, defineConfig, longConfig } from '../../metadata/config-table.ts'
-import type { ConfigDefinition, ConfigOf } from '../../metadata/config-table.ts'
+import {
+  booleanConfig,
+  ConfigError,
+  defineConfig,
+  longConfig,
+  type ConfigDefinition,
+  type ConfigOf,
+} from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSettings } from './given-setting.ts'
 
 const URL_KEY = 'remote.log.storage.url'

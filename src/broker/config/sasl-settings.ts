@@ -1,10 +1,16 @@
 /** Settings of SASL listeners. Each can be overridden with the prefix `listener.name.<listener>.[<mechanism>.]`. */
-import { defineConfig, intConfig, listConfig, longConfig, splitList } from '../../metadata/config-table.ts'
-import type { ConfigDefinition, ConfigOf } from '../../metadata/config-table.ts'
-import { SASL_MECHANISMS } from '../../security/sasl/mechanism.ts'
+import {
+  defineConfig,
+  intConfig,
+  listConfig,
+  longConfig,
+  splitList,
+  type ConfigDefinition,
+  type ConfigOf,
+} from '../../metadata/config-table.ts'
+import { SASL_MECHANISMS, type SaslMechanism } from '../../security/sasl/mechanism.ts'
 import { TOKEN_SECRET_LENGTH_MIN } from '../../security/token-format.ts'
 import { parseJaasUsers, parseUserList } from '../../base/jaas.ts'
-import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
 
 const SECRET = { fallback: '', update: 'read-only', isSensitive: true, lengthMax: 65_536 } as const
 

@@ -3,8 +3,7 @@ import { ConfigError } from '../../metadata/config-table.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import type { ConfigReport } from './given-setting.ts'
 import { baseKey, overrideKey } from './listener-settings.ts'
-import { usesSasl, usesTls } from './listener-spec.ts'
-import type { ListenerSpec } from './listener-spec.ts'
+import { usesSasl, usesTls, type ListenerSpec } from './listener-spec.ts'
 import { tlsSettingsOf } from './tls-settings.ts'
 
 const MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer']

@@ -1,8 +1,13 @@
 /** Assigns a security protocol to each listener, and finds the listener that carries the traffic between nodes. */
 import { quote, splitList } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSettings } from './given-setting.ts'
-import { SECURITY_PROTOCOLS, usesTls } from './listener-spec.ts'
-import type { ListenerSecurity, ListenerSpec, SecurityProtocol } from './listener-spec.ts'
+import {
+  SECURITY_PROTOCOLS,
+  usesTls,
+  type ListenerSecurity,
+  type ListenerSpec,
+  type SecurityProtocol,
+} from './listener-spec.ts'
 
 const MAP_KEY = 'listener.security.protocol.map'
 

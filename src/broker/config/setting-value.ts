@@ -5,8 +5,7 @@
  * directory, where every text is valid; broker-config.ts protects data that is stored under the literal name.
  */
 import { findDuration, findSize } from '../../base/units.ts'
-import { isValidConfig, quote } from '../../metadata/config-table.ts'
-import type { ConfigDefinition } from '../../metadata/config-table.ts'
+import { isValidConfig, quote, type ConfigDefinition } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 
 /**

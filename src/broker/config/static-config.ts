@@ -5,13 +5,17 @@
  * Names are Kafka's where Kafka has one.
  */
 import { connectionLimitShape } from '../../metadata/config-limits.ts'
-import { booleanConfig, intConfig, longConfig, wordConfig } from '../../metadata/config-table.ts'
-import type { ConfigDefinition } from '../../metadata/config-table.ts'
+import {
+  booleanConfig,
+  intConfig,
+  longConfig,
+  wordConfig,
+  type ConfigDefinition,
+} from '../../metadata/config-table.ts'
 import { runtimeConfigShape } from '../../metadata/config-runtime.ts'
 import { REGISTRATION_TEXT_LENGTH_MAX } from '../../metadata/limits.ts'
 import { VOTERS_MAX } from '../../raft/voter-set.ts'
-import { parseClientAddress } from './client-addresses.ts'
-import type { ClientAddress } from './client-addresses.ts'
+import { parseClientAddress, type ClientAddress } from './client-addresses.ts'
 import { compatibilitySettingsShape } from './compatibility-settings.ts'
 import { consoleSettingsShape } from './console-settings.ts'
 import { gatewaySettingsShape } from './gateway-settings.ts'
@@ -21,10 +25,8 @@ import { remoteSettingsShape } from './remote-settings.ts'
 import { scrubSettingsShape } from './scrub-settings.ts'
 import { schemaSettingsShape } from './schema-settings.ts'
 import { transactionSettingsShape } from './transaction-settings.ts'
-import { parseListenerSpecs } from './listener-spec.ts'
-import type { ListenerSpec } from './listener-spec.ts'
-import { parseQuorumVoters } from './quorum-voters.ts'
-import type { QuorumVoter } from './quorum-voters.ts'
+import { parseListenerSpecs, type ListenerSpec } from './listener-spec.ts'
+import { parseQuorumVoters, type QuorumVoter } from './quorum-voters.ts'
 import { tlsSettingsShape } from './tls-settings.ts'
 import { saslSettingsShape } from './sasl-settings.ts'
 import { authorizationSettingsShape } from './authorization-settings.ts'

@@ -1,12 +1,9 @@
 /** The `ssl.*` settings. A request can change only the stores, and only as dynamic-keystores.ts allows. */
 import type { Keystore, KeystoreSources, ListenTls, TlsOptions, TlsVersion } from '../../env/tls.ts'
-import { defineConfig, intConfig, splitList } from '../../metadata/config-table.ts'
-import type { ConfigDefinition } from '../../metadata/config-table.ts'
-import { listenerSettings, overrideKey } from './listener-settings.ts'
-import type { ListenerEntries } from './listener-settings.ts'
+import { defineConfig, intConfig, splitList, type ConfigDefinition } from '../../metadata/config-table.ts'
+import { listenerSettings, overrideKey, type ListenerEntries } from './listener-settings.ts'
 import type { ListenerSecurity } from './listener-spec.ts'
-import { parseMappingRules } from './principal-mapping.ts'
-import type { MappingRule } from './principal-mapping.ts'
+import { parseMappingRules, type MappingRule } from './principal-mapping.ts'
 
 const PEM_LENGTH_MAX = 1_048_576
 const VERSIONS: readonly TlsVersion[] = ['TLSv1.2', 'TLSv1.3']

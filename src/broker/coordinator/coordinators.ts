@@ -5,8 +5,12 @@
  * not decide it. Shards change with each committed image once the partitions have applied it, or later if a partition had to wait
  * for the disk.
  */
-import type { NoShard, RuntimeOptions, Shard } from '../../coordinator/runtime.ts'
-import { CoordinatorRuntime } from '../../coordinator/runtime.ts'
+import {
+  CoordinatorRuntime,
+  type NoShard,
+  type RuntimeOptions,
+  type Shard,
+} from '../../coordinator/runtime.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'

@@ -6,11 +6,9 @@
  * dedicated controllers and excluded brokers do not. The controller adds replicas as brokers join (controller/internal-topics.ts).
  */
 import type { Logger } from '../../env/index.ts'
-import { liveBrokers } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { liveBrokers, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { isExcluded } from '../../metadata/config-runtime.ts'
-import { errorByCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ControllerGateway } from '../cluster/controller-gateway.ts'
 import type { InternalTopicName } from '../../metadata/topic-name.ts'

@@ -8,8 +8,7 @@
  * - A disk that stalls repeatedly must work for longer each time before it counts as recovered.
  */
 import { LinkedList } from '../../base/linked-list.ts'
-import { SLOW_SYNC_MS } from '../../controller/disk-conditions.ts'
-import type { DiskCondition } from '../../controller/disk-conditions.ts'
+import { SLOW_SYNC_MS, type DiskCondition } from '../../controller/disk-conditions.ts'
 import type { Cancel, Env, FileSystem } from '../../env/index.ts'
 import { watchFiles } from './watched-files.ts'
 

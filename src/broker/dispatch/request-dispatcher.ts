@@ -14,15 +14,19 @@ import { AssertionError } from '../../base/assert.ts'
 import { holdersOf } from '../../base/buffer-pool.ts'
 import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
-import { apis } from '../../protocol/apis.ts'
-import type { ApiName, ResponseInputOf } from '../../protocol/apis.ts'
+import { apis, type ApiName, type ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { decodePeerRequest, decodeRequest, encodeResponse, RequestLimitError } from '../../protocol/frame.ts'
-import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
+import {
+  decodePeerRequest,
+  decodeRequest,
+  encodeResponse,
+  RequestLimitError,
+  type RequestFrame,
+  type RequestHeader,
+} from '../../protocol/frame.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
-import { RawResponse } from '../forwarding/forwarding-client.ts'
-import type { AnyResponse } from '../forwarding/forwarding-client.ts'
+import { RawResponse, type AnyResponse } from '../forwarding/forwarding-client.ts'
 import { serveRequest } from '../handlers/serve-request.ts'
 import type { BrokerCounters } from '../http/metrics.ts'
 import { waitingAccount } from '../handlers/request-admission.ts'
@@ -30,8 +34,7 @@ import { responseSizeMax } from '../handlers/api-limits.ts'
 import { encodeOrReject, reject, requestTooLarge } from '../handlers/rejections.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
-import { ANONYMOUS } from '../../security/principal.ts'
-import type { Principal } from '../../security/principal.ts'
+import { ANONYMOUS, type Principal } from '../../security/principal.ts'
 import type { ApiTable } from '../handlers/api-table.ts'
 import { CONTROLLER_LISTENER_APIS, isOnControllerListener } from '../network/controller-listener.ts'
 

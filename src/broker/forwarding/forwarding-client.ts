@@ -21,16 +21,21 @@ import { keepBuffer } from '../../base/buffer-pool.ts'
 import { broken } from '../../base/assert.ts'
 import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { ApiName, ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
-import { decodeResponse, encodeRequest } from '../../protocol/frame.ts'
-import type { RequestHeader } from '../../protocol/frame.ts'
+import { decodeResponse, encodeRequest, type RequestHeader } from '../../protocol/frame.ts'
 import type { ByteBudget } from '../../rpc/byte-budget.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { ForwardKind, ForwardLease } from '../../rpc/forward-channels.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
 import type { ForwardedFetchBudget } from './response-budget.ts'
 import { responseBudgetAvailable } from '../handlers/records/fetch.ts'
-import { HANDLE_LOCALLY } from '../handlers/api-declaration.ts'
-import type { FanOut, Forwarding, RequestPart, RetryGuard, RetryOrder } from '../handlers/api-declaration.ts'
+import {
+  HANDLE_LOCALLY,
+  type FanOut,
+  type Forwarding,
+  type RequestPart,
+  type RetryGuard,
+  type RetryOrder,
+} from '../handlers/api-declaration.ts'
 import { PRINCIPAL_SINCE_VERSION, principalFields } from '../authorization/forwarded-principal.ts'
 import type { Served } from '../handlers/rule.ts'
 import type { ClientCall, LocalResponse } from '../handlers/serve-request.ts'

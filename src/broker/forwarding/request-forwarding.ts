@@ -18,8 +18,12 @@ import { ByteBudget } from '../../rpc/byte-budget.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
 import { ForwardedFetchBudget } from './response-budget.ts'
-import { ForwardingClient } from './forwarding-client.ts'
-import type { AnyResponse, ForwardableCall, ForwardingPorts } from './forwarding-client.ts'
+import {
+  ForwardingClient,
+  type AnyResponse,
+  type ForwardableCall,
+  type ForwardingPorts,
+} from './forwarding-client.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { RoutePorts } from '../handlers/routes.ts'
 import { serveLocally } from '../handlers/serve-request.ts'

@@ -1,6 +1,11 @@
 /** The table in which requests look up the declarations of all APIs of a node, including those of its services. */
-import { apis } from '../../protocol/apis.ts'
-import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import {
+  apis,
+  type ApiName,
+  type ClientApiName,
+  type RequestOf,
+  type ResponseInputOf,
+} from '../../protocol/apis.ts'
 import type { Shape } from '../../protocol/schema/fields.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
 import type { OverlapKind, ServerChannel } from '../../rpc/server-channel.ts'

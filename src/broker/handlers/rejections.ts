@@ -1,10 +1,8 @@
 /** Builds the errors and responses for requests that exceed a limit (docs/reference/limits.md). */
 import { SizeLimitError } from '../../bytes/size-limit-error.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { errorResponse } from '../../protocol/error-response.ts'
-import type { RequestFailure } from '../../protocol/error-response.ts'
-import { encodeBoundedResponse } from '../../protocol/frame.ts'
-import type { RequestHeader } from '../../protocol/frame.ts'
+import { errorResponse, type RequestFailure } from '../../protocol/error-response.ts'
+import { encodeBoundedResponse, type RequestHeader } from '../../protocol/frame.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { ServedApi } from './api-table.ts'
 

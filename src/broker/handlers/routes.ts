@@ -9,8 +9,7 @@
  *
  * Pure functions of this broker's metadata. Data plane.
  */
-import { BROKER_RESOURCE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+import { BROKER_RESOURCE, type ClusterImage, type TopicImage } from '../../metadata/cluster-image.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 
 export interface RoutePorts {

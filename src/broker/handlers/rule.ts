@@ -1,6 +1,5 @@
 /** The form of an API's authorization rule, and helpers for writing one. */
-import { outcomeOf } from '../../controller/operation.ts'
-import type { Outcome } from '../../controller/operation.ts'
+import { outcomeOf, type Outcome } from '../../controller/operation.ts'
 import type { ApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { OperationName } from '../../security/acl.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'

@@ -5,8 +5,7 @@
  * topics and groups, and need DESCRIBE on the cluster.
  */
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'
-import { RouteTable } from '../route-table.ts'
-import type { Route } from '../route-table.ts'
+import { RouteTable, type Route } from '../route-table.ts'
 
 export type HttpAccess = 'allowed' | 'denied' | 'unauthenticated' | 'starting'
 

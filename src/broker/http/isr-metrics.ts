@@ -3,8 +3,7 @@
  * those that a leader requested. Only a partition's leader counts them, so the sum over brokers counts each once.
  */
 import type { ImageDelta } from '../../metadata/image-delta.ts'
-import { singleFamily } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { singleFamily, type MetricFamily } from '../../base/metric-family.ts'
 
 export class IsrCounters {
   #shrinkCount = 0

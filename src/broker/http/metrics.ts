@@ -6,17 +6,19 @@
  * limited in group-metrics.ts.
  */
 import type { ProcessMonitor } from '../../env/process-monitor.ts'
-import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
-import { liveBrokers } from '../../metadata/cluster-image.ts'
+import { liveBrokers, type ClusterImage, type PartitionImage } from '../../metadata/cluster-image.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { IsrCounters } from './isr-metrics.ts'
-import { labelsOf, renderFamily, singleFamily as single } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import {
+  labelsOf,
+  renderFamily,
+  singleFamily as single,
+  type MetricFamily,
+} from '../../base/metric-family.ts'
 import { BUILD_FAMILY, diskFamilies, processFamilies } from './process-metrics.ts'
 import { RequestDurations } from './request-metrics.ts'
 import type { ScrapeSample } from './scrape-sampler.ts'
-import { budgetFamilies } from '../limits/budget-use.ts'
-import type { BudgetUse } from '../limits/budget-use.ts'
+import { budgetFamilies, type BudgetUse } from '../limits/budget-use.ts'
 
 /** Running totals since the broker started. Other components increment these fields directly. */
 export class BrokerCounters {

@@ -2,8 +2,7 @@
 import { COMMIT, PACKAGE_VERSION } from '../../base/build-info.ts'
 import type { ProcessMonitor } from '../../env/process-monitor.ts'
 import type { DiskSpace } from '../../log/space/disk-reserve.ts'
-import { histogramSamples, labelsOf, singleFamily } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { histogramSamples, labelsOf, singleFamily, type MetricFamily } from '../../base/metric-family.ts'
 
 export const BUILD_FAMILY: MetricFamily = {
   name: 'millrace_build_info',

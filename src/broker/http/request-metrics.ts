@@ -1,8 +1,7 @@
 /** Request latency by API. The labels come from the protocol's table of APIs, so no client can add series. */
 import { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { ApiName } from '../../protocol/apis.ts'
-import { histogramSamples } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { histogramSamples, type MetricFamily } from '../../base/metric-family.ts'
 
 /**
  * Whether a request came from a client or another node. The two are measured separately, so that followers' long polls do not

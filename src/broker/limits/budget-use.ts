@@ -1,6 +1,5 @@
 /** Reports the usage of the memory budgets, for metrics and for `cluster health`. */
-import { labelsOf } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { labelsOf, type MetricFamily } from '../../base/metric-family.ts'
 import type { SharedBudget } from './shared-budget.ts'
 
 /** The used fraction of a budget, or of a user's share, at which `cluster health` shows a note. */

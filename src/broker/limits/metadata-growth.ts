@@ -1,12 +1,15 @@
 /** Estimates an upper bound for the partitions and configs that a controller request would add to the metadata. */
-import { GROUP_RESOURCE, liveBrokers, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import {
+  GROUP_RESOURCE,
+  liveBrokers,
+  TOPIC_RESOURCE,
+  type ClusterImage,
+} from '../../metadata/cluster-image.ts'
 import { DELETE_OPERATION } from '../../metadata/config-codes.ts'
 import { isExcluded } from '../../metadata/config-runtime.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../metadata/limits.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
-import { addReplicas, configBytes, noMetadata } from './metadata-quota.ts'
-import type { MetadataSize } from './metadata-quota.ts'
+import { addReplicas, configBytes, noMetadata, type MetadataSize } from './metadata-quota.ts'
 
 export type GrowingApi = 'CreateTopics' | 'CreatePartitions' | 'AlterConfigs' | 'IncrementalAlterConfigs'
 

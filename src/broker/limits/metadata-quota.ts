@@ -5,8 +5,12 @@
  * so all brokers come to the same result, also after a restart. Control plane.
  */
 import type { Clock } from '../../env/index.ts'
-import { GROUP_RESOURCE, resourceOfKey, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import {
+  GROUP_RESOURCE,
+  resourceOfKey,
+  TOPIC_RESOURCE,
+  type ClusterImage,
+} from '../../metadata/cluster-image.ts'
 import { PARTITIONS_TOTAL_MAX } from '../../metadata/limits.ts'
 import { operationBit } from '../../security/permissions.ts'
 import type { Principal } from '../../security/principal.ts'

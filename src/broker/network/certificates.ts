@@ -2,20 +2,17 @@
  * The TLS credentials of a node, by listener. Changed files and configs apply to new connections only, and only once they are valid:
  * a reload never closes a connection, and a failed one keeps the previous certificate.
  */
-import { NetworkError } from '../../env/index.ts'
-import type { Cancel, Env, Network } from '../../env/index.ts'
+import { NetworkError, type Cancel, type Env, type Network } from '../../env/index.ts'
 import type { ListenTls, LoadedKeystores, TlsOptions, TlsPeer } from '../../env/tls.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
-import { usesTls } from '../config/listener-spec.ts'
+import { usesTls, type ListenerSecurity } from '../config/listener-spec.ts'
 import { mapSubject } from '../config/principal-mapping.ts'
-import { tlsSettingsOf } from '../config/tls-settings.ts'
-import type { ListenerTlsSettings } from '../config/tls-settings.ts'
+import { tlsSettingsOf, type ListenerTlsSettings } from '../config/tls-settings.ts'
 import { Lanes } from '../../base/serial-queue.ts'
 import { labelsOf, renderFamily } from '../../base/metric-family.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { checkDirectories, dynamicTlsSettings, storedKeystores } from '../config/dynamic-keystores.ts'
-import type { ListenerSecurity } from '../config/listener-spec.ts'
 import { overrideKey } from '../config/listener-settings.ts'
 
 type Ports = Pick<Env, 'clock' | 'logger' | 'loadKeystores'>

@@ -1,7 +1,6 @@
 /** Gives an HTTP service a listener's authentication and connection limits for one request, so that the service can apply them itself. */
 import type { VerifiedToken } from '../../security/jwt.ts'
-import { principalText } from '../../security/principal.ts'
-import type { Principal } from '../../security/principal.ts'
+import { principalText, type Principal } from '../../security/principal.ts'
 import type { Authenticator } from '../authentication/authenticator.ts'
 import { authenticateHttp } from '../authentication/http-authentication.ts'
 import { restrictedUser } from '../authorization/restricted-user.ts'

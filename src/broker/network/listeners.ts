@@ -7,23 +7,21 @@
 import { assert } from '../../base/assert.ts'
 import { Turns } from '../../base/turns.ts'
 import type { ReadConsoleFile } from '../../env/console-files.ts'
-import { NetworkError } from '../../env/index.ts'
-import type {
-  Clock,
-  Connection,
-  HttpRequest,
-  HttpResponse,
-  Listener,
-  Logger,
-  Network,
+import {
+  NetworkError,
+  type Clock,
+  type Connection,
+  type HttpRequest,
+  type HttpResponse,
+  type Listener,
+  type Logger,
+  type Network,
 } from '../../env/index.ts'
 import type { BrokerImage } from '../../metadata/cluster-image.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
-import { EMPTY_SECURITY } from '../../metadata/security-image.ts'
-import type { SecurityImage } from '../../metadata/security-image.ts'
+import { EMPTY_SECURITY, type SecurityImage } from '../../metadata/security-image.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
-import { ServerChannel } from '../../rpc/server-channel.ts'
-import type { Exchange, OverlapKind } from '../../rpc/server-channel.ts'
+import { ServerChannel, type Exchange, type OverlapKind } from '../../rpc/server-channel.ts'
 import { AuditLog } from '../../security/audit.ts'
 import { ANONYMOUS, principalText, type Principal } from '../../security/principal.ts'
 import { Authenticator, type AuthenticatorPorts } from '../authentication/authenticator.ts'
@@ -37,15 +35,19 @@ import { restrictedUser } from '../authorization/restricted-user.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
 import type { Certificates } from './certificates.ts'
-import { clientHostOf } from '../config/client-addresses.ts'
-import type { ClientAddress } from '../config/client-addresses.ts'
+import { clientHostOf, type ClientAddress } from '../config/client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
 import { HttpGate } from './http-gate.ts'
 import { isOnControllerListener } from './controller-listener.ts'
-import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/listener-spec.ts'
-import type { ListenerSpec } from '../config/listener-spec.ts'
-import { isEveryAddress } from '../config/listener-spec.ts'
-import type { BoundListener } from '../config/listener-spec.ts'
+import {
+  formatListenerSpec,
+  portProtocols,
+  usesSasl,
+  usesTls,
+  isEveryAddress,
+  type ListenerSpec,
+  type BoundListener,
+} from '../config/listener-spec.ts'
 import { AddressQuotas } from '../quotas/address-quotas.ts'
 import { CONNECTION_RATE } from '../../security/quota.ts'
 

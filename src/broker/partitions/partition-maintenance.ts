@@ -8,17 +8,20 @@
  * Control plane. A failed attempt is retried. An error that only a defect can cause goes to `onDefect`.
  */
 import type { RenewLeaderEpochs } from '../../controller/leader-epochs.ts'
-import { FileError } from '../../env/index.ts'
-import type { Cancel, Env } from '../../env/index.ts'
+import { FileError, type Cancel, type Env } from '../../env/index.ts'
 import { LogError } from '../../log/log-error.ts'
 import { RetriedCall } from '../retried-call.ts'
 import type { MetadataFollower } from '../cluster/metadata-follower.ts'
-import { boundKeptData } from './kept-data.ts'
-import type { KeptDataSource } from './kept-data.ts'
+import { boundKeptData, type KeptDataSource } from './kept-data.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
-import { failedReplicas, findDisputes, findLogEnds, takeCommitPoints } from './replica-reports.ts'
-import type { ReplicaSource } from './replica-reports.ts'
+import {
+  failedReplicas,
+  findDisputes,
+  findLogEnds,
+  takeCommitPoints,
+  type ReplicaSource,
+} from './replica-reports.ts'
 
 /**
  * The interval between two rounds, in ms. After an operator frees disk space, the broker recovers within

@@ -12,8 +12,7 @@
  *   (docs/development/faults.md ST-5).
  */
 import { pushAll } from '../../base/arrays.ts'
-import { FileError } from '../../env/index.ts'
-import type { Cancel, Clock, Logger } from '../../env/index.ts'
+import { FileError, type Cancel, type Clock, type Logger } from '../../env/index.ts'
 import type { LogConfig } from '../../log/log-config.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
@@ -22,12 +21,18 @@ import {
   minIsrWhileBalancing,
   topicsWithEndedMoves,
 } from '../../metadata/balanced-partitions.ts'
-import { BROKER_RESOURCE, configsOf, EMPTY_IMAGE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
+import {
+  BROKER_RESOURCE,
+  configsOf,
+  EMPTY_IMAGE,
+  TOPIC_RESOURCE,
+  type ClusterImage,
+  type PartitionImage,
+  type TopicImage,
+} from '../../metadata/cluster-image.ts'
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
-import { finalizedVersion } from '../../metadata/features.ts'
+import { isVersionFinalized, VersionLevel, finalizedVersion } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { partitionOfRemoteLog, remoteLogKey } from '../../metadata/remote-logs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
@@ -37,8 +42,7 @@ import type { StopReason } from '../../replication/partition-events.ts'
 import type { DisconnectedFollowers, IsrPort } from '../../replication/partition-state.ts'
 import type { RemotePort } from '../../replication/remote-part.ts'
 import { reportUnreadableConfigs } from '../config/unreadable-configs.ts'
-import { ReplicaLogs } from './replica-logs.ts'
-import type { LogFaults } from './replica-logs.ts'
+import { ReplicaLogs, type LogFaults } from './replica-logs.ts'
 import { hasSuccessor, isDamaged, isLedWithout, isLossAccepted } from './replica-status.ts'
 import { ReplicationThrottles } from './replication-throttles.ts'
 import { isCopy, mirrorRulesOf } from '../../metadata/mirrored-topics.ts'

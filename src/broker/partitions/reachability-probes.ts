@@ -12,8 +12,7 @@
  */
 import type { Reach } from '../../controller/unreachable-leaders.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
-import { liveBrokers } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { liveBrokers, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 
 /**

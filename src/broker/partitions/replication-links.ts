@@ -3,11 +3,9 @@
  * followers, and the ISR change requests to the controller.
  */
 import type { Env } from '../../env/index.ts'
-import { liveBrokers } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { liveBrokers, type ClusterImage } from '../../metadata/cluster-image.ts'
 import type { BulkLink } from '../../replication/fetch-lanes.ts'
-import { FetchSessions } from '../../replication/fetch-sessions.ts'
-import type { FetchSession } from '../../replication/fetch-sessions.ts'
+import { FetchSessions, type FetchSession } from '../../replication/fetch-sessions.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { DisconnectedFollowers } from '../../replication/partition-state.ts'
 import type { FetchLink } from '../../replication/replica-fetcher.ts'

@@ -4,8 +4,7 @@
  * the balancer's copies.
  */
 import type { Clock } from '../../env/index.ts'
-import { resolveConfigs } from '../../metadata/config-resolution.ts'
-import type { ConfigLayer } from '../../metadata/config-resolution.ts'
+import { resolveConfigs, type ConfigLayer } from '../../metadata/config-resolution.ts'
 import { includesReplica, throttleRateShape } from '../../metadata/config-throttles.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { Partition } from '../../replication/partition.ts'

@@ -24,14 +24,18 @@ import {
   NO_CONDITION,
   staleTokenMessage,
 } from '../../records/append-conditions.ts'
-import { isLogAppendTime, isTransactional } from '../../records/batch-header.ts'
-import type { BatchHeader } from '../../records/batch-header.ts'
+import { isLogAppendTime, isTransactional, type BatchHeader } from '../../records/batch-header.ts'
 import type { NamedRecord } from '../../records/job-names.ts'
 import type { RecordsJob, RecordsResult } from '../../records/produced-records.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
-import { checksOf, confirmConflict, keyConflict, staleCount } from './conditional-append.ts'
-import type { ConditionFailure } from './conditional-append.ts'
+import {
+  checksOf,
+  confirmConflict,
+  keyConflict,
+  staleCount,
+  type ConditionFailure,
+} from './conditional-append.ts'
 import type { DeduplicationPort } from './deduplication-port.ts'
 import type { JobNamesPort } from './job-names-port.ts'
 import type { KeyConditions } from './key-conditions.ts'

@@ -14,10 +14,8 @@ import {
   PARTITIONS_ADDED,
 } from '../../records/append-conditions.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
-import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
-import type { InvalidRecord } from '../../records/produce-rejection.ts'
-import { duplicateMessage } from '../../records/record-ids.ts'
-import type { Original } from '../../records/record-ids.ts'
+import { RECORD_ERRORS_MAX, type InvalidRecord } from '../../records/produce-rejection.ts'
+import { duplicateMessage, type Original } from '../../records/record-ids.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { ReplicaLog } from '../coordinator/replica-log.ts'
 import type { KeyConflicts } from './key-conditions.ts'

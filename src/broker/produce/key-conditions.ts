@@ -11,13 +11,11 @@
  *
  * Data plane: each record touches one hash bucket.
  */
-import { NO_CONDITION, NO_KEY } from '../../records/append-conditions.ts'
-import type { BatchKeys } from '../../records/append-conditions.ts'
+import { NO_CONDITION, NO_KEY, type BatchKeys } from '../../records/append-conditions.ts'
 import type { LeaderState } from '../../replication/leader-state.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { KeyOffsets } from './key-offsets.ts'
-import { findStoredKeys } from './stored-keys.ts'
-import type { KeySource } from './stored-keys.ts'
+import { findStoredKeys, type KeySource } from './stored-keys.ts'
 
 /** The maximum size of one partition's table, which holds 16,384 keys. */
 const TABLE_BYTES_MAX = 256 * 1024

@@ -6,8 +6,7 @@
  * The resulting health notes exist only in the memory of the leader that saw the key. They are neither stored nor replicated.
  */
 import type { Clock } from '../../env/index.ts'
-import { configsOf, GROUP_RESOURCE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { configsOf, GROUP_RESOURCE, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { shareConfigShape } from '../../metadata/config-share.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { MisplacedKey, Placement } from '../../records/append-conditions.ts'

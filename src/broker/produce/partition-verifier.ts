@@ -6,8 +6,7 @@
  * leader epoch has not changed and nothing has been appended for that producer.
  */
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
-import { errorByCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 
 export type PartitionsRequest = RequestOf<'AddPartitionsToTxn'>['transactions'][number]

@@ -1,8 +1,7 @@
 /** Translates a topic's configuration into the rules for one produced batch. */
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { Placement } from '../../records/append-conditions.ts'
-import { codecId } from '../../records/batch-header.ts'
-import type { BatchHeader } from '../../records/batch-header.ts'
+import { codecId, type BatchHeader } from '../../records/batch-header.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 import type { Recompression, RecordsJob } from '../../records/produced-records.ts'
 import { checksOf } from './conditional-append.ts'

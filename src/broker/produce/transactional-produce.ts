@@ -1,11 +1,14 @@
 /** The checks that the transactional batches of one Produce request must pass, beyond those of the log. */
 import type { ErrorName } from '../../protocol/errors.ts'
-import { BATCH_HEADER_BYTES, isTransactional, readBatchHeader } from '../../records/batch-header.ts'
-import type { BatchHeader } from '../../records/batch-header.ts'
+import {
+  BATCH_HEADER_BYTES,
+  isTransactional,
+  readBatchHeader,
+  type BatchHeader,
+} from '../../records/batch-header.ts'
 import { checkHeader } from '../../records/produced-header.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { UNVERIFIED } from './partition-verifier.ts'
-import type { PartitionVerifier, TransactionsPort } from './partition-verifier.ts'
+import { UNVERIFIED, type PartitionVerifier, type TransactionsPort } from './partition-verifier.ts'
 
 const ABORTABLE_ERROR_VERSION = 11
 const ADDS_PARTITIONS_VERSION = 12

@@ -14,8 +14,7 @@ import type { Env } from '../../env/index.ts'
 import { BATCH_HEADER_BYTES, codecId } from '../../records/batch-header.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 import { LZ4_FAST_LEVEL } from '../../records/compression/lz4.ts'
-import { RecordsValidator } from '../../records/produced-records.ts'
-import type { RecordsJob, RecordsResult } from '../../records/produced-records.ts'
+import { RecordsValidator, type RecordsJob, type RecordsResult } from '../../records/produced-records.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 
 /** The size of the largest compressed batch whose validation is attempted on the event loop. */

@@ -1,8 +1,7 @@
 /** Enforces `connection_creation_rate` across the listeners of a broker (KIP-612). Other nodes are never charged. */
 import type { Clock } from '../../env/index.ts'
 import { canonicalAddress } from '../../metadata/config-limits.ts'
-import { EMPTY_SECURITY } from '../../metadata/security-image.ts'
-import type { SecurityImage } from '../../metadata/security-image.ts'
+import { EMPTY_SECURITY, type SecurityImage } from '../../metadata/security-image.ts'
 import { CONNECTION_RATE } from '../../security/quota.ts'
 import { RateAccounts } from '../../security/rate-accounts.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'

@@ -8,8 +8,9 @@ import {
   Permission,
   ResourceType,
   WILDCARD,
+  type Acl,
+  type AclMatcher,
 } from '../../security/acl.ts'
-import type { Acl, AclMatcher } from '../../security/acl.ts'
 import { checkList, checkOptions, oneOf, show } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { failuresOf } from './admin-answers.ts'

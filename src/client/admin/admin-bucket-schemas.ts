@@ -5,8 +5,7 @@
 import { describeNeeded, missingVersions } from '../schemas/missing-versions.ts'
 import { SchemaRegistry } from '../schemas/schema-registry.ts'
 import type { SchemaExport } from '../schemas/schema-types.ts'
-import { restoreFromBucket } from './admin-bucket.ts'
-import type { BucketRestoreOptions, BucketRestoreResult } from './admin-bucket.ts'
+import { restoreFromBucket, type BucketRestoreOptions, type BucketRestoreResult } from './admin-bucket.ts'
 import type { AdminRequests } from './admin-requests.ts'
 
 /** @param explain - Converts the registry's error into the error to throw. */

@@ -26,10 +26,15 @@ import type { DeadLetter, DeadLetterOptions, QueueOffset, RedriveOptions } from 
 import { ADMIN_OPTIONS, describePartitions, describeSettings } from './admin-queues.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
-import { commitProgress, pendingRanges, reserveProgress, uncheckedProgressOf } from './dead-letter-ranges.ts'
-import type { PendingRange, Progress } from './dead-letter-ranges.ts'
-import { RedriveSender } from './redrive-sender.ts'
-import type { RedrivenRecord } from './redrive-sender.ts'
+import {
+  commitProgress,
+  pendingRanges,
+  reserveProgress,
+  uncheckedProgressOf,
+  type PendingRange,
+  type Progress,
+} from './dead-letter-ranges.ts'
+import { RedriveSender, type RedrivenRecord } from './redrive-sender.ts'
 
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100

@@ -22,12 +22,17 @@ import { findListingGap, reportListingGap } from './listing-gap.ts'
 import { abortable } from '../abortable-waits.ts'
 import { RETRY, retry } from '../retry.ts'
 import { checkList } from '../check-options.ts'
-import { abortedError, brokerError, ClientError, throwFailures, toError } from '../client-error.ts'
-import type { ItemFailure } from '../client-error.ts'
+import {
+  abortedError,
+  brokerError,
+  ClientError,
+  throwFailures,
+  toError,
+  type ItemFailure,
+} from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { readClassicAssignment } from '../group/classic-assignment.ts'
-import { GroupCoordinator } from '../cluster/group-coordinator.ts'
-import type { CoordinatorKind } from '../cluster/group-coordinator.ts'
+import { GroupCoordinator, type CoordinatorKind } from '../cluster/group-coordinator.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 
 /**

@@ -1,6 +1,5 @@
 /** Queries the permissions of the client's own user. Control plane. */
-import { Operation, ResourceType } from '../../security/acl.ts'
-import type { OperationName } from '../../security/acl.ts'
+import { Operation, ResourceType, type OperationName } from '../../security/acl.ts'
 import { checkObject, oneOf } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { AdminRequests } from './admin-requests.ts'

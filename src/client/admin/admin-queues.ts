@@ -1,15 +1,18 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
-import { unpackMarks } from '../../protocol/messages/queue-delivery.ts'
-import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
+import { unpackMarks, type QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { warnIfCompacted, warnOfDropping } from '../dead-letter-warnings.ts'
-import { groupConfigsOf, settingsOf } from '../queue-settings.ts'
-import type { QueueSettings, QueueSettingsChange } from '../queue-settings.ts'
+import {
+  groupConfigsOf,
+  settingsOf,
+  type QueueSettings,
+  type QueueSettingsChange,
+} from '../queue-settings.ts'
 import { countOrNull, failuresOf } from './admin-answers.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { alterConfigs, describeConfigs } from './admin-configs.ts'

@@ -8,8 +8,8 @@ import {
   IP_ENTITY,
   MUTATION_RATE,
   USER_ENTITY,
+  type QuotaEntityParts,
 } from '../../security/quota.ts'
-import type { QuotaEntityParts } from '../../security/quota.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { AdminRequests } from './admin-requests.ts'

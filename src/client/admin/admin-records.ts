@@ -2,8 +2,7 @@
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import { countOrNull, timestampFor } from './admin-answers.ts'
 import { groupBy } from '../../base/group-by.ts'
-import { ANSWER_GRACE_MS } from './admin-requests.ts'
-import type { AdminRequests } from './admin-requests.ts'
+import { ANSWER_GRACE_MS, type AdminRequests } from './admin-requests.ts'
 import type {
   AdminOptions,
   ListedOffset,
@@ -18,8 +17,7 @@ import { brokerError, ClientError, throwFailures, locationOf } from '../client-e
 import { wholeNumber } from '../client-options.ts'
 import { callLeaders, nameOf, orThrow } from '../cluster/leader-calls.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import { EARLIEST, LATEST, lookUpOffsets } from '../offset-lookup.ts'
-import type { OffsetAnswer, OffsetQuery } from '../offset-lookup.ts'
+import { EARLIEST, LATEST, lookUpOffsets, type OffsetAnswer, type OffsetQuery } from '../offset-lookup.ts'
 import { hasPartition } from '../cluster/stale-metadata.ts'
 
 /** The DeleteRecords offset that means "up to the high watermark". */

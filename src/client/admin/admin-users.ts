@@ -10,8 +10,9 @@ import {
   SALT_LENGTH,
   SCRAM,
   SCRAM_VARIANTS,
+  type ScramMechanism,
+  type ScramVariant,
 } from '../../security/sasl/scram.ts'
-import type { ScramMechanism, ScramVariant } from '../../security/sasl/scram.ts'
 import { checkOptions, oneOf } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'

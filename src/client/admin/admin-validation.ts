@@ -4,8 +4,7 @@
  *
  * Invariant: only read requests are sent.
  */
-import { errorCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../protocol/errors.ts'
 import { checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -22,8 +21,7 @@ import type {
 } from './admin-cluster-types.ts'
 import { describeConfigs } from './admin-configs.ts'
 import { describeGroups, forEachGroup } from './admin-groups.ts'
-import { directoryOf } from './admin-quorum.ts'
-import type { VoterOptions } from './admin-quorum.ts'
+import { directoryOf, type VoterOptions } from './admin-quorum.ts'
 import { checkDeletions, listOffsets } from './admin-records.ts'
 import { listPartitionReassignments } from './admin-replicas.ts'
 import type { AdminRequests } from './admin-requests.ts'

@@ -10,8 +10,7 @@
  * nothing was changed and a later attempt may succeed (NOT_CONTROLLER, or an unreachable broker).
  */
 import type { BalanceOptions, BalancePlan, BalanceStatus } from './admin-balance-types.ts'
-import { checkPermissions } from './admin-permissions.ts'
-import type { PermissionQuery } from './admin-permissions.ts'
+import { checkPermissions, type PermissionQuery } from './admin-permissions.ts'
 import * as nodes from './admin-cluster.ts'
 import type {
   GroupDescription,

@@ -7,8 +7,7 @@
  */
 import { errorCode } from '../../protocol/errors.ts'
 import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
-import { brokerError, ClientError } from '../client-error.ts'
-import type { ItemFailure } from '../client-error.ts'
+import { brokerError, ClientError, type ItemFailure } from '../client-error.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { hedged } from '../cluster/hedge.ts'

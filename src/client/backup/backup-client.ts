@@ -6,26 +6,26 @@ import { assignOffsets, NO_LEADER_EPOCH } from '../../records/batch-header.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
 import type { RecordView } from '../../records/record-reader.ts'
-import { findScramVariant, SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
-import type { ScramMechanism } from '../../security/sasl/scram.ts'
+import { findScramVariant, SCRAM, SCRAM_VARIANTS, type ScramMechanism } from '../../security/sasl/scram.ts'
 import { RESOURCE_TYPES } from '../admin/admin-answers.ts'
 import { listGroupOffsets } from '../admin/admin-group-offsets.ts'
 import type { GroupOffsets } from '../admin/admin-group-types.ts'
-import { ANSWER_GRACE_MS } from '../admin/admin-requests.ts'
-import type { AdminRequests } from '../admin/admin-requests.ts'
+import { ANSWER_GRACE_MS, type AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions, ListingGap } from '../admin/admin-types.ts'
 import { Admin } from '../admin/admin.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { callLeader } from '../admin/leader-call.ts'
-import { readBatches } from './read-batches.ts'
-import type { BatchChunk } from './read-batches.ts'
+import { readBatches, type BatchChunk } from './read-batches.ts'
 import { gapError } from '../admin/listing-gap.ts'
-import { readGroupPositions } from './read-group-positions.ts'
-import type { GroupPositions, GroupType, PositionQuery } from './read-group-positions.ts'
-import { releaseCut, renewCut, takeCut } from './take-cut.ts'
-import type { Cut, CutRange, CutSources } from './take-cut.ts'
+import {
+  readGroupPositions,
+  type GroupPositions,
+  type GroupType,
+  type PositionQuery,
+} from './read-group-positions.ts'
+import { releaseCut, renewCut, takeCut, type Cut, type CutRange, type CutSources } from './take-cut.ts'
 
 const CREDENTIALS_PER_REQUEST = 1000
 

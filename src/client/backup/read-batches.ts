@@ -23,8 +23,7 @@ import { brokerError, ClientError } from '../client-error.ts'
 import { LAST_VERSION_WITH_NAMES } from '../consumer/fetch-request.ts'
 import { callLeader } from '../admin/leader-call.ts'
 import type { CutRange } from './take-cut.ts'
-import { abortedBatchTest, loadCodecOf, takeBatches } from './take-batches.ts'
-import type { Fetched } from './take-batches.ts'
+import { abortedBatchTest, loadCodecOf, takeBatches, type Fetched } from './take-batches.ts'
 
 const FETCH_BYTES = 4 * 2 ** 20
 const FETCH_WAIT_MS = 500

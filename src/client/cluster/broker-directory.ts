@@ -16,8 +16,7 @@
  * cut off makes the suspects trusted again, except those that were suspected after that update began.
  */
 import type { Env } from '../../env/index.ts'
-import type { Address } from './address.ts'
-import { brokerAddress } from './address.ts'
+import { brokerAddress, type Address } from './address.ts'
 import type { BrokerLink } from './broker-link.ts'
 import type { LinkPool } from './link-pool.ts'
 

@@ -14,18 +14,22 @@
 import { PACKAGE_VERSION } from '../../base/build-info.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { EncodeError } from '../../bytes/encode-error.ts'
-import type { Connection } from '../../env/index.ts'
-import { NetworkError } from '../../env/index.ts'
+import { NetworkError, type Connection } from '../../env/index.ts'
 import { CERTIFICATE_HINT, isTlsFailure } from '../../env/tls.ts'
-import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
-import { apis } from '../../protocol/apis.ts'
+import { apis, type ApiName, type RequestInputOf, type ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { ChannelError, ClientChannel } from '../../rpc/client-channel.ts'
 import type { Address } from './address.ts'
 import { abortable, pause } from '../abortable-waits.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
-import type { ClientConfig, ClientPorts } from '../client-options.ts'
-import { PING_AFTER_MS, RESPONSE_BYTES_MAX, SEND_HIGH_WATER_BYTES, SILENCE_MS } from '../client-options.ts'
+import {
+  PING_AFTER_MS,
+  RESPONSE_BYTES_MAX,
+  SEND_HIGH_WATER_BYTES,
+  SILENCE_MS,
+  type ClientConfig,
+  type ClientPorts,
+} from '../client-options.ts'
 import { connectWithCertificate } from '../credential-functions.ts'
 import type { Monitor } from '../monitor.ts'
 import { checkRequestLimits, mayHaveTooManyItems } from '../request-limits.ts'

@@ -3,15 +3,24 @@ import { cryptographyOf, hasWebCrypto } from '../../env/crypto.ts'
 import type { Cancel } from '../../env/index.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ClientChannel } from '../../rpc/client-channel.ts'
-import { bearerClient, plainClient, scramClient } from '../../security/sasl/client-mechanisms.ts'
-import type { ClientMechanism } from '../../security/sasl/client-mechanisms.ts'
+import {
+  bearerClient,
+  plainClient,
+  scramClient,
+  type ClientMechanism,
+} from '../../security/sasl/client-mechanisms.ts'
 import { SaslError } from '../../security/sasl/mechanism.ts'
 import { SCRAM } from '../../security/sasl/scram.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ClientPorts } from '../client-options.ts'
 import { callForCredential } from '../credential-functions.ts'
-import { checkPassword, checkToken } from '../security-options.ts'
-import type { SaslFunction, SaslOptions, SaslTokenOptions } from '../security-options.ts'
+import {
+  checkPassword,
+  checkToken,
+  type SaslFunction,
+  type SaslOptions,
+  type SaslTokenOptions,
+} from '../security-options.ts'
 
 /**
  * The version of SaslHandshake to send. With version 1, the SASL messages that follow are wrapped in SaslAuthenticate

@@ -9,8 +9,7 @@
  */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
-import { hasTopicId, newestOf, topicInfo } from './topic-info.ts'
-import type { TopicInfo } from './topic-info.ts'
+import { hasTopicId, newestOf, topicInfo, type TopicInfo } from './topic-info.ts'
 
 /** How long the client waits for an unknown topic to appear, in ms. Another client may have just created the topic. */
 export const UNKNOWN_TOPIC_WAIT_MS = 3_000

@@ -16,29 +16,28 @@ import { Alarm } from '../../base/alarm.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
-import { AssignedPartition, UNKNOWN } from './assigned-partition.ts'
-import type { DecodedRecords, Origin } from './assigned-partition.ts'
+import { AssignedPartition, UNKNOWN, type DecodedRecords, type Origin } from './assigned-partition.ts'
 import { Activity } from '../activity.ts'
 import { abortable } from '../abortable-waits.ts'
 import { checkPartitions } from '../check-options.ts'
 import { abortedError, ClientError, codecError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import type {
-  Assignment,
-  ConsumerBatch,
-  ConsumerConfig,
-  ConsumerOptions,
-  ConsumerRecord,
-  DeserializePolicy,
-  StartPosition,
-  TopicIdAssignment,
-} from './consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import { checkStart, consumerConfig } from './consumer-options.ts'
+import {
+  checkStart,
+  consumerConfig,
+  type Assignment,
+  type ConsumerBatch,
+  type ConsumerConfig,
+  type ConsumerOptions,
+  type ConsumerRecord,
+  type DeserializePolicy,
+  type StartPosition,
+  type TopicIdAssignment,
+} from './consumer-options.ts'
 import type { BadRecord } from './fetched-chunk.ts'
 import { BACKLOG_RECORDS, Fetcher } from './fetcher.ts'
-import { batchLoop, recordLoop, TURN_MS } from './consumer-loops.ts'
-import type { LoopSource } from './consumer-loops.ts'
+import { batchLoop, recordLoop, TURN_MS, type LoopSource } from './consumer-loops.ts'
 import { LATEST } from '../offset-lookup.ts'
 import { PositionResolver } from './position-resolver.ts'
 import { isUnknownTopic, TopicMatcher } from './topic-matcher.ts'

@@ -11,20 +11,17 @@
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { findCutBatchSize } from '../../records/fetched-batches.ts'
-import type { AssignedPartition } from './assigned-partition.ts'
-import { nameOf, fetchLocation } from './assigned-partition.ts'
+import { nameOf, fetchLocation, type AssignedPartition } from './assigned-partition.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { brokerError, ClientError, errorAt } from '../client-error.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
-import { sourceOf } from './fetch-request.ts'
-import type { RequestedTopic } from './fetch-request.ts'
+import { sourceOf, type RequestedTopic } from './fetch-request.ts'
 import { FetchedChunk } from './fetched-chunk.ts'
 import { handleTruncation, mayLagBehind, handleOutOfRange, handleTopicRecreated } from './offset-reset.ts'
 import { isAboutLeader } from '../producer/produce-outcome.ts'
-import { hasTopicId } from '../cluster/topic-info.ts'
-import type { TopicInfo } from '../cluster/topic-info.ts'
+import { hasTopicId, type TopicInfo } from '../cluster/topic-info.ts'
 
 /**
  * How long fetches may fail with an unknown topic or partition before the error is reported, in ms. Until then they are

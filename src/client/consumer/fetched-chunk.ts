@@ -29,15 +29,18 @@ import {
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { CONTROL_TYPES, readControlRecord } from '../../records/control-batch.ts'
 import { RecordError } from '../../records/record-error.ts'
-import { readRecords } from '../../records/record-reader.ts'
-import type { RecordCursor } from '../../records/record-reader.ts'
+import { readRecords, type RecordCursor } from '../../records/record-reader.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from './consumer-options.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
-import { bytes as rawBytes } from '../serde.ts'
-import type { Deserializer } from '../serde.ts'
-import { discard, isAsync, whenDeserialized } from './async-deserializers.ts'
-import type { Deserializers, KeyAndValue } from './async-deserializers.ts'
+import { bytes as rawBytes, type Deserializer } from '../serde.ts'
+import {
+  discard,
+  isAsync,
+  whenDeserialized,
+  type Deserializers,
+  type KeyAndValue,
+} from './async-deserializers.ts'
 import { PlainRecord } from './plain-record.ts'
 import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'

@@ -23,8 +23,7 @@
  * - The response to a fetch from before a seek is dropped.
  */
 import type { ResponseOf } from '../../protocol/apis.ts'
-import type { AssignedPartition } from './assigned-partition.ts'
-import { NOT_IN_FLIGHT, UNKNOWN } from './assigned-partition.ts'
+import { NOT_IN_FLIGHT, UNKNOWN, type AssignedPartition } from './assigned-partition.ts'
 import { Alarm } from '../../base/alarm.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
 import { brokerError, toError } from '../client-error.ts'
@@ -32,13 +31,17 @@ import { SILENCE_MS } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { Purpose } from '../cluster/link-pool.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
-import { fetchRequest, LAST_VERSION_WITH_NAMES, topicsOf, sourceOf } from './fetch-request.ts'
-import type { RequestedTopic } from './fetch-request.ts'
+import {
+  fetchRequest,
+  LAST_VERSION_WITH_NAMES,
+  topicsOf,
+  sourceOf,
+  type RequestedTopic,
+} from './fetch-request.ts'
 import { CUT_OFF_CHECK_MS } from '../cluster/metadata-updater.ts'
 import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
-import { FetchResponses } from './fetch-responses.ts'
-import type { SentFetch } from './fetch-responses.ts'
+import { FetchResponses, type SentFetch } from './fetch-responses.ts'
 
 /**
  * The `maxWaitMs` of a fetch that leaves out one of the broker's partitions because that partition's buffer is full.

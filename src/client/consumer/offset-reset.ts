@@ -7,8 +7,7 @@
  * offset that skips nothing.
  */
 import type { Logger } from '../../env/index.ts'
-import type { AssignedPartition } from './assigned-partition.ts'
-import { nameOf, UNKNOWN, fetchLocation } from './assigned-partition.ts'
+import { nameOf, UNKNOWN, fetchLocation, type AssignedPartition } from './assigned-partition.ts'
 import { ClientError } from '../client-error.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 

@@ -5,19 +5,15 @@
  * lookup follows. After `start` alone, none follows if the running lookup fails.
  */
 import { groupBy } from '../../base/group-by.ts'
-import { AssignedPartition } from './assigned-partition.ts'
-import type { Origin } from './assigned-partition.ts'
+import { AssignedPartition, type Origin } from './assigned-partition.ts'
 import { RETRY, retry } from '../retry.ts'
 import { toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
-import { hasTopicId } from '../cluster/topic-info.ts'
-import type { TopicPartition } from '../cluster/topic-info.ts'
+import { hasTopicId, type TopicPartition } from '../cluster/topic-info.ts'
 import type { Fetcher } from './fetcher.ts'
-import type { OffsetQuery } from '../offset-lookup.ts'
-import { lookUpOffsets } from '../offset-lookup.ts'
-import type { LookUp } from './start-lookup.ts'
-import { lookUpStarts } from './start-lookup.ts'
+import { lookUpOffsets, type OffsetQuery } from '../offset-lookup.ts'
+import { lookUpStarts, type LookUp } from './start-lookup.ts'
 import { tryRefresh } from '../cluster/stale-metadata.ts'
 import type { TopicMatcher } from './topic-matcher.ts'
 

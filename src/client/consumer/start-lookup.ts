@@ -4,14 +4,12 @@
  *
  * Invariant: if the application seeks during a lookup, the partition keeps the position of the seek.
  */
-import type { AssignedPartition } from './assigned-partition.ts'
-import { UNKNOWN } from './assigned-partition.ts'
+import { UNKNOWN, type AssignedPartition } from './assigned-partition.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { StartPosition } from './consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import type { OffsetAnswer, OffsetQuery } from '../offset-lookup.ts'
-import { EARLIEST, LATEST } from '../offset-lookup.ts'
+import { EARLIEST, LATEST, type OffsetAnswer, type OffsetQuery } from '../offset-lookup.ts'
 import { awaitPartitions, hasPartition } from '../cluster/stale-metadata.ts'
 import { millisecondsOf } from '../check-options.ts'
 

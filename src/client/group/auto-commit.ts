@@ -6,8 +6,7 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { GroupConfig } from './group-options.ts'
 import type { Membership } from './membership.ts'
 import type { GroupOffsets, OwnedOffset } from './offsets.ts'
-import { isUncommitted } from './progress.ts'
-import type { Progress, TopicPartitionState } from './progress.ts'
+import { isUncommitted, type Progress, type TopicPartitionState } from './progress.ts'
 import type { AssignmentEngine } from './rebalance.ts'
 
 interface AutoCommitPorts {

@@ -27,50 +27,64 @@ import { show, INT64_MAX } from '../check-options.ts'
 import { ClientError, toError, errorAt, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { Consumer } from '../consumer/consumer.ts'
-import type { ReadOptions } from '../consumer/consumer.ts'
-import { checkStart } from '../consumer/consumer-options.ts'
-import type { ConsumerBatch, ConsumerRecord, StartPosition } from '../consumer/consumer-options.ts'
+import { Consumer, type ReadOptions } from '../consumer/consumer.ts'
+import {
+  checkStart,
+  type ConsumerBatch,
+  type ConsumerRecord,
+  type StartPosition,
+} from '../consumer/consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { groupLoop } from './group-loop.ts'
-import { groupConfig, subscriptionFields } from './group-options.ts'
-import type { GroupConfig, GroupConsumerOptions, GroupListener, Subscription } from './group-options.ts'
+import {
+  groupConfig,
+  subscriptionFields,
+  type GroupConfig,
+  type GroupConsumerOptions,
+  type GroupListener,
+  type Subscription,
+} from './group-options.ts'
 import { HandlerDeadlines } from './handler-deadlines.ts'
 import { IdleTimer } from './idle-timer.ts'
 import { LateCommits } from './late-commits.ts'
 import { Membership } from './membership.ts'
-import { GroupOffsets, notAMember } from './offsets.ts'
-import type { CommittedOffset, OffsetOptions } from './offsets.ts'
+import { GroupOffsets, notAMember, type CommittedOffset, type OffsetOptions } from './offsets.ts'
 import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './partition-baseline.ts'
 import { ExpectedAssignment } from './expected-assignment.ts'
-import { isDeliverable, isUncommitted, Progress } from './progress.ts'
-import type { InFlightWork, TopicPartitionState } from './progress.ts'
+import {
+  isDeliverable,
+  isUncommitted,
+  Progress,
+  type InFlightWork,
+  type TopicPartitionState,
+} from './progress.ts'
 import { Rebalance } from './rebalance.ts'
 import { warnOfMissingTopics } from './topic-names.ts'
 import { RetryPolicy } from './retry-policy.ts'
-import { batchRunConfig, groupRunConfig } from './run-options.ts'
-import type { GroupRunConfig, RunBatchesOptions, RunOptions } from './run-options.ts'
+import {
+  batchRunConfig,
+  groupRunConfig,
+  type GroupRunConfig,
+  type RunBatchesOptions,
+  type RunOptions,
+} from './run-options.ts'
 import { RunningHandlers } from './running-handlers.ts'
-import { Workers } from './workers.ts'
-import type { BatchHandler, RecordHandler } from './workers.ts'
+import { Workers, type BatchHandler, type RecordHandler } from './workers.ts'
 import { BatchScheduler } from './batch-scheduler.ts'
 import { KeyScheduler } from './key-scheduler.ts'
-import { LookAheadRun } from './look-ahead-run.ts'
-import type { LookAheadRunPorts } from './look-ahead-run.ts'
+import { LookAheadRun, type LookAheadRunPorts } from './look-ahead-run.ts'
 import type { PartitionWindow } from './partition-window.ts'
 import { AutoCommit } from './auto-commit.ts'
 import { tracedBatchHandler, tracedHandler } from './process-tracing.ts'
-import { pipeRecords } from './pipe.ts'
-import type { PipeDestination, PipeOptions } from './pipe.ts'
+import { pipeRecords, type PipeDestination, type PipeOptions } from './pipe.ts'
 import { TimeSlice } from '../time-slice.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { runtime } from '../runtime.ts'
 import type { Producer } from '../producer/producer.ts'
-import { TransformLoop } from './transform.ts'
-import type { TransformHandler, TransformOptions } from './transform.ts'
+import { TransformLoop, type TransformHandler, type TransformOptions } from './transform.ts'
 
 /**
  * A member's lag in one partition, in offsets. Compaction and transaction markers can make it exceed the number of

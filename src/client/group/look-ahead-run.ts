@@ -24,8 +24,7 @@ import type { TopicPartitionState } from './progress.ts'
 import type { NextStep } from './retry-policy.ts'
 import type { GroupRunConfig } from './run-options.ts'
 import { TimedOutRecords } from './timed-out-records.ts'
-import { asDelivered, timeoutError } from './workers.ts'
-import type { WorkerPorts } from './workers.ts'
+import { asDelivered, timeoutError, type WorkerPorts } from './workers.ts'
 
 /** How many records a partition may be ahead of its oldest unfinished one. A crash repeats up to this many. */
 const LOOK_AHEAD_RECORDS = 10_000

@@ -9,8 +9,7 @@ import { nameOf } from '../cluster/leader-calls.ts'
 import type { DecodedRecords } from '../consumer/assigned-partition.ts'
 import { TURN_MS } from '../consumer/consumer-loops.ts'
 import type { TimeSlice } from '../time-slice.ts'
-import { PartitionWindow } from './partition-window.ts'
-import type { Entry, WindowPorts } from './partition-window.ts'
+import { PartitionWindow, type Entry, type WindowPorts } from './partition-window.ts'
 
 export interface LookAheadPorts<K, V> extends Omit<WindowPorts<K, V>, 'total' | 'onEnded'> {
   readonly slice: TimeSlice

@@ -12,8 +12,7 @@
  * Invariant: a partition advances past a failed record only after its dead letter is acknowledged.
  */
 import { settledBy } from '../abortable-waits.ts'
-import { toError } from '../client-error.ts'
-import type { ClientError } from '../client-error.ts'
+import { toError, type ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { errorOf, reasonOf } from '../consumer/failure-reason.ts'

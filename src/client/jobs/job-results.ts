@@ -7,14 +7,12 @@
 import { onAbort } from '../../base/on-abort.ts'
 import { sleep } from '../../base/wait.ts'
 import { CHANGED_JOBS_MAX, JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
-import { outcomeKey } from '../../records/job-outcomes.ts'
-import type { JobIdentity, StoredOutcome } from '../../records/job-outcomes.ts'
+import { outcomeKey, type JobIdentity, type StoredOutcome } from '../../records/job-outcomes.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { abortedError, ClientError, throwIfAborted, toError } from '../client-error.ts'
 import { JobError } from './job-error.ts'
-import { findJobs, findOutcome, isSameJob } from './job-lookups.ts'
-import type { FoundJob, Lookup } from './job-lookups.ts'
+import { findJobs, findOutcome, isSameJob, type FoundJob, type Lookup } from './job-lookups.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
 /** The poll interval for a job is `share` times the time that it has been awaited, kept between `minMs` and `maxMs`. */

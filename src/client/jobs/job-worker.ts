@@ -8,15 +8,17 @@ import { jobNameOf } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { runConfig } from '../queue/queue-options.ts'
-import type { QueueHandler, QueueRecord, QueueRunOptions } from '../queue/queue-options.ts'
-import { text } from '../serde.ts'
-import type { Deserializer } from '../serde.ts'
+import {
+  runConfig,
+  type QueueHandler,
+  type QueueRecord,
+  type QueueRunOptions,
+} from '../queue/queue-options.ts'
+import { text, type Deserializer } from '../serde.ts'
 import type { JobsHost } from './jobs.ts'
 import type { JobHandler, JobsRunOptions, RunningJob } from './jobs-types.ts'
 import { OutcomeSender } from './outcome-sender.ts'
-import { topicOfPriority } from './queue-layout.ts'
-import type { QueueLayout } from './queue-layout.ts'
+import { topicOfPriority, type QueueLayout } from './queue-layout.ts'
 
 export interface WorkerHost<V> extends Pick<JobsHost, 'cluster' | 'queue'> {
   readonly deserialize: Deserializer<V | null>

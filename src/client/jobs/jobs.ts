@@ -7,14 +7,12 @@ import { checkList, checkOptions, functionOf, isDate, oneOf, show } from '../che
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { copyOptions } from '../copy-argument.ts'
-import { NAMING, nameBytesOf } from '../producer/job-options.ts'
-import type { NamedWriteOptions } from '../producer/job-options.ts'
+import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
 import { Producer } from '../producer/producer.ts'
-import type { Payload } from '../serde.ts'
 import type { Queue } from '../queue/queue.ts'
 import type { QueueOptions } from '../queue/queue-options.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
-import { json } from '../serde.ts'
+import { json, type Payload } from '../serde.ts'
 import type { JobResults } from './job-results.ts'
 import type {
   AddedJob,
@@ -26,8 +24,7 @@ import type {
   NamedJobOptions,
 } from './jobs-types.ts'
 import type { NamedCall } from './named-jobs.ts'
-import { outcomeStreamOf, topicOfPriority } from './queue-layout.ts'
-import type { QueueLayout } from './queue-layout.ts'
+import { outcomeStreamOf, topicOfPriority, type QueueLayout } from './queue-layout.ts'
 
 const SETTINGS: Readonly<Record<string, true>> = {
   ...Object.fromEntries(SETTING_NAMES.map((name) => [name, true])),

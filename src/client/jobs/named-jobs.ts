@@ -1,18 +1,15 @@
 /** Describes or cancels the job that has a name. Control plane. */
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
-import { outcomeKey } from '../../records/job-outcomes.ts'
-import type { StoredOutcome } from '../../records/job-outcomes.ts'
+import { outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
 import { cancelJob } from '../admin/admin-jobs.ts'
 import type { JobState } from '../admin/admin-queue-types.ts'
 import { brokerError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { keyPartitioner } from '../producer/partitioner.ts'
-import { findJobs, findOutcome, isSameJob } from './job-lookups.ts'
-import type { FoundJob, Lookup } from './job-lookups.ts'
+import { findJobs, findOutcome, isSameJob, type FoundJob, type Lookup } from './job-lookups.ts'
 import type { JobStatus } from './jobs-types.ts'
-import { outcomeStreamOf, topicOfPriority } from './queue-layout.ts'
-import type { QueueLayout } from './queue-layout.ts'
+import { outcomeStreamOf, topicOfPriority, type QueueLayout } from './queue-layout.ts'
 
 /** The maximum attempts to cancel. A retry is needed only if the job is replaced between the lookup and the cancellation. */
 const CANCEL_ATTEMPTS_MAX = 100

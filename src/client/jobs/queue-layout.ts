@@ -1,7 +1,6 @@
 /** Describes a queue's topics, and maps priorities and jobs to their topics and outcome streams. */
 import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../protocol/queue-topics.ts'
-import { outcomeKey } from '../../records/job-outcomes.ts'
-import type { JobIdentity } from '../../records/job-outcomes.ts'
+import { outcomeKey, type JobIdentity } from '../../records/job-outcomes.ts'
 import { oneOf } from '../check-options.ts'
 import type { OutcomeStream } from './jobs-types.ts'
 

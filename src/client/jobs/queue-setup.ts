@@ -11,8 +11,7 @@ import { createQueue, extendQueue } from '../admin/create-queue.ts'
 import { pause } from '../abortable-waits.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { SETTING_NAMES } from '../queue-settings.ts'
-import type { QueueSettings } from '../queue-settings.ts'
+import { SETTING_NAMES, type QueueSettings } from '../queue-settings.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
 /**

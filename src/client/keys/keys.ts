@@ -16,8 +16,7 @@ import type { ConsumedBytes } from '../consumed-bytes.ts'
 import { CoordinationError } from './coordination-error.ts'
 import { badArgument, checkKey, checkPrefix, checkRevision, checkTtl } from './key-checks.ts'
 import type { KeyCall } from './key-link.ts'
-import { isApplicationKey } from './key-session.ts'
-import type { KeySession, WireEntry } from './key-session.ts'
+import { isApplicationKey, type KeySession, type WireEntry } from './key-session.ts'
 import type {
   CompareAndSetResult,
   KeyCallOptions,

@@ -4,8 +4,7 @@
  */
 import { pause } from '../abortable-waits.ts'
 import { toError } from '../client-error.ts'
-import { isTransient } from './key-link.ts'
-import type { KeyLink } from './key-link.ts'
+import { isTransient, type KeyLink } from './key-link.ts'
 
 const RETRY_MS = 250
 /** The minimum time that a closing client waits for pending revocations, even those that are older than their TTL. */

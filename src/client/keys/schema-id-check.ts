@@ -2,8 +2,7 @@
 import { schemaIdAt } from '../../records/schema-id.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { SchemaIdGuard } from '../producer/schema-id-guard.ts'
-import type { FindStaleId } from '../producer/schema-id-guard.ts'
+import { SchemaIdGuard, type FindStaleId } from '../producer/schema-id-guard.ts'
 
 /** @param write - Must call `check` just before each attempt is sent. */
 export function withSchemaIdCheck<T>(

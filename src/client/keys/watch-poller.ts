@@ -15,10 +15,15 @@ import { show } from '../check-options.ts'
 import { brokerError, toError } from '../client-error.ts'
 import { CoordinationError } from './coordination-error.ts'
 import { badArgument } from './key-checks.ts'
-import { isTransient } from './key-link.ts'
-import type { KeyLink } from './key-link.ts'
-import { PolledItems } from './polled-items.ts'
-import type { PolledClaim, PolledItem, PolledWatch, PollSession, WireEvent } from './polled-items.ts'
+import { isTransient, type KeyLink } from './key-link.ts'
+import {
+  PolledItems,
+  type PolledClaim,
+  type PolledItem,
+  type PolledWatch,
+  type PollSession,
+  type WireEvent,
+} from './polled-items.ts'
 
 /** How long a poll waits at the broker. It also bounds how soon a hung coordinator is noticed. */
 const WAIT_MS = 5000

@@ -13,8 +13,7 @@ import type { DeliveredRange, Delivery, ProducerConfig, SendableRecord } from '.
 import { RecordAccumulator } from './record-accumulator.ts'
 import type { FindStaleId } from './schema-id-guard.ts'
 import { failStaleRecords } from './stale-records.ts'
-import { noteFailure } from './send-conditions.ts'
-import type { SendConditions } from './send-conditions.ts'
+import { noteFailure, type SendConditions } from './send-conditions.ts'
 
 export function createAccumulator<K, V>(
   cluster: Cluster,

@@ -2,8 +2,7 @@
  * Maps the error code of a Produce response to the outcome of a batch. These are pure functions, because the guarantee
  * "once and in order" depends on interpreting the codes correctly.
  */
-import type { ErrorName } from '../../protocol/errors.ts'
-import { errorByCode } from '../../protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 
 export type ProduceOutcome =
   /** In the log. */

@@ -11,8 +11,7 @@
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { brokerError } from '../client-error.ts'
-import { retry } from '../retry.ts'
-import type { RetryPolicy } from '../retry.ts'
+import { retry, type RetryPolicy } from '../retry.ts'
 import type { ProducerIdentity } from './producer-batch.ts'
 
 /** Epochs are int16; past the last one a new id is needed. */

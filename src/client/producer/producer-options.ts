@@ -1,14 +1,11 @@
 /** A producer's records, results and options, with their defaults. */
 import type { Unchecked } from '../unchecked.ts'
-import { CODEC_NAMES } from '../../records/compression/codec.ts'
-import type { CodecName } from '../../records/compression/codec.ts'
+import { CODEC_NAMES, type CodecName } from '../../records/compression/codec.ts'
 import { checkOptions, flag, functionOf, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
-import type { Partitioner } from './partitioner.ts'
-import { keyPartitioner } from './partitioner.ts'
-import type { Payload, Serializer } from '../serde.ts'
-import { bytes } from '../serde.ts'
+import { keyPartitioner, type Partitioner } from './partitioner.ts'
+import { bytes, type Payload, type Serializer } from '../serde.ts'
 
 /** Headers as an object, or as `[key, value]` pairs. An array of pairs may repeat a key. */
 export type HeadersInput = Readonly<Record<string, Payload>> | Iterable<readonly [string, Payload]>

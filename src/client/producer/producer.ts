@@ -4,29 +4,27 @@ import { Activity } from '../activity.ts'
 import { recordFault, recordsFault, FieldChecker } from './record-checks.ts'
 import { abortedError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import type {
-  DeliveredRange,
-  Delivery,
-  ProducerOptions,
-  SendableRecord,
-  ProducerConfig,
-  SendOptions,
-  TransactionConfig,
-  WriteOptions,
+import {
+  producerConfig,
+  type DeliveredRange,
+  type Delivery,
+  type ProducerOptions,
+  type SendableRecord,
+  type ProducerConfig,
+  type SendOptions,
+  type TransactionConfig,
+  type WriteOptions,
 } from './producer-options.ts'
-import { producerConfig } from './producer-options.ts'
 import type { Payload } from '../serde.ts'
 import { createAccumulator } from './awaiting-accumulator.ts'
 import { CapturedRecord } from './captured-record.ts'
-import { closedError } from './record-accumulator.ts'
-import type { RecordAccumulator } from './record-accumulator.ts'
+import { closedError, type RecordAccumulator } from './record-accumulator.ts'
 import { isSendTraced, traceSend } from './send-tracing.ts'
 import { TransactionManager } from './transaction/transaction-manager.ts'
 import { TransactionSession } from './transaction/transaction-session.ts'
 import type { Transaction } from './transaction/transaction.ts'
 import { SendChains } from './send-chains.ts'
-import { conditionsOf, hasId, noteFailure, spreadError } from './send-conditions.ts'
-import type { SendConditions } from './send-conditions.ts'
+import { conditionsOf, hasId, noteFailure, spreadError, type SendConditions } from './send-conditions.ts'
 
 /** Writes records to topics, in call order within each partition. Create one with `client.producer()`. */
 export class Producer<K = Payload, V = Payload> {

@@ -24,20 +24,23 @@ import type { Cluster } from '../cluster/cluster.ts'
 import { lineTimedOut, partitionGone, sendError } from './delivery-errors.ts'
 import { drawPartition } from './keyless-partition.ts'
 import type { PartitionQueue } from './partition-queue.ts'
-import { ProduceSender } from './produce-sender.ts'
-import type { SenderTransaction } from './produce-sender.ts'
+import { ProduceSender, type SenderTransaction } from './produce-sender.ts'
 import { ProducerBatch, SendGroup } from './producer-batch.ts'
 import type { DeliveredRange, Delivery, SendableRecord, ProducerConfig } from './producer-options.ts'
 import { RecordEncoder } from './record-encoder.ts'
-import { SchemaIdGuard } from './schema-id-guard.ts'
-import type { FindStaleId } from './schema-id-guard.ts'
+import { SchemaIdGuard, type FindStaleId } from './schema-id-guard.ts'
 import { failStaleRecords, findStaleBatchError } from './stale-records.ts'
 import { TopicSlot } from './topic-slot.ts'
-import type { Waiting } from './pending-records.ts'
-import { failWaiting, recordsByTopic } from './pending-records.ts'
+import { failWaiting, recordsByTopic, type Waiting } from './pending-records.ts'
 import { awaitPartitions } from '../cluster/stale-metadata.ts'
-import { checkQueue, enterBatch, findRoute, mayJoin, noteFailure } from './send-conditions.ts'
-import type { SendConditions } from './send-conditions.ts'
+import {
+  checkQueue,
+  enterBatch,
+  findRoute,
+  mayJoin,
+  noteFailure,
+  type SendConditions,
+} from './send-conditions.ts'
 import { NO_CONDITION } from '../../records/append-conditions.ts'
 import { keyPartitioner } from './partitioner.ts'
 

@@ -13,8 +13,7 @@ import { ClientError, codecError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { FetchedChunk } from '../consumer/fetched-chunk.ts'
 import { bytes } from '../serde.ts'
-import { RecordLease } from './record-lease.ts'
-import type { SharePartition, Verdict } from './record-lease.ts'
+import { RecordLease, type SharePartition, type Verdict } from './record-lease.ts'
 
 export type FetchedPartition = ResponseOf<'ShareFetch'>['responses'][number]['partitions'][number]
 

@@ -12,8 +12,7 @@
  */
 import { ACKNOWLEDGE_TYPES } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError } from '../client-error.ts'
-import { partitionKey } from './record-lease.ts'
-import type { RecordLease, SharePartition, Verdict } from './record-lease.ts'
+import { partitionKey, type RecordLease, type SharePartition, type Verdict } from './record-lease.ts'
 import type { QueueOutcome } from './queue-options.ts'
 
 /** The acknowledgements and renewals that one request carries for one partition. */

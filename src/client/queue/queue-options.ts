@@ -4,8 +4,7 @@ import { checkOptions, checkTopics, flag, functionOf, oneOf, show } from '../che
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
-import { bytes } from '../serde.ts'
-import type { Deserializer } from '../serde.ts'
+import { bytes, type Deserializer } from '../serde.ts'
 
 /** A record that a worker has acquired. */
 export interface QueueRecord<K = RecordBytes | null, V = RecordBytes | null> extends ConsumerRecord<K, V> {

@@ -6,8 +6,15 @@ import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { tracedHandler } from '../group/process-tracing.ts'
 import type { RecordHandler } from '../group/workers.ts'
-import { queueConfig, runConfig } from './queue-options.ts'
-import type { QueueConfig, QueueHandler, QueueOptions, QueueRunOptions, RunConfig } from './queue-options.ts'
+import {
+  queueConfig,
+  runConfig,
+  type QueueConfig,
+  type QueueHandler,
+  type QueueOptions,
+  type QueueRunOptions,
+  type RunConfig,
+} from './queue-options.ts'
 import { QueueWorker } from './queue-worker.ts'
 import { storeStart } from './store-start.ts'
 

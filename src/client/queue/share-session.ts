@@ -30,13 +30,16 @@ import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import type { TopicInfo } from '../cluster/topic-info.ts'
 import type { Purpose } from '../cluster/link-pool.ts'
 import { isDenial } from '../cluster/denial.ts'
-import { readAcquired } from './acquired-records.ts'
-import type { FetchedPartition } from './acquired-records.ts'
+import { readAcquired, type FetchedPartition } from './acquired-records.ts'
 import type { FetchSlots } from './fetch-slots.ts'
-import { acknowledgementBatches } from './lease-table.ts'
-import type { AcknowledgementBatch, Acknowledgements, LeaseTable, LockTimes } from './lease-table.ts'
-import { partitionKey } from './record-lease.ts'
-import type { RecordLease, SharePartition } from './record-lease.ts'
+import {
+  acknowledgementBatches,
+  type AcknowledgementBatch,
+  type Acknowledgements,
+  type LeaseTable,
+  type LockTimes,
+} from './lease-table.ts'
+import { partitionKey, type RecordLease, type SharePartition } from './record-lease.ts'
 
 export interface SessionHost {
   readonly cluster: Cluster

@@ -11,8 +11,8 @@ import {
   parseScheduleTime,
   SCHEDULE_REMOVED,
   scheduleKey,
+  type ScheduleTime,
 } from '../../base/schedule-keys.ts'
-import type { ScheduleTime } from '../../base/schedule-keys.ts'
 import type { Admin } from '../admin/admin.ts'
 import { pause, settledBy } from '../abortable-waits.ts'
 import { checkOptions, oneOf, show } from '../check-options.ts'

@@ -1,10 +1,8 @@
 /** Converts between the client's types and the JSON of the REST API. Another registry's responses are untrusted. */
 import { isBytes } from '../../bytes/is-bytes.ts'
-import { isList, isObject, stringifyJson } from '../../schemas/core/exact-json.ts'
-import type { JsonObject } from '../../schemas/core/exact-json.ts'
+import { isList, isObject, stringifyJson, type JsonObject } from '../../schemas/core/exact-json.ts'
 import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
-import { SCHEMA_TYPES } from '../../schemas/core/schema-types.ts'
-import type { SchemaReference, SchemaType } from '../../schemas/core/schema-types.ts'
+import { SCHEMA_TYPES, type SchemaReference, type SchemaType } from '../../schemas/core/schema-types.ts'
 import { checkObject, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { SchemaRegistryError } from './schema-registry-error.ts'

@@ -27,8 +27,7 @@ import type {
   SchemaSerdeOptions,
 } from './schema-types.ts'
 import { DESERIALIZER_OPTIONS, SERDE_OPTIONS } from './serde-options.ts'
-import { SerializerId } from './serializer-id.ts'
-import type { FindId } from './serializer-id.ts'
+import { SerializerId, type FindId } from './serializer-id.ts'
 
 const CODECS: Readonly<Record<SchemaType, () => Promise<FormatCodecs>>> = {
   AVRO: async () => (await import('../../schemas/avro/avro-codecs.ts')).avroCodecs,

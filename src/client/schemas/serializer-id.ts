@@ -7,8 +7,7 @@
 import { schemaPrefix } from '../../records/schema-id.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { SchemaIdGuard } from '../producer/schema-id-guard.ts'
-import type { Issuer, SchemaIdHolder } from '../producer/schema-id-guard.ts'
+import { SchemaIdGuard, type Issuer, type SchemaIdHolder } from '../producer/schema-id-guard.ts'
 import { SchemaRegistryError } from './schema-registry-error.ts'
 
 /** The least time between lookups of a missing schema, in ms. */

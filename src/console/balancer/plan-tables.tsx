@@ -1,8 +1,7 @@
 /** A plan of the balancer: each broker's load before and after, and the moves. */
 import type { ReactNode } from 'react'
 import type { BalanceMove, BalancePlan, BrokerLoad } from '../../browser.ts'
-import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { counted, formatBytes, formatCount } from '../ui/format.ts'
 import { Empty, Panel } from '../ui/states.tsx'
 

@@ -6,8 +6,7 @@ import type { Reassignment } from '../../browser.ts'
 import { onCluster } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action, ConfirmForm } from '../ui/action.tsx'
-import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { Panel } from '../ui/states.tsx'
 
 const COLUMNS: readonly Column<Reassignment>[] = [

@@ -2,15 +2,12 @@
 import { Badge, Progress } from '@mantine/core'
 import type { ReactNode } from 'react'
 import type { BrokerDescription, ClusterDescription } from '../../browser.ts'
-import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { formatBytes, sumOf } from '../ui/format.ts'
 import { Empty, Panel } from '../ui/states.tsx'
 import { Name, Status } from '../ui/text.tsx'
-import { replicaLag } from './partitions.ts'
-import type { PartitionRow } from './partitions.ts'
-import { useDisks } from './queries.ts'
-import type { Disk } from './queries.ts'
+import { replicaLag, type PartitionRow } from './partitions.ts'
+import { useDisks, type Disk } from './queries.ts'
 
 const NEARLY_FULL_PERCENT = 90
 

@@ -1,11 +1,9 @@
 /** The cluster's problems and notes, each with its remedy and links to the partitions that it affects. */
 import { Alert } from '@mantine/core'
 import { Info, TriangleAlert } from 'lucide-react'
-import { useState } from 'react'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { Health } from '../../health/assess-health.ts'
-import { statusOf } from '../../health/finding.ts'
-import type { Finding } from '../../health/finding.ts'
+import { statusOf, type Finding } from '../../health/finding.ts'
 import { hrefOf } from '../route.ts'
 import { formatCount, visible } from '../ui/format.ts'
 

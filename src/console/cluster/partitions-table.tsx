@@ -1,13 +1,17 @@
 /** Partitions with their leader, replicas and offsets. */
 import type { ReactNode } from 'react'
 import { maxOf } from '../../base/arrays.ts'
-import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { formatBytes } from '../ui/format.ts'
 import { Empty } from '../ui/states.tsx'
 import { Status } from '../ui/text.tsx'
-import { describeReplica, isUnderReplicated, replicaLag, replicaState } from './partitions.ts'
-import type { PartitionRow } from './partitions.ts'
+import {
+  describeReplica,
+  isUnderReplicated,
+  replicaLag,
+  replicaState,
+  type PartitionRow,
+} from './partitions.ts'
 import { MoveAction } from './move-action.tsx'
 
 const COLUMNS: readonly Column<PartitionRow>[] = [

@@ -1,16 +1,13 @@
 /** Polls the cluster's state. The queries are separate, so that one that waits for a dead broker delays no other. */
-import { useQuery } from '@tanstack/react-query'
-import type { UseQueryResult } from '@tanstack/react-query'
+import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import type { LogDirDescription, QuorumDescription, TopicDescription } from '../../browser.ts'
 import { isDenied } from '../errors.ts'
 import { DENIED_POLL_MS, READ, useSession } from '../session/session.ts'
 import { sumOf } from '../ui/format.ts'
-import { nextUsage } from './usage.ts'
-import type { Usage } from './usage.ts'
+import { nextUsage, type Usage } from './usage.ts'
 import { useCluster } from '../session/use-cluster.ts'
 import { useMemo } from 'react'
-import { describeDisks } from '../../health/disk-findings.ts'
-import type { DiskFacts } from '../../health/disk-findings.ts'
+import { describeDisks, type DiskFacts } from '../../health/disk-findings.ts'
 
 export interface Disk {
   readonly totalBytes: number | null

@@ -1,8 +1,7 @@
 /** The voters and observers of the metadata quorum. */
 import type { ReactNode } from 'react'
 import type { QuorumDescription, QuorumReplica } from '../../browser.ts'
-import { DataTable, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, numberColumn, type Column } from '../ui/data-table.tsx'
 import { formatCount, formatTime } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
 import { Status } from '../ui/text.tsx'

@@ -1,17 +1,21 @@
 /** Every replica as a cell, with a row per broker and a column per partition. Only the bands in view are rendered. */
 import { useElementSize } from '@mantine/hooks'
 import { useVirtualizer } from '@tanstack/react-virtual'
-import { useRef } from 'react'
-import type { ReactNode } from 'react'
+import { useRef, type ReactNode } from 'react'
 import type { BrokerDescription } from '../../browser.ts'
 import { hrefOf } from '../route.ts'
 import { formatCompact } from '../ui/format.ts'
 import { Empty, Panel } from '../ui/states.tsx'
 import { Status } from '../ui/text.tsx'
-import { layOutBands } from './map-layout.ts'
-import type { Segment } from './map-layout.ts'
-import { describeReplica, REPLICA_LABELS, replicaLag, replicaState } from './partitions.ts'
-import type { PartitionRow, ReplicaState } from './partitions.ts'
+import { layOutBands, type Segment } from './map-layout.ts'
+import {
+  describeReplica,
+  REPLICA_LABELS,
+  replicaLag,
+  replicaState,
+  type PartitionRow,
+  type ReplicaState,
+} from './partitions.ts'
 
 interface Props {
   readonly brokers: readonly BrokerDescription[]

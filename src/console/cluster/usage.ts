@@ -1,8 +1,7 @@
 /** Derives throughput and replica lag from successive readings of offsets and log sizes. */
 import type { OffsetRange, ReplicaDescription, TopicDescription } from '../../browser.ts'
 import { sumOf } from '../ui/format.ts'
-import { withSample } from '../ui/history.ts'
-import type { Sample } from '../ui/history.ts'
+import { withSample, type Sample } from '../ui/history.ts'
 
 export interface Reading {
   readonly topics: readonly TopicDescription[]

@@ -1,8 +1,7 @@
 /** The members of a consumer group or a queue. */
 import type { ReactNode } from 'react'
 import type { GroupMember } from '../../browser.ts'
-import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 
 const COLUMNS: readonly Column<GroupMember>[] = [
   nameColumn('Client', ({ clientId }) => clientId),

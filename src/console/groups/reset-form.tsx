@@ -6,15 +6,12 @@ import type { ReactNode } from 'react'
 import type { GroupDescription, TopicPartition } from '../../browser.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'
-import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { counted, formatCount } from '../ui/format.ts'
 import { timeFieldOf } from '../ui/input.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
-import { partitionKey } from './group-lag.ts'
-import type { GroupPartition } from './group-lag.ts'
-import { planReset } from './reset-plan.ts'
-import type { PlannedReset, ResetKind } from './reset-plan.ts'
+import { partitionKey, type GroupPartition } from './group-lag.ts'
+import { planReset, type PlannedReset, type ResetKind } from './reset-plan.ts'
 
 const KINDS: readonly { readonly value: ResetKind; readonly label: string; readonly field?: string }[] = [
   { value: 'earliest', label: 'The earliest record' },

@@ -4,8 +4,7 @@ import type { Admin, Client, ProducerDescription } from '../../browser.ts'
 import { peek } from '../records/peek.ts'
 import { onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
-import { partitionKey } from './group-lag.ts'
-import type { GroupPartition } from './group-lag.ts'
+import { partitionKey, type GroupPartition } from './group-lag.ts'
 
 export interface NextRecord {
   /** The group's offset when the record was looked up. */

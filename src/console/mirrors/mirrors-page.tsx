@@ -1,14 +1,18 @@
 /** The mirrors that copy into this cluster: their lag by partition, and what they do not copy. */
 import { Alert, Badge } from '@mantine/core'
-import { useQuery } from '@tanstack/react-query'
-import type { UseQueryResult } from '@tanstack/react-query'
+import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import { Info, Lock, SearchX, TriangleAlert } from 'lucide-react'
 import type { ReactNode } from 'react'
-import { isStale, MIRROR_STATUS_PREFIX, readMirrorStatuses } from '../../health/mirror-status.ts'
-import type { MirrorFinding, MirrorPartitionStatus, MirrorStatus } from '../../health/mirror-status.ts'
+import {
+  isStale,
+  MIRROR_STATUS_PREFIX,
+  readMirrorStatuses,
+  type MirrorFinding,
+  type MirrorPartitionStatus,
+  type MirrorStatus,
+} from '../../health/mirror-status.ts'
 import { READ, useSession } from '../session/session.ts'
-import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { counted, formatAge, formatBytes, formatCount, formatDuration, sumOf, visible } from '../ui/format.ts'
 import { Empty, Loaded, Page, Panel } from '../ui/states.tsx'
 import { Name, Stat, Status } from '../ui/text.tsx'

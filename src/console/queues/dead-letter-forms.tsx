@@ -1,11 +1,9 @@
 /** The form that redrives or discards a queue's dead letters. It acts only on the dead letters that it has counted for the user. */
 import { Text, TextInput } from '@mantine/core'
 import { useDebouncedValue, useInputState } from '@mantine/hooks'
-import { useId } from 'react'
-import type { ReactNode } from 'react'
+import { useId, type ReactNode } from 'react'
 import type { DeadLetter } from '../../browser.ts'
-import { tallyDeadLetters } from '../../inspection/search-dead-letters.ts'
-import type { LetterFilter } from '../../inspection/search-dead-letters.ts'
+import { tallyDeadLetters, type LetterFilter } from '../../inspection/search-dead-letters.ts'
 import { READ, useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'
 import { counted, visible } from '../ui/format.ts'

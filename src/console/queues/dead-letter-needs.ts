@@ -1,6 +1,5 @@
 /** The permissions that discarding and redriving dead letters need. */
-import { onGroup, onTopic } from '../session/permissions.ts'
-import type { Need } from '../session/permissions.ts'
+import { onGroup, onTopic, type Need } from '../session/permissions.ts'
 
 export function discardNeeds(groupId: string, deadLetterTopic: string): Need[] {
   return [onTopic('READ', deadLetterTopic), onGroup('READ', `${groupId}.millrace-redrive`)]

@@ -1,12 +1,15 @@
 /** The dead letters of a queue that were neither redriven nor discarded: their counts by error, and a page of them. */
 import { Box, Button, Checkbox, Group } from '@mantine/core'
 import { Redo2, Trash2 } from 'lucide-react'
-import { Fragment, useState } from 'react'
-import type { ReactNode } from 'react'
+import { Fragment, useState, type ReactNode } from 'react'
 import type { DeadLetter, QueueDescription } from '../../browser.ts'
 import { placeText } from '../../inspection/job-text.ts'
-import { letterId, searchDeadLetters, sentIdOf } from '../../inspection/search-dead-letters.ts'
-import type { LetterPlace } from '../../inspection/search-dead-letters.ts'
+import {
+  letterId,
+  searchDeadLetters,
+  sentIdOf,
+  type LetterPlace,
+} from '../../inspection/search-dead-letters.ts'
 import { codeOf } from '../errors.ts'
 import { countFitting } from '../records/kept-records.ts'
 import { Preview } from '../records/record-details.tsx'
@@ -15,8 +18,7 @@ import { useParameter } from '../route.ts'
 import { useMay } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
-import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
-import type { Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { counted, formatCount, formatTime, visible } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'

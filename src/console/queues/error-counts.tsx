@@ -1,10 +1,8 @@
 /** The dead letters of a queue, counted by error. Choosing an error filters the list. */
 import { Button, Group } from '@mantine/core'
-import { useState } from 'react'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { QueueDescription } from '../../browser.ts'
-import { tallyDeadLetters } from '../../inspection/search-dead-letters.ts'
-import type { Tally } from '../../inspection/search-dead-letters.ts'
+import { tallyDeadLetters, type Tally } from '../../inspection/search-dead-letters.ts'
 import { setParameters } from '../route.ts'
 import { READ, useSession } from '../session/session.ts'
 import { DataTable, numberColumn } from '../ui/data-table.tsx'

@@ -1,7 +1,6 @@
 /** Paging through a list that can only be read forwards. */
 import { Button } from '@mantine/core'
-import { useState } from 'react'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 
 interface Pages<Place> {
   /** Where the current page begins; undefined for the first. */

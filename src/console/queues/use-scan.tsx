@@ -1,9 +1,7 @@
 /** A query that takes many steps. It shows what it has found so far, and can be cancelled. */
 import { Button, Group, Loader } from '@mantine/core'
-import { useQuery } from '@tanstack/react-query'
-import type { UseQueryResult } from '@tanstack/react-query'
-import { useRef } from 'react'
-import type { ReactNode } from 'react'
+import { useQuery, type UseQueryResult } from '@tanstack/react-query'
+import { useRef, type ReactNode } from 'react'
 import { useSession } from '../session/session.ts'
 
 export interface Scanned<T> {

@@ -2,8 +2,7 @@
  * Infers which partitions can hold a key. Brokers do not know which partitioner the producers use, so each known partitioner is tested
  * against a sample of the oldest and newest keys. If partitions were added since the oldest records, no partitioner matches.
  */
-import { keyPartitioner, librdkafkaPartitioner } from '../../browser.ts'
-import type { Assignment, Client } from '../../browser.ts'
+import { keyPartitioner, librdkafkaPartitioner, type Assignment, type Client } from '../../browser.ts'
 import { READ } from '../session/session.ts'
 import { peek } from './peek.ts'
 import { decodeKey } from './search.ts'

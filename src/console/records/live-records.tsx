@@ -1,8 +1,7 @@
 /** The live tail. It renders a few times a second, however fast records arrive. */
 import { Button } from '@mantine/core'
 import { Pause, Play, RotateCw } from 'lucide-react'
-import { useEffect, useState } from 'react'
-import type { ReactNode } from 'react'
+import { useEffect, useState, type ReactNode } from 'react'
 import { useSession } from '../session/session.ts'
 import { formatCount } from '../ui/format.ts'
 import { Empty, Failure, Loading } from '../ui/states.tsx'

@@ -4,8 +4,7 @@
  */
 import type { Client, ConsumerRecord } from '../../browser.ts'
 import { READ } from '../session/session.ts'
-import { peek } from './peek.ts'
-import type { PeekOptions } from './peek.ts'
+import { peek, type PeekOptions } from './peek.ts'
 
 /** `unstable`: at or after the start of an open transaction. `settled` includes records that were deleted meanwhile. */
 export type Outcome = 'settled' | 'aborted' | 'unstable'

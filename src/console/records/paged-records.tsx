@@ -1,18 +1,22 @@
 /** Records from an offset or a time, a page at a time. A search shows its matches and progress while it runs. */
 import { Button, Progress } from '@mantine/core'
 import { ChevronLeft, ChevronRight, RotateCw, X } from 'lucide-react'
-import { useEffect, useRef, useState } from 'react'
-import type { ReactNode } from 'react'
+import { useEffect, useRef, useState, type ReactNode } from 'react'
 import { setParameters } from '../route.ts'
 import { useSession } from '../session/session.ts'
 import { counted } from '../ui/format.ts'
 import { Empty, Failure, Loading } from '../ui/states.tsx'
 import { Status } from '../ui/text.tsx'
 import type { RecordSelection } from './kept-records.ts'
-import { findKeyPartitions } from './key-partitions.ts'
-import type { KeyPartitions } from './key-partitions.ts'
-import { locate, readPage } from './record-page.ts'
-import type { PageProgress, Position, RecordPage, Start } from './record-page.ts'
+import { findKeyPartitions, type KeyPartitions } from './key-partitions.ts'
+import {
+  locate,
+  readPage,
+  type PageProgress,
+  type Position,
+  type RecordPage,
+  type Start,
+} from './record-page.ts'
 import { RecordsTable } from './records-table.tsx'
 
 const PROGRESS_MS = 250

@@ -1,8 +1,7 @@
 /** Shows one record in full. Its contents are rendered only as text nodes, never as HTML. */
 import { ActionIcon, Group, SegmentedControl, Stack } from '@mantine/core'
 import { Download } from 'lucide-react'
-import { memo, useMemo, useState } from 'react'
-import type { ReactNode } from 'react'
+import { memo, useMemo, useState, type ReactNode } from 'react'
 import type { ConsumerRecord, RecordHeader } from '../../browser.ts'
 import { hrefOf } from '../route.ts'
 import { DataTable, nameColumn } from '../ui/data-table.tsx'
@@ -10,8 +9,7 @@ import { formatBytes, formatTime, visible } from '../ui/format.ts'
 import { Panel } from '../ui/states.tsx'
 import { download } from './download.ts'
 import { indentJson } from './json-tokens.ts'
-import { detectEncoding, ENCODINGS, hexDump, previewOf, toText } from './payload.ts'
-import type { Encoding } from './payload.ts'
+import { detectEncoding, ENCODINGS, hexDump, previewOf, toText, type Encoding } from './payload.ts'
 import { useDecoded } from './use-decoded.ts'
 
 /** The maximum number of bytes shown, because laying out more text would stall the page. */

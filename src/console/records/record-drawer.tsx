@@ -1,7 +1,6 @@
 /** The drawer in which a record opens. */
 import { Drawer } from '@mantine/core'
-import { useState } from 'react'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { ConsumerRecord } from '../../browser.ts'
 import { RecordDetails } from './record-details.tsx'
 

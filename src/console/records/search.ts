@@ -5,8 +5,7 @@ import { isNumber, isSameNumber, parseDecimal } from '../../schemas/core/exact-n
 import { VALUE_DEPTH_MAX } from '../../schemas/core/limits.ts'
 import { codeOf, isDenied } from '../errors.ts'
 import { READ } from '../session/session.ts'
-import { encodingsOf } from './keys.ts'
-import type { KeyFormat } from './keys.ts'
+import { encodingsOf, type KeyFormat } from './keys.ts'
 import { toText } from './payload.ts'
 
 export type Search =

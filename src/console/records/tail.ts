@@ -4,8 +4,7 @@
  */
 import type { Client, ConsumerRecord } from '../../browser.ts'
 import { READ } from '../session/session.ts'
-import { countFitting, detached, FETCH_LIMITS } from './kept-records.ts'
-import type { RecordSelection } from './kept-records.ts'
+import { countFitting, detached, FETCH_LIMITS, type RecordSelection } from './kept-records.ts'
 import { batchMatcherOf } from './search.ts'
 
 export interface TailView {

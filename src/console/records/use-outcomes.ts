@@ -1,11 +1,9 @@
 /** Keeps the transaction outcomes of the listed records up to date. A final outcome is read only once. */
-import { useQuery } from '@tanstack/react-query'
-import type { UseQueryResult } from '@tanstack/react-query'
+import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import { useEffect, useId } from 'react'
 import type { ConsumerRecord } from '../../browser.ts'
 import { useSession } from '../session/session.ts'
-import { findOutcomes, placeKey } from './outcomes.ts'
-import type { Outcome } from './outcomes.ts'
+import { findOutcomes, placeKey, type Outcome } from './outcomes.ts'
 
 type Outcomes = ReadonlyMap<string, Outcome>
 

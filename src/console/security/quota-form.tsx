@@ -1,8 +1,7 @@
 /** Sets or edits the quota of a user, a client ID, or both. */
 import { Group, NativeSelect, Text, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
-import { useState } from 'react'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { QuotaDescription, QuotaEntity } from '../../browser.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'

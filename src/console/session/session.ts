@@ -1,8 +1,7 @@
 /** One user's connection and everything cached from it. Signing out discards all of it. */
 import { QueryClient } from '@tanstack/react-query'
 import { createContext, useContext } from 'react'
-import { Client } from '../../browser.ts'
-import type { Admin, SaslOptions } from '../../browser.ts'
+import { Client, type Admin, type SaslOptions } from '../../browser.ts'
 import { isDenied } from '../errors.ts'
 import { routedSocket } from './routed-socket.ts'
 import type { Settings } from './settings.ts'

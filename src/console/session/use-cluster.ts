@@ -1,6 +1,5 @@
 /** Polls the description of the cluster. */
-import { useQuery } from '@tanstack/react-query'
-import type { UseQueryResult } from '@tanstack/react-query'
+import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import type { ClusterDescription } from '../../browser.ts'
 import { READ, useSession } from './session.ts'
 

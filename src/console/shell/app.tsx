@@ -1,7 +1,6 @@
 /** Shows the sign-in form until there is a session, and then the console. */
 import { QueryClientProvider } from '@tanstack/react-query'
-import { useState } from 'react'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { SaslOptions } from '../../browser.ts'
 import { forgetSignIn } from '../session/saved-sign-in.ts'
 import { closeSession, openSession, SessionContext } from '../session/session.ts'

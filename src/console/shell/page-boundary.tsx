@@ -1,6 +1,5 @@
 /** Keeps the navigation usable if a page fails to render. */
-import { Component } from 'react'
-import type { ReactNode } from 'react'
+import { Component, type ReactNode } from 'react'
 import { ErrorAlert } from '../ui/states.tsx'
 
 interface State {

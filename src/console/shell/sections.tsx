@@ -15,8 +15,8 @@ import {
   ShieldCheck,
   SlidersHorizontal,
   Users,
+  type LucideIcon,
 } from 'lucide-react'
-import type { LucideIcon } from 'lucide-react'
 import type { ReactNode } from 'react'
 import { parsePlace } from '../../inspection/job-text.ts'
 import { BalancerPage } from '../balancer/balancer-page.tsx'

@@ -10,8 +10,7 @@ import {
   useMantineColorScheme,
 } from '@mantine/core'
 import { LogOut, Moon, Sun } from 'lucide-react'
-import { useRef } from 'react'
-import type { ReactNode } from 'react'
+import { useRef, type ReactNode } from 'react'
 import { useCluster } from '../session/use-cluster.ts'
 import { codeOf } from '../errors.ts'
 import { useSession } from '../session/session.ts'

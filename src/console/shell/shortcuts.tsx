@@ -2,8 +2,7 @@
 import { ActionIcon, Group, Kbd, Modal, Stack } from '@mantine/core'
 import { useWindowEvent } from '@mantine/hooks'
 import { Keyboard } from 'lucide-react'
-import { useRef, useState } from 'react'
-import type { ReactNode } from 'react'
+import { useRef, useState, type ReactNode } from 'react'
 import { navigate } from '../route.ts'
 import { SECTIONS } from './sections.tsx'
 

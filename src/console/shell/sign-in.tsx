@@ -1,13 +1,11 @@
 /** The sign-in form of a SASL listener. The address is kept, so a deep link opens once the user has signed in. */
 import { Alert, Button, NativeSelect, PasswordInput, Stack, Text, TextInput, Title } from '@mantine/core'
-import { useState } from 'react'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { SaslOptions } from '../../browser.ts'
 import { Logo } from './logo.tsx'
 import { ErrorAlert } from '../ui/states.tsx'
 import { saveSignIn } from '../session/saved-sign-in.ts'
-import { closeSession, openSession } from '../session/session.ts'
-import type { Session } from '../session/session.ts'
+import { closeSession, openSession, type Session } from '../session/session.ts'
 import type { Mechanism, Settings } from '../session/settings.ts'
 
 /** In order of preference. */

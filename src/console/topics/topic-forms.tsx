@@ -1,16 +1,14 @@
 /** The forms that create, extend and delete a topic. */
 import { Group, Text, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
-import { useState } from 'react'
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import type { TopicDescription } from '../../browser.ts'
 import { useSession } from '../session/session.ts'
 import { navigate } from '../route.ts'
 import { ActionForm, ConfirmForm } from '../ui/action.tsx'
 import { counted } from '../ui/format.ts'
 import { parseInteger } from '../ui/input.ts'
-import { PairsInput } from '../ui/pairs-input.tsx'
-import type { Pair } from '../ui/pairs-input.tsx'
+import { PairsInput, type Pair } from '../ui/pairs-input.tsx'
 
 interface Props {
   readonly topic: TopicDescription

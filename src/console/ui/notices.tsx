@@ -1,7 +1,6 @@
 /** Confirms a completed action, briefly. */
 import { Notification } from '@mantine/core'
-import { createContext, useEffect, useState } from 'react'
-import type { ReactNode } from 'react'
+import { createContext, useEffect, useState, type ReactNode } from 'react'
 import { visible } from './format.ts'
 
 const SHOWN_MS = 6000

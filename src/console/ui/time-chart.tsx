@@ -1,8 +1,7 @@
 /** A chart of one figure over time. Its heading shows the latest value, or the one under the pointer. */
 import { useComputedColorScheme } from '@mantine/core'
 import { useElementSize } from '@mantine/hooks'
-import { useLayoutEffect, useRef, useState } from 'react'
-import type { ReactNode } from 'react'
+import { useLayoutEffect, useRef, useState, type ReactNode } from 'react'
 import uPlot from 'uplot'
 import { formatBytes, formatCompact, formatCount, formatTime } from './format.ts'
 import type { Sample } from './history.ts'

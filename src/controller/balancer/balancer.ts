@@ -8,8 +8,7 @@
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Clock, Logger } from '../../env/index.ts'
-import { liveBrokers } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { liveBrokers, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { balancerConfigOf, balancerConfigShape, isExcluded } from '../../metadata/config-runtime.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
@@ -22,10 +21,16 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import { BalanceAction } from '../../protocol/messages/balance-cluster.ts'
 import { NOT_ACTIVE } from '../command-processor.ts'
 import { isAvailable } from '../elections.ts'
-import { outcomeOf, Rejection, SUCCESS } from '../operation.ts'
-import type { DecisionContext, Operation } from '../operation.ts'
-import { planCluster, refusal, targetBrokers } from './cluster-plan.ts'
-import type { BalanceGoal, ClusterPlan, DiskUsage, Move } from './cluster-plan.ts'
+import { outcomeOf, Rejection, SUCCESS, type DecisionContext, type Operation } from '../operation.ts'
+import {
+  planCluster,
+  refusal,
+  targetBrokers,
+  type BalanceGoal,
+  type ClusterPlan,
+  type DiskUsage,
+  type Move,
+} from './cluster-plan.ts'
 import { activeRun, advanceRun, beginRun, bytesOf, cancelRun, endRun } from './run-steps.ts'
 
 type Request = RequestOf<'BalanceCluster'>

@@ -6,8 +6,12 @@
  * - A move starts only from the replicas that it was planned for, and only while the replicas that stay are in sync.
  * - The balancer never changes or cancels a reassignment that it has not started.
  */
-import { ALL_BROKERS, BROKER_RESOURCE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
+import {
+  ALL_BROKERS,
+  BROKER_RESOURCE,
+  type ClusterImage,
+  type PartitionImage,
+} from '../../metadata/cluster-image.ts'
 import {
   balancerConfigOf,
   balancerConfigShape,
@@ -20,13 +24,10 @@ import type { MetadataRecordInput } from '../../metadata/records.ts'
 import { targetsOf } from '../../placement/disk-room.ts'
 import { BALANCE_STATES } from '../../protocol/messages/balance-cluster.ts'
 import { electionRules, isAvailable, isHealthy } from '../elections.ts'
-import { Rejection } from '../operation.ts'
-import type { DecisionContext } from '../operation.ts'
-import { changeOf } from '../partition-change.ts'
-import type { PartitionTarget } from '../partition-change.ts'
+import { Rejection, type DecisionContext } from '../operation.ts'
+import { changeOf, type PartitionTarget } from '../partition-change.ts'
 import { cancelReassignment, startReassignment } from '../reassignments.ts'
-import { finalReplicas, isMoving, isSameList } from './cluster-plan.ts'
-import type { BalanceGoal, Move } from './cluster-plan.ts'
+import { finalReplicas, isMoving, isSameList, type BalanceGoal, type Move } from './cluster-plan.ts'
 
 const RUNNING = BALANCE_STATES.indexOf('running')
 /** The move of a partition below `SMALL_BYTES` counts as only `SMALL_WEIGHT` of a move towards the concurrency limit. */

@@ -6,19 +6,13 @@
  * supply their own.
  */
 import type { Env } from '../index.ts'
-import type { File, FileSystem } from '../files.ts'
-import { FileError } from '../files.ts'
-import type { Logger } from '../logger.ts'
-import { silentLogger } from '../logger.ts'
-import { BrowserClock } from './browser-clock.ts'
-import type { BrowserTimers } from './browser-clock.ts'
-import { BrowserNetwork } from './browser-network.ts'
-import type { WebSocketConstructor } from './browser-network.ts'
-import { BrowserRandom } from './browser-random.ts'
-import type { RandomSource } from './browser-random.ts'
+import { FileError, type File, type FileSystem } from '../files.ts'
+import { silentLogger, type Logger } from '../logger.ts'
+import { BrowserClock, type BrowserTimers } from './browser-clock.ts'
+import { BrowserNetwork, type WebSocketConstructor } from './browser-network.ts'
+import { BrowserRandom, type RandomSource } from './browser-random.ts'
 import { sendHttp } from './send-http.ts'
-import { WorkerdClock } from './workerd-clock.ts'
-import type { WebSocketPairConstructor } from './workerd-clock.ts'
+import { WorkerdClock, type WebSocketPairConstructor } from './workerd-clock.ts'
 
 /** Platform options of the browser client. */
 export interface BrowserEnvOptions {

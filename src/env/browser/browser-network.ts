@@ -9,8 +9,14 @@ import { assert } from '../../base/assert.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cancel, Clock } from '../clock.ts'
 import { nextConnectionId } from '../connection-id.ts'
-import type { Connection, ConnectionBounds, ConnectOptions, Listener, Network } from '../network.ts'
-import { NetworkError } from '../network.ts'
+import {
+  NetworkError,
+  type Connection,
+  type ConnectionBounds,
+  type ConnectOptions,
+  type Listener,
+  type Network,
+} from '../network.ts'
 
 /** The part of `WebSocket` that is used. */
 export interface WebSocketLike {

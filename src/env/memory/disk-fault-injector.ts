@@ -6,8 +6,7 @@
  * here, because memory has no sync (`src/env/sim/` does).
  */
 import type { Clock } from '../clock.ts'
-import type { File, FileSystem, OpenMode } from '../files.ts'
-import { FileError } from '../files.ts'
+import { FileError, type File, type FileSystem, type OpenMode } from '../files.ts'
 import type { Random } from '../random.ts'
 import type { Gate } from './gate.ts'
 

@@ -10,17 +10,17 @@
  */
 import type { Clock } from '../clock.ts'
 import { nextConnectionId } from '../connection-id.ts'
-import type {
-  Connection,
-  ConnectionBounds,
-  ConnectOptions,
-  Listener,
-  ListenOptions,
-  Network,
-  Subprotocol,
-} from '../network.ts'
 import { ConnectionRefusedError } from '../connection-refused.ts'
-import { NetworkError } from '../network.ts'
+import {
+  NetworkError,
+  type Connection,
+  type ConnectionBounds,
+  type ConnectOptions,
+  type Listener,
+  type ListenOptions,
+  type Network,
+  type Subprotocol,
+} from '../network.ts'
 
 const SCHEME = 'in-process://'
 

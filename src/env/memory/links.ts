@@ -7,8 +7,13 @@
  */
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cancel, Clock } from '../clock.ts'
-import type { Connection, ConnectionBounds, ConnectOptions, Network } from '../network.ts'
-import { NetworkError } from '../network.ts'
+import {
+  NetworkError,
+  type Connection,
+  type ConnectionBounds,
+  type ConnectOptions,
+  type Network,
+} from '../network.ts'
 import type { Random } from '../random.ts'
 
 interface Ports {

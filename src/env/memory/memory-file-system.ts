@@ -9,8 +9,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../clock.ts'
-import type { File, FileStat, FileSystem, OpenMode } from '../files.ts'
-import { FileError } from '../files.ts'
+import { FileError, type File, type FileStat, type FileSystem, type OpenMode } from '../files.ts'
 import { pathParts } from '../paths.ts'
 import { ChunkedBytes } from './chunked-bytes.ts'
 

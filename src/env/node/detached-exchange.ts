@@ -8,8 +8,7 @@
 import { IncomingMessage, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import type { HttpRequest, HttpResponse } from '../network.ts'
-import { hasBody, hasExchanged, SocketSink } from './http-exchange.ts'
-import type { SocketOwner } from './http-exchange.ts'
+import { hasBody, hasExchanged, SocketSink, type SocketOwner } from './http-exchange.ts'
 
 /** A request that can present itself as an upgrade. Node's server reads `upgrade` to choose between its `upgrade` and `request` events. */
 export class DetachableRequest extends IncomingMessage {

@@ -2,14 +2,12 @@
  * Opens connections: `tcp://host:port`, `ws://host:port/path`, `wss://…`. Bounded in time and cancellable; whatever way
  * it ends, no socket is left behind.
  */
-import { isIP } from 'node:net'
-import type { LookupFunction, Socket } from 'node:net'
+import { isIP, type LookupFunction, type Socket } from 'node:net'
 import type * as Ws from 'ws'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
 import { ConnectionRefusedError } from '../connection-refused.ts'
-import type { Connection, ConnectOptions, Subprotocol } from '../network.ts'
-import { NetworkError } from '../network.ts'
+import { NetworkError, type Connection, type ConnectOptions, type Subprotocol } from '../network.ts'
 import { CERTIFICATE_HINT, CERTIFICATE_UNUSABLE, TLS_FAILURE, TLS_REQUIRED } from '../tls.ts'
 import type { Deadlines } from './deadlines.ts'
 import { DirectReads } from './direct-reads.ts'

@@ -19,12 +19,15 @@
  *
  * @see docs/development/decisions/0009-reading-accepted-sockets.md
  */
-import { connect, Socket } from 'node:net'
-import type { OnReadOpts, SocketConstructorOpts, TcpNetConnectOpts } from 'node:net'
-import { connect as connectTls } from 'node:tls'
-import type { ConnectionOptions } from 'node:tls'
-import { holdersOf } from '../../base/buffer-pool.ts'
-import type { BufferPool } from '../../base/buffer-pool.ts'
+import {
+  connect,
+  Socket,
+  type OnReadOpts,
+  type SocketConstructorOpts,
+  type TcpNetConnectOpts,
+} from 'node:net'
+import { connect as connectTls, type ConnectionOptions } from 'node:tls'
+import { holdersOf, type BufferPool } from '../../base/buffer-pool.ts'
 
 /** The read buffer that all sockets of this thread share. Bytes are copied out of it before anything else runs. */
 const scratch = new Uint8Array(64 * 1024)

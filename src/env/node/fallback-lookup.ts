@@ -4,10 +4,8 @@
  *
  * A lookup cannot be cancelled and blocks a thread of the pool, so each name has at most one in progress.
  */
-import dns from 'node:dns'
-import type { LookupAddress, LookupOptions } from 'node:dns'
-import { isIP } from 'node:net'
-import type { LookupFunction } from 'node:net'
+import dns, { type LookupAddress, type LookupOptions } from 'node:dns'
+import { isIP, type LookupFunction } from 'node:net'
 import type { Clock } from '../clock.ts'
 
 /** How long a lookup may take before the fallback is used. Connections that start later do not wait again. */

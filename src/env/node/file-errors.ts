@@ -1,7 +1,6 @@
 /** Maps the operating system's error codes to those of the file port. */
 import { constants } from 'node:os'
-import { FileError } from '../files.ts'
-import type { FileErrorCode } from '../files.ts'
+import { FileError, type FileErrorCode } from '../files.ts'
 
 const CODES: ReadonlyMap<string, FileErrorCode> = new Map<string, FileErrorCode>([
   ['ENOENT', 'FILE_NOT_FOUND'],

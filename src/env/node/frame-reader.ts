@@ -16,8 +16,7 @@
  * - A message over the size limit ends the stream at the frame header that exceeds the limit, even in its last fragment.
  * - Nothing is parsed after a close frame.
  */
-import { keepBuffer } from '../../base/buffer-pool.ts'
-import type { BufferPool } from '../../base/buffer-pool.ts'
+import { keepBuffer, type BufferPool } from '../../base/buffer-pool.ts'
 import { MessageAssembler } from '../message-assembler.ts'
 
 const FINAL = 0x80

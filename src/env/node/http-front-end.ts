@@ -8,17 +8,14 @@
  * be one of this port's known names or an IP address (faults.md X16). A matching `Origin` and `Host` are not enough, because DNS
  * rebinding can point any host name at this machine. A request with an `Origin` is never accepted as a cluster node.
  */
-import { createServer } from 'node:http'
-import type { IncomingMessage } from 'node:http'
+import { createServer, type IncomingMessage } from 'node:http'
 import { isIP, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { WebSocketServer } from 'ws'
-import type { WebSocket } from 'ws'
+import { WebSocketServer, type WebSocket } from 'ws'
 import type { Logger } from '../logger.ts'
 import type { HttpRequest, HttpResponse, ListenOptions, Subprotocol } from '../network.ts'
 import { asksForWebSocket, DetachableRequest, exchangeDetached, isDetached } from './detached-exchange.ts'
-import { exchange, hasExchanged, isIdle, LINGER_MS } from './http-exchange.ts'
-import type { SocketOwner } from './http-exchange.ts'
+import { exchange, hasExchanged, isIdle, LINGER_MS, type SocketOwner } from './http-exchange.ts'
 import { remoteOf } from './socket-connection.ts'
 import { tlsPeerOf } from './tls/acceptor.ts'
 import { receiverOptions } from './websocket-connection.ts'

@@ -7,8 +7,7 @@
  * Nothing in a line can end it or move a terminal's cursor: control characters, line separators and marks that
  * reverse text are written as escapes, whatever a peer sent (faults.md X27).
  */
-import { LogLevels } from '../log-levels.ts'
-import type { AdjustableLogger } from '../log-levels.ts'
+import { LogLevels, type AdjustableLogger } from '../log-levels.ts'
 import type { LogFields } from '../logger.ts'
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent'

@@ -1,6 +1,5 @@
 /** The streams port over `node:stream`. */
-import { finished } from 'node:stream'
-import type { Writable } from 'node:stream'
+import { finished, type Writable } from 'node:stream'
 import type { NodeStreams, StreamWriter } from '../streams.ts'
 
 /**

@@ -4,8 +4,7 @@
  */
 import { parentPort, Worker, workerData } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
-import { WorkerLimitError, WorkerStarvedError } from '../worker.ts'
-import type { WorkerThread } from '../worker.ts'
+import { WorkerLimitError, WorkerStarvedError, type WorkerThread } from '../worker.ts'
 import { ownThreadId, threadCpuMs } from './thread-cpu.ts'
 
 const IDLE_MS = 30_000

@@ -11,21 +11,24 @@ import { BufferPool } from '../../base/buffer-pool.ts'
 import type { Clock } from '../clock.ts'
 import { nextConnectionId } from '../connection-id.ts'
 import { GROWTH } from '../message-assembler.ts'
-import { SHORT_MESSAGE_BYTES, SIGN_OF_LIFE_FRACTION } from '../network.ts'
-import type { Connection, ConnectionBounds, Subprotocol, Transport } from '../network.ts'
-import { TLS_FAILURE } from '../tls.ts'
-import type { TlsPeer } from '../tls.ts'
+import {
+  SHORT_MESSAGE_BYTES,
+  SIGN_OF_LIFE_FRACTION,
+  type Connection,
+  type ConnectionBounds,
+  type Subprotocol,
+  type Transport,
+} from '../network.ts'
+import { TLS_FAILURE, type TlsPeer } from '../tls.ts'
 import { readIntoBuffers } from './broker-heap.ts'
 import { BulkReads } from './bulk-reads.ts'
 import type { Deadlines, Watched } from './deadlines.ts'
 import type { Descriptors } from './descriptors.ts'
 import type { DirectReads } from './direct-reads.ts'
-import type { WriteHeader } from './socket-writer.ts'
-import { SocketWriter } from './socket-writer.ts'
+import { SocketWriter, type WriteHeader } from './socket-writer.ts'
 import { tlsPeerOf } from './tls/acceptor.ts'
 import { findTlsCause } from './tls/errors.ts'
-import { toUnexpectedError } from './unexpected-error.ts'
-import type { LogUnexpected } from './unexpected-error.ts'
+import { toUnexpectedError, type LogUnexpected } from './unexpected-error.ts'
 import type { Receiver, UnfinishedByLength, UnfinishedMessages } from './unfinished-messages.ts'
 
 /** The limits of one connection. An outgoing connection has no timeouts except for closing, because its user applies its own. */

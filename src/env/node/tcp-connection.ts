@@ -6,8 +6,7 @@ import type { Clock } from '../clock.ts'
 import { LengthPrefixDecoder, writeLengthPrefix } from '../length-prefix.ts'
 import type { Deadlines } from './deadlines.ts'
 import type { DirectReads } from './direct-reads.ts'
-import type { ConnectionLimits } from './socket-connection.ts'
-import { isLoopbackSocket, SocketConnection } from './socket-connection.ts'
+import { isLoopbackSocket, SocketConnection, type ConnectionLimits } from './socket-connection.ts'
 
 export class TcpConnection extends SocketConnection {
   readonly transport = 'tcp'

@@ -17,8 +17,7 @@
  * Data plane: one lookup per read.
  */
 import type { Clock } from '../clock.ts'
-import { SHORT_MESSAGE_BYTES } from '../network.ts'
-import type { RequestMemory } from '../network.ts'
+import { SHORT_MESSAGE_BYTES, type RequestMemory } from '../network.ts'
 
 const UNLIMITED: RequestMemory = { limitBytes: Infinity, usedBytes: 0, onRelease: () => undefined }
 

@@ -24,8 +24,7 @@ import type { Subprotocol } from '../network.ts'
 import type { Deadlines } from './deadlines.ts'
 import type { DirectReads } from './direct-reads.ts'
 import { FrameReader } from './frame-reader.ts'
-import type { ConnectionLimits } from './socket-connection.ts'
-import { isLoopbackSocket, SocketConnection } from './socket-connection.ts'
+import { isLoopbackSocket, SocketConnection, type ConnectionLimits } from './socket-connection.ts'
 import { MASK_KEY_BYTES, maskRandomly } from './websocket-mask.ts'
 
 /**

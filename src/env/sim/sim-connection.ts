@@ -9,8 +9,13 @@
  */
 import { pushAll } from '../../base/arrays.ts'
 import { BufferPool, holdersOf } from '../../base/buffer-pool.ts'
-import type { Connection, ConnectionBounds, Subprotocol, Transport } from '../network.ts'
-import { SIGN_OF_LIFE_FRACTION } from '../network.ts'
+import {
+  SIGN_OF_LIFE_FRACTION,
+  type Connection,
+  type ConnectionBounds,
+  type Subprotocol,
+  type Transport,
+} from '../network.ts'
 import { lengthPrefix, LengthPrefixDecoder } from '../length-prefix.ts'
 import type { Cancel, Clock } from '../clock.ts'
 import type { SimNetwork } from './sim-network.ts'

@@ -3,8 +3,7 @@ import { hmac } from '@noble/hashes/hmac.js'
 import { pbkdf2 } from '@noble/hashes/pbkdf2.js'
 import { sha256, sha512 } from '@noble/hashes/sha2.js'
 import type { Clock } from '../clock.ts'
-import { HASH_BYTES } from '../crypto.ts'
-import type { Cryptography } from '../crypto.ts'
+import { HASH_BYTES, type Cryptography } from '../crypto.ts'
 
 const HASHES = { 'SHA-256': sha256, 'SHA-512': sha512 }
 const ITERATIONS_PER_MS = 1000

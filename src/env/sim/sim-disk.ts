@@ -8,8 +8,15 @@
 import { FileError } from '../files.ts'
 import type { ChunkedBytes } from '../memory/chunked-bytes.ts'
 import { pathParts } from '../paths.ts'
-import type { DirectoryInode, FileInode, Inode, PowerCutModes } from './disk-image.ts'
-import { copyDurable, DiskImage, newDirectory } from './disk-image.ts'
+import {
+  copyDurable,
+  DiskImage,
+  newDirectory,
+  type DirectoryInode,
+  type FileInode,
+  type Inode,
+  type PowerCutModes,
+} from './disk-image.ts'
 import type { Prng } from './prng.ts'
 import type { SimProcess } from './sim-node.ts'
 import type { Simulation } from './simulation.ts'

@@ -3,11 +3,16 @@
  * operation happen together, at its end; buffers are read then and not before, so a caller that changes a
  * borrowed buffer too early is found out.
  */
-import type { File, FileStat, FileSystem, OpenMode } from '../files.ts'
-import { FileError } from '../files.ts'
+import { FileError, type File, type FileStat, type FileSystem, type OpenMode } from '../files.ts'
 import { parentOf, pathParts } from '../paths.ts'
-import type { DirectoryInode, FileInode, Inode, NameEdit } from './disk-image.ts'
-import { newDirectory, newFile } from './disk-image.ts'
+import {
+  newDirectory,
+  newFile,
+  type DirectoryInode,
+  type FileInode,
+  type Inode,
+  type NameEdit,
+} from './disk-image.ts'
 import type { DiskEffect, DiskOperationKind, SimDisk } from './sim-disk.ts'
 import type { SimProcess } from './sim-node.ts'
 

@@ -9,16 +9,16 @@ import { assert } from '../../base/assert.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
 import { ConnectionRefusedError } from '../connection-refused.ts'
-import type {
-  Connection,
-  ConnectOptions,
-  Listener,
-  ListenOptions,
-  Network,
-  NetworkErrorCode,
-  Transport,
+import {
+  NetworkError,
+  type Connection,
+  type ConnectOptions,
+  type Listener,
+  type ListenOptions,
+  type Network,
+  type NetworkErrorCode,
+  type Transport,
 } from '../network.ts'
-import { NetworkError } from '../network.ts'
 import type { Prng } from './prng.ts'
 import { SimConnection } from './sim-connection.ts'
 import type { SimNode, SimProcess } from './sim-node.ts'

@@ -14,13 +14,13 @@ import {
   STORE_TIMEOUT_MS_DEFAULT,
   storeError,
 } from '../object-names.ts'
-import { ObjectStoreError } from '../object-store.ts'
-import type {
-  ByteRange,
-  ListedObject,
-  ObjectStore,
-  ObjectStoreErrorCode,
-  ObjectStoreOptions,
+import {
+  ObjectStoreError,
+  type ByteRange,
+  type ListedObject,
+  type ObjectStore,
+  type ObjectStoreErrorCode,
+  type ObjectStoreOptions,
 } from '../object-store.ts'
 import type { Prng } from './prng.ts'
 import type { BucketFaults, SimBucket } from './sim-bucket.ts'

@@ -5,8 +5,7 @@
  * durable once `writeAtomically` resolves (docs/development/faults.md ST-6). Control plane.
  */
 import { isBytes } from '../../bytes/is-bytes.ts'
-import type { File, FileSystem } from '../../env/index.ts'
-import { FileError } from '../../env/index.ts'
+import { FileError, type File, type FileSystem } from '../../env/index.ts'
 import { TEMPORARY_SUFFIX } from './file-names.ts'
 
 /** Largest small file that is read whole: checkpoints of 100,000 partitions with long names. */

@@ -8,15 +8,19 @@
  */
 import type { FileSystem } from '../../env/index.ts'
 import { filterBatch } from '../../records/batch-filter.ts'
-import { assignOffsets, isControl, isTransactional, readBatchHeader } from '../../records/batch-header.ts'
-import type { BatchHeader } from '../../records/batch-header.ts'
+import {
+  assignOffsets,
+  isControl,
+  isTransactional,
+  readBatchHeader,
+  type BatchHeader,
+} from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import type { MarkerOutcome } from '../../records/control-batch.ts'
 import { detachBatch } from '../../records/restored-batches.ts'
 import { parseOffsetFileName } from '../fs/file-names.ts'
 import { parseSetAsideName } from '../set-aside/set-aside-name.ts'
-import { dumpSegment } from './dump.ts'
-import type { DumpedBatch } from './dump.ts'
+import { dumpSegment, type DumpedBatch } from './dump.ts'
 
 export interface SalvageRange {
   /** Default: the first offset in the files. */

@@ -5,8 +5,7 @@
  *   .index      the batch at `position` ends at `relativeOffset`
  *   .timeindex  the batch that ends at `relativeOffset` has `timestamp` as its largest
  */
-import type { File, FileSystem } from '../../env/index.ts'
-import { FileError } from '../../env/index.ts'
+import { FileError, type File, type FileSystem } from '../../env/index.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
 import { int64At, uint32At } from '../../records/integers.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'

@@ -15,8 +15,12 @@ import { pushAll } from '../../base/arrays.ts'
 import type { FileSystem } from '../../env/index.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
 import { readWhole } from '../fs/atomic-file.ts'
-import { parseEpochCheckpoint, parseOffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
-import type { OffsetCheckpoint } from '../fs/checkpoint-file.ts'
+import {
+  parseEpochCheckpoint,
+  parseOffsetCheckpoint,
+  partitionKey,
+  type OffsetCheckpoint,
+} from '../fs/checkpoint-file.ts'
 import { dumpSegment } from './dump.ts'
 import {
   CLEAN_SHUTDOWN,
@@ -39,8 +43,7 @@ import { LogError } from '../log-error.ts'
 import { hasLostFirstSegment, listLogFiles } from '../segment/log-files.ts'
 import { parseMetaProperties } from '../manager/meta-properties.ts'
 import { readTopicId } from '../partition-metadata.ts'
-import { decodeProducerSnapshot } from '../state/producer-snapshot.ts'
-import type { SnapshotIdentity } from '../state/producer-snapshot.ts'
+import { decodeProducerSnapshot, type SnapshotIdentity } from '../state/producer-snapshot.ts'
 import { findUnfinishedSwaps } from '../recovery/unfinished-swaps.ts'
 import { IndexChecker } from './verify-indexes.ts'
 import { verifyJournal, withJournalFaults } from './verify-journal.ts'

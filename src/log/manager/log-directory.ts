@@ -21,12 +21,6 @@ import {
   type OffsetCheckpoint,
   parseOffsetCheckpoint,
 } from '../fs/checkpoint-file.ts'
-import type {
-  CLEANER_CHECKPOINT,
-  TIMESTAMP_CHECKPOINT,
-  HIGH_WATERMARK_CHECKPOINT,
-  LOG_START_CHECKPOINT,
-} from '../fs/file-names.ts'
 import {
   CLEAN_SHUTDOWN,
   CONFIRMED_RETENTION,
@@ -34,6 +28,10 @@ import {
   NO_FAILURE,
   RECOVERY_POINT_CHECKPOINT,
   isLeftoverName,
+  type CLEANER_CHECKPOINT,
+  type TIMESTAMP_CHECKPOINT,
+  type HIGH_WATERMARK_CHECKPOINT,
+  type LOG_START_CHECKPOINT,
 } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
 import { formatMetaProperties, type MetaProperties, parseMetaProperties } from './meta-properties.ts'

@@ -8,8 +8,7 @@
  * Memory: 8 or 12 bytes per `indexIntervalBytes` of log, for at most `FLUSH_ENTRIES` entries, or for a whole segment while
  * the disk is full.
  */
-import type { FileSystem } from '../../env/index.ts'
-import { FileError } from '../../env/index.ts'
+import { FileError, type FileSystem } from '../../env/index.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'
 import type { PooledDirectory } from '../fs/file-pool.ts'
 

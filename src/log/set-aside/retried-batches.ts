@@ -14,8 +14,7 @@
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { crc32c } from '../../bytes/crc32c.ts'
-import { FileError } from '../../env/index.ts'
-import type { FileSystem, Logger } from '../../env/index.ts'
+import { FileError, type FileSystem, type Logger } from '../../env/index.ts'
 import { BATCH_HEADER_BYTES, isTransactional, readBatchHeader } from '../../records/batch-header.ts'
 import { readMarkerAt } from '../../records/control-batch.ts'
 import { RecordError } from '../../records/record-error.ts'

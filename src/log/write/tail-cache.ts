@@ -17,8 +17,7 @@
  */
 import { BufferPool, holdersOf, keepBuffer, type BufferLease, type Holders } from '../../base/buffer-pool.ts'
 import { LinkedList, type ListNode } from '../../base/linked-list.ts'
-import type { LogSlice } from '../log-slice.ts'
-import { emptySlice } from '../log-slice.ts'
+import { emptySlice, type LogSlice } from '../log-slice.ts'
 import type { Segment } from '../segment/segment.ts'
 import { TailBuffer } from './tail-buffer.ts'
 

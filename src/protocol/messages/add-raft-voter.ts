@@ -4,8 +4,7 @@
  * v1 can request a response before the change is committed. It is not served, because here a response means
  * that the change is committed.
  */
-import { array, int16, int32, message, string, struct, uint16, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, uint16, uuid, type Infer } from '../schema/fields.ts'
 
 export const AddRaftVoterRequest = message(
   'AddRaftVoterRequest',

@@ -1,8 +1,7 @@
 /**
  * AllocateProducerIds (API key 67): a broker takes a block of producer ids (KIP-730). Between brokers only.
  */
-import { int16, int32, int64, message } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { int16, int32, int64, message, type Infer } from '../schema/fields.ts'
 
 export const AllocateProducerIdsRequest = message(
   'AllocateProducerIdsRequest',

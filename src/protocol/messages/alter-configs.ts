@@ -3,8 +3,7 @@
  *
  * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482)
  */
-import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, int16, int32, int8, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const AlterConfigsRequest = message(
   'AlterConfigsRequest',

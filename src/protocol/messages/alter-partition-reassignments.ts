@@ -3,8 +3,7 @@
  *
  * v1 says whether the number of replicas may change (KIP-860)
  */
-import { array, bool, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const AlterPartitionReassignmentsRequest = message(
   'AlterPartitionReassignmentsRequest',

@@ -6,8 +6,7 @@
  * the only one here: without those epochs a broker that restarted with an empty disk could be mistaken for its previous
  * incarnation (faults.md RP-9).
  */
-import { array, int16, int32, int64, int8, message, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, int64, int8, message, struct, uuid, type Infer } from '../schema/fields.ts'
 
 export const AlterPartitionRequest = message(
   'AlterPartitionRequest',

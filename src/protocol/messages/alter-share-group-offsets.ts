@@ -1,8 +1,18 @@
 /**
  * AlterShareGroupOffsets (API key 91): sets the start offsets of a share group without members (KIP-932).
  */
-import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { deliveryShape } from './queue-delivery.ts'
 

@@ -1,8 +1,7 @@
 /**
  * AlterUserScramCredentials (API key 51): sets and deletes SCRAM credentials (KIP-554). The client salts the password.
  */
-import { array, bytes, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bytes, int16, int32, int8, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const AlterUserScramCredentialsRequest = message(
   'AlterUserScramCredentialsRequest',

@@ -6,8 +6,18 @@
  *
  * The response's header never has tags, and a version that the broker does not serve gets a response in v0: see frame.ts.
  */
-import { array, bool, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 
 export const ApiVersionsRequest = message(
   'ApiVersionsRequest',

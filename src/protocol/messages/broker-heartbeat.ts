@@ -6,8 +6,7 @@
  * not cordon directories.
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, int16, int32, int64, message, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, int16, int32, int64, message, uuid, type Infer } from '../schema/fields.ts'
 
 export const BrokerHeartbeatRequest = message(
   'BrokerHeartbeatRequest',

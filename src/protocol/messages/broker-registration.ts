@@ -5,8 +5,19 @@
  * 4 is the only one here: all brokers of a cluster speak it.
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, int16, int32, int64, message, string, struct, uint16, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uint16,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 
 export const BrokerRegistrationRequest = message(
   'BrokerRegistrationRequest',

@@ -3,8 +3,19 @@
  *
  * v1 protocol that each member speaks (KIP-1099)
  */
-import { array, bool, int16, int32, int8, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 
 const assignment = struct({
   topicPartitions: array(struct({ topicId: uuid(), topicName: string(), partitions: array(int32()) })),

@@ -5,8 +5,17 @@
  *
  * v1 subscription by regular expression; the member makes its own id (KIP-1082)
  */
-import { array, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  array,
+  int16,
+  int32,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 
 const topicPartitions = struct({ topicId: uuid(), partitions: array(int32()) })
 

@@ -3,8 +3,7 @@
  *
  * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482) · v3 THROTTLING_QUOTA_EXCEEDED (KIP-599)
  */
-import { array, bool, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const CreatePartitionsRequest = message(
   'CreatePartitionsRequest',

@@ -6,8 +6,18 @@
  * (KIP-525) · v6 THROTTLING_QUOTA_EXCEEDED (KIP-599) · v7 topic id in the response (KIP-516)
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
-import { array, bool, int16, int32, int8, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 export const CreateTopicsRequest = message(

@@ -3,8 +3,7 @@
  *
  * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482)
  */
-import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const DeleteGroupsRequest = message(
   'DeleteGroupsRequest',

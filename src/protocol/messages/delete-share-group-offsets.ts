@@ -1,8 +1,7 @@
 /**
  * DeleteShareGroupOffsets (API key 92): deletes the state of topics from a share group without members (KIP-932).
  */
-import { array, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, uuid, type Infer } from '../schema/fields.ts'
 
 export const DeleteShareGroupOffsetsRequest = message(
   'DeleteShareGroupOffsetsRequest',

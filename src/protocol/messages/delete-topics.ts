@@ -5,8 +5,7 @@
  * v4 flexible (KIP-482) · v5 error message, THROTTLING_QUOTA_EXCEEDED (KIP-599) · v6 by name or by topic id (KIP-516)
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
-import { array, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, uuid, type Infer } from '../schema/fields.ts'
 
 export const DeleteTopicsRequest = message(
   'DeleteTopicsRequest',

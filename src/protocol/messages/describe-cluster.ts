@@ -4,8 +4,19 @@
  * v1 asks for brokers or for controllers (KIP-919) · v2 fenced brokers (KIP-1073)
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, int16, int32, int8, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 import { OPERATIONS_NOT_ASKED } from './metadata.ts'
 
 export const DescribeClusterRequest = message(

@@ -4,8 +4,18 @@
  * v1 source and synonyms (KIP-226) · v2 throttles after the response (KIP-219) · v3 type and documentation (KIP-569) ·
  * v4 flexible (KIP-482)
  */
-import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int8,
+  message,
+  string,
+  struct,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 
 export const DescribeConfigsRequest = message(
   'DescribeConfigsRequest',

@@ -4,8 +4,7 @@
  * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 authorized operations (KIP-430) · v4 static members
  * (KIP-345) · v5 flexible (KIP-482) · v6 GROUP_ID_NOT_FOUND for an unknown group, error message (KIP-1043)
  */
-import { array, bool, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, bytes, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const DescribeGroupsRequest = message(
   'DescribeGroupsRequest',

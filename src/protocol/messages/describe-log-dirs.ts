@@ -5,8 +5,18 @@
  * usable bytes (KIP-827) · v5 cordoned directories (KIP-1066)
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 
 export const DescribeLogDirsRequest = message(
   'DescribeLogDirsRequest',

@@ -5,8 +5,18 @@
  * v1 times of the last fetches (KIP-836) · v2 messages, directory ids and addresses of nodes (KIP-853)
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, int16, int32, int64, message, string, struct, uint16, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import {
+  array,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uint16,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 
 export const DescribeQuorumRequest = message(
   'DescribeQuorumRequest',

@@ -3,9 +3,19 @@
  *
  * v1 lag (KIP-1226)
  */
-import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import type { Infer } from '../schema/fields.ts'
 import { deliveryShape } from './queue-delivery.ts'
 
 export const DescribeShareGroupOffsetsRequest = message(

@@ -2,8 +2,18 @@
  * DescribeTopicPartitions (API key 75): topics and their partitions page by page, with eligible leader replicas (KIP-966).
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 import { OPERATIONS_NOT_ASKED } from './metadata.ts'
 
 /** Where the next page begins. */

@@ -1,8 +1,7 @@
 /**
  * DescribeUserScramCredentials (API key 50): lists the mechanisms and iteration counts of users (KIP-554).
  */
-import { array, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, int8, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const DescribeUserScramCredentialsRequest = message(
   'DescribeUserScramCredentialsRequest',

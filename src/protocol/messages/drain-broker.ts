@@ -3,8 +3,7 @@
  * request; the client repeats the request until nothing is left there, and the broker can be stopped and
  * unregistered.
  */
-import { int16, int32, message, string } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { int16, int32, message, string, type Infer } from '../schema/fields.ts'
 
 export const DrainBrokerRequest = message(
   'DrainBrokerRequest',

@@ -4,8 +4,7 @@
  *
  * v1 kinds of election (KIP-460) · v2 flexible (KIP-482)
  */
-import { array, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, int8, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const ElectLeadersRequest = message(
   'ElectLeadersRequest',

@@ -31,9 +31,9 @@ import {
   string,
   struct,
   uuid,
+  type Infer,
 } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import type { Infer } from '../schema/fields.ts'
 
 export const FetchRequest = message(
   'FetchRequest',

@@ -4,8 +4,7 @@
  * v1 kind of key, throttle time, error message · v2 throttles after the response (KIP-219) · v3 flexible (KIP-482) ·
  * v4 several keys at once (KIP-699) · v5 TRANSACTION_ABORTABLE (KIP-890) · v6 share groups (KIP-932)
  */
-import { array, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, int8, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const FindCoordinatorRequest = message(
   'FindCoordinatorRequest',

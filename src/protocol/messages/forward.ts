@@ -8,8 +8,7 @@
  *
  * v1 the client's principal and throttle time
  */
-import { array, bool, int32, int8, message, records, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, int32, int8, message, records, string, struct, type Infer } from '../schema/fields.ts'
 
 export const ForwardRequest = message(
   'ForwardRequest',

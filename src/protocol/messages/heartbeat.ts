@@ -3,8 +3,7 @@
  *
  * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 static members (KIP-345) · v4 flexible (KIP-482)
  */
-import { int16, int32, message, string } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { int16, int32, message, string, type Infer } from '../schema/fields.ts'
 
 export const HeartbeatRequest = message(
   'HeartbeatRequest',

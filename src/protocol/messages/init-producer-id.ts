@@ -4,8 +4,7 @@
  * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482) · v3 continues with a known producer id and
  * epoch (KIP-360) · v4 PRODUCER_FENCED (KIP-588) · v5 TRANSACTION_ABORTABLE (KIP-890)
  */
-import { int16, int32, int64, message, string } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { int16, int32, int64, message, string, type Infer } from '../schema/fields.ts'
 
 export const InitProducerIdRequest = message(
   'InitProducerIdRequest',

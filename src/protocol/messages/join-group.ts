@@ -7,8 +7,7 @@
  * is sent back with one (KIP-394) · v5 static members (KIP-345) · v6 flexible (KIP-482) · v7 protocol type (KIP-559) ·
  * v8 reason (KIP-800) · v9 a leader that comes back may be told not to assign (KIP-814)
  */
-import { array, bool, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, bytes, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const JoinGroupRequest = message(
   'JoinGroupRequest',

@@ -4,8 +4,7 @@
  * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 several members, with static members identified by
  * instance id (KIP-345) · v4 flexible (KIP-482) · v5 reason (KIP-800)
  */
-import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const LeaveGroupRequest = message(
   'LeaveGroupRequest',

@@ -3,8 +3,17 @@
  *
  * v1 any kind of resource (KIP-1142)
  */
-import { array, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  array,
+  int16,
+  int32,
+  int8,
+  message,
+  string,
+  struct,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 
 export const ListConfigResourcesRequest = message(
   'ListConfigResourcesRequest',

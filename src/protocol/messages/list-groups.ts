@@ -5,8 +5,7 @@
  * v5 by type (KIP-848)
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const ListGroupsRequest = message(
   'ListGroupsRequest',

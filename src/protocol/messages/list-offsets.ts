@@ -6,8 +6,7 @@
  * largest timestamp, as -3 (KIP-734) · v8 start of the local log, as -4 (KIP-405) · v9 last tiered offset, as -5
  * (KIP-1005) · v10 timeout for remote lookups (KIP-1075) · v11 earliest offset not yet uploaded, as -6 (KIP-1023)
  */
-import { array, int16, int32, int64, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, int64, int8, message, string, struct, type Infer } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 export const ListOffsetsRequest = message(

@@ -1,8 +1,7 @@
 /**
  * ListPartitionReassignments (API key 46): which partitions are moving to other brokers (KIP-455).
  */
-import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const ListPartitionReassignmentsRequest = message(
   'ListPartitionReassignmentsRequest',

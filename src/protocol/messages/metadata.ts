@@ -9,8 +9,18 @@
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
-import { array, bool, int16, int32, message, reused, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  message,
+  reused,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 
 /** The value of authorized operations that were not requested: the smallest int32. */
 export const OPERATIONS_NOT_ASKED = -2147483648

@@ -11,8 +11,8 @@ import {
   string,
   struct,
   uuid,
+  type Infer,
 } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 const V0 = { versions: '0', flexible: '0+' } as const

@@ -6,8 +6,7 @@
  * protocol, STALE_MEMBER_EPOCH (KIP-848) · v10 topic ids instead of names (KIP-848)
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
-import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, int64, message, string, struct, uuid, type Infer } from '../schema/fields.ts'
 
 export const OffsetCommitRequest = message(
   'OffsetCommitRequest',

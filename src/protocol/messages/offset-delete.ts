@@ -3,8 +3,7 @@
  *
  * Never flexible.
  */
-import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const OffsetDeleteRequest = message(
   'OffsetDeleteRequest',

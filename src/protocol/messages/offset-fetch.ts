@@ -6,8 +6,18 @@
  * (KIP-709) · v9 members of the consumer protocol (KIP-848) · v10 topic ids instead of names (KIP-848)
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
-import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 
 export const OffsetFetchRequest = message(
   'OffsetFetchRequest',

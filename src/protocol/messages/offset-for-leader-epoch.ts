@@ -4,8 +4,7 @@
  *
  * v2 current leader epoch for fencing (KIP-320) · v3 replica id (KIP-320) · v4 flexible (KIP-482)
  */
-import { array, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, int64, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const OffsetForLeaderEpochRequest = message(
   'OffsetForLeaderEpochRequest',

@@ -10,8 +10,19 @@
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, int16, int32, int64, int8, message, records, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import {
+  array,
+  int16,
+  int32,
+  int64,
+  int8,
+  message,
+  records,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 
 export const ProduceRequest = message(
   'ProduceRequest',

@@ -1,7 +1,6 @@
 /** The delivery state of a share partition as one cluster hands it to another. See docs/development/share-design.md. */
 import { OffsetRuns } from '../../bytes/offset-runs.ts'
-import { array, bool, bytes, int16, int64, int8, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, bytes, int16, int64, int8, struct, type Infer } from '../schema/fields.ts'
 
 /** Delayed records that are tracked together; see src/services/groups/state/delivery/delay-spans.ts. */
 export const delaySpan = struct({

@@ -2,8 +2,17 @@
  * ReadReplica (API key 1006, Millrace's own): a broker reads stored batches from any other replica, leader or not, to repair
  * a corrupt segment. Between brokers only. Unlike Fetch, it changes no replication state, even when it meets corruption.
  */
-import { bool, int16, int32, int64, message, records, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import {
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  records,
+  uuid,
+  type Infer,
+  type InferInput,
+} from '../schema/fields.ts'
 
 export const ReadReplicaRequest = message(
   'ReadReplicaRequest',

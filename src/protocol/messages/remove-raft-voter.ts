@@ -1,6 +1,5 @@
 /** RemoveRaftVoter (API key 81): removes a voter, identified by node ID and directory ID, from the metadata quorum (KIP-853). */
-import { int16, int32, message, string, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { int16, int32, message, string, uuid, type Infer } from '../schema/fields.ts'
 
 export const RemoveRaftVoterRequest = message(
   'RemoveRaftVoterRequest',

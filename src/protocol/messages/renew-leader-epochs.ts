@@ -2,8 +2,7 @@
  * RenewLeaderEpochs (API key 1000, Millrace's own): the leader of partitions asks the controller for new epochs, since it had
  * to undo appends that a follower may have read. Between brokers only.
  */
-import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, int64, message, string, struct, uuid, type Infer } from '../schema/fields.ts'
 
 export const RenewLeaderEpochsRequest = message(
   'RenewLeaderEpochsRequest',

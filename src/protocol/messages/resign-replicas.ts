@@ -4,8 +4,18 @@
  * directories in a heartbeat) works on whole log directories, and a Millrace broker has only one.
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 
 export const ResignReplicasRequest = message(
   'ResignReplicasRequest',

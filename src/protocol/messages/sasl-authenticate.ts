@@ -3,8 +3,7 @@
  *
  * v1 session lifetime (KIP-368) · v2 flexible (KIP-482)
  */
-import { bytes, int16, int64, message, string } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { bytes, int16, int64, message, string, type Infer } from '../schema/fields.ts'
 
 export const SaslAuthenticateRequest = message(
   'SaslAuthenticateRequest',

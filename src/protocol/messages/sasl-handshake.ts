@@ -3,8 +3,7 @@
  *
  * After a v0 handshake the SASL messages are sent as bare frames. After a v1 handshake they are sent in SaslAuthenticate (KIP-152)
  */
-import { array, int16, message, string } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, message, string, type Infer } from '../schema/fields.ts'
 
 export const SaslHandshakeRequest = message(
   'SaslHandshakeRequest',

@@ -4,9 +4,20 @@
  * v1 the first stable version
  * v2 lock renewal (KIP-1222)
  */
-import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import type { Infer } from '../schema/fields.ts'
 
 /** Values of `acknowledgeTypes`. A gap is an acquired offset that holds no record. */
 export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const

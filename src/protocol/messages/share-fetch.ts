@@ -16,9 +16,9 @@ import {
   string,
   struct,
   uuid,
+  type Infer,
 } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import type { Infer } from '../schema/fields.ts'
 import { acknowledgementBatches, currentLeader, nodeEndpoints } from './share-acknowledge.ts'
 
 /** Values of `shareAcquireMode`: whether `maxRecords` may be exceeded to acquire whole batches. */

@@ -3,8 +3,7 @@
  *
  * v1 the first stable version
  */
-import { array, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, int16, int32, message, string, struct, uuid, type Infer } from '../schema/fields.ts'
 
 export const ShareGroupHeartbeatRequest = message(
   'ShareGroupHeartbeatRequest',

@@ -5,8 +5,7 @@
  * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 static members (KIP-345) · v4 flexible (KIP-482) ·
  * v5 protocol type and name (KIP-559)
  */
-import { array, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bytes, int16, int32, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const SyncGroupRequest = message(
   'SyncGroupRequest',

@@ -1,6 +1,5 @@
 /** UnregisterBroker (API key 64): removes a broker that has left permanently (KIP-631). */
-import { int16, int32, message, string } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { int16, int32, message, string, type Infer } from '../schema/fields.ts'
 
 export const UnregisterBrokerRequest = message(
   'UnregisterBrokerRequest',

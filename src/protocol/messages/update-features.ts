@@ -3,8 +3,7 @@
  *
  * v1 upgrade type, validate only (KIP-778) · v2 no result per feature: all updates succeed or none does (KIP-1022)
  */
-import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer } from '../schema/fields.ts'
+import { array, bool, int16, int32, int8, message, string, struct, type Infer } from '../schema/fields.ts'
 
 export const UpdateFeaturesRequest = message(
   'UpdateFeaturesRequest',

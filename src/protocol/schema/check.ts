@@ -6,8 +6,7 @@
 import { isBytes } from '../../bytes/is-bytes.ts'
 import type { Field, Message, Shape } from './fields.ts'
 import { wireBytesMin } from './wire-size.ts'
-import { hasVersion, isWithin } from './versions.ts'
-import type { VersionRange } from './versions.ts'
+import { hasVersion, isWithin, type VersionRange } from './versions.ts'
 
 const IDENTIFIER = /^[a-zA-Z][a-zA-Z0-9]*$/
 /** The highest version that a declaration may have. Versions are int16 on the wire, but a higher number is surely a typo. */

@@ -22,8 +22,7 @@ import type { ByteReader } from '../../bytes/byte-reader.ts'
 import type { ByteWriter } from '../../bytes/byte-writer.ts'
 import { checkMessage } from './check.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
-import { parseVersions } from './versions.ts'
-import type { VersionRange, Versions } from './versions.ts'
+import { parseVersions, type VersionRange, type Versions } from './versions.ts'
 
 export type ScalarKind =
   'bool' | 'int8' | 'int16' | 'uint16' | 'int32' | 'uint32' | 'int64' | 'int64Bound' | 'float64' | 'uuid'

@@ -4,12 +4,19 @@
  * Invariant: `avsc` compiles the names that it is given into functions, so it only gets names that are generated here. Defaults
  * are checked by our codec, because `avsc` refuses large longs and union defaults of a later branch, which are valid.
  */
-import avsc from 'avsc'
-import type { Schema } from 'avsc'
+import avsc, { type Schema } from 'avsc'
 import { stringifyJson } from '../core/exact-json.ts'
 import { SchemaFault, within } from '../core/schema-fault.ts'
-import { checkName, splitName, typeName } from './avro-schema.ts'
-import type { AvroField, AvroNamed, AvroRecord, AvroSchema, AvroType } from './avro-schema.ts'
+import {
+  checkName,
+  splitName,
+  typeName,
+  type AvroField,
+  type AvroNamed,
+  type AvroRecord,
+  type AvroSchema,
+  type AvroType,
+} from './avro-schema.ts'
 import { encodeDefault } from './avro-encoder.ts'
 
 export function checkAvro({ root, declared }: AvroSchema, previous: AvroSchema | null): void {

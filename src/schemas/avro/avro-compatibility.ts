@@ -1,8 +1,14 @@
 /** The rules of schema resolution (Avro specification 1.12), with the verdicts and rule names of Java's `SchemaCompatibility`. */
 import { Comparison } from '../core/comparison.ts'
 import type { Finding } from '../core/format.ts'
-import { splitName, typeName } from './avro-schema.ts'
-import type { AvroField, AvroNamed, AvroRecord, AvroType } from './avro-schema.ts'
+import {
+  splitName,
+  typeName,
+  type AvroField,
+  type AvroNamed,
+  type AvroRecord,
+  type AvroType,
+} from './avro-schema.ts'
 
 /** For each reader type, the other writer types that it can read. */
 const PROMOTIONS: Partial<Record<AvroType['kind'], readonly AvroType['kind'][]>> = {

@@ -20,10 +20,9 @@ import {
   toFloat,
   toInteger,
   toReal,
+  type ValueStyle,
 } from '../core/values.ts'
-import type { ValueStyle } from '../core/values.ts'
-import { typeName } from './avro-schema.ts'
-import type { AvroField, AvroRecord, AvroType, AvroUnion } from './avro-schema.ts'
+import { typeName, type AvroField, type AvroRecord, type AvroType, type AvroUnion } from './avro-schema.ts'
 import { decimalScale, FIT, fitOf, isWrapped, shapeOf, toDecimal, unitsPerMs } from './avro-values.ts'
 
 type Write = (writer: ValueWriter, value: unknown, depth: number) => void

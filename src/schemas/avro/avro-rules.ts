@@ -4,8 +4,7 @@ import type { FormatRules } from '../core/format.ts'
 import { SCHEMA_DEPTH_MAX } from '../core/limits.ts'
 import { checkAvro } from './avro-check.ts'
 import { compareAvro } from './avro-compatibility.ts'
-import { parseAvro } from './avro-schema.ts'
-import type { AvroSchema } from './avro-schema.ts'
+import { parseAvro, type AvroSchema } from './avro-schema.ts'
 import { printAvro } from './avro-text.ts'
 
 export const avroRules: FormatRules<AvroSchema> = {

@@ -2,8 +2,7 @@
  * Resolves the names of an Avro schema into a graph of types (Avro specification 1.12, "Schema Declaration"). Unlike `avsc`,
  * it runs in a browser and compiles nothing. The registry leaves the remaining rules of validity to `avsc` (avro-check.ts).
  */
-import { isList, isObject, parseJson, stringifyJson } from '../core/exact-json.ts'
-import type { JsonObject } from '../core/exact-json.ts'
+import { isList, isObject, parseJson, stringifyJson, type JsonObject } from '../core/exact-json.ts'
 import { SCHEMA_DEPTH_MAX } from '../core/limits.ts'
 import { inImport, quote, SchemaFault } from '../core/schema-fault.ts'
 import type { SchemaSource } from '../core/schema-types.ts'

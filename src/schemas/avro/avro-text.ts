@@ -1,8 +1,6 @@
 /** Prints an Avro schema in compact form: without white space or repeated namespaces, and with `"int"` for `{"type":"int"}`. */
-import { stringifyJson } from '../core/exact-json.ts'
-import type { JsonObject } from '../core/exact-json.ts'
-import { splitName } from './avro-schema.ts'
-import type { AvroField, AvroNamed, AvroSchema, AvroType } from './avro-schema.ts'
+import { stringifyJson, type JsonObject } from '../core/exact-json.ts'
+import { splitName, type AvroField, type AvroNamed, type AvroSchema, type AvroType } from './avro-schema.ts'
 
 /**
  * @param normalizes - Also sorts aliases and custom attributes.

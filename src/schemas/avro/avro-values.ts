@@ -1,8 +1,6 @@
 /** How Avro's unions and decimals appear in JavaScript and JSON. */
-import { isNumber, isSameNumber, parseDecimal, shortenDouble } from '../core/exact-number.ts'
-import type { JsonNumber } from '../core/exact-number.ts'
-import { INT32, INT64, isInteger, mismatch, shortestFloat } from '../core/values.ts'
-import type { ValueStyle } from '../core/values.ts'
+import { isNumber, isSameNumber, parseDecimal, shortenDouble, type JsonNumber } from '../core/exact-number.ts'
+import { INT32, INT64, isInteger, mismatch, shortestFloat, type ValueStyle } from '../core/values.ts'
 import type { AvroType, AvroUnion } from './avro-schema.ts'
 
 /** The maximum digits of a decimal, because converting between digits and bytes takes quadratic time. Longer decimals remain bytes. */

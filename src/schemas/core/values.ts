@@ -1,8 +1,7 @@
 /** The JavaScript and JSON forms of the scalars that Avro and Protobuf share. */
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { hidesContents, isPlain, isThenable } from '../../base/object-contents.ts'
-import { isObject, stringifyJson } from './exact-json.ts'
-import type { JsonObject } from './exact-json.ts'
+import { isObject, stringifyJson, type JsonObject } from './exact-json.ts'
 import { ExactNumber, isNumber } from './exact-number.ts'
 import { VALUE_DEPTH_MAX } from './limits.ts'
 import { quote, SchemaFault } from './schema-fault.ts'

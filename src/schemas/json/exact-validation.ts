@@ -4,11 +4,17 @@
  */
 import type { Schema } from '@cfworker/json-schema'
 import { isList, isObject } from '../core/exact-json.ts'
-import { compareDecimals, isMultiple, isNumber, isSameNumber, parseDecimal } from '../core/exact-number.ts'
-import type { Decimal, JsonNumber } from '../core/exact-number.ts'
+import {
+  compareDecimals,
+  isMultiple,
+  isNumber,
+  isSameNumber,
+  parseDecimal,
+  type Decimal,
+  type JsonNumber,
+} from '../core/exact-number.ts'
 import { quote, SchemaFault } from '../core/schema-fault.ts'
-import { findViolation, mapNumbers, toDoubles } from './json-schema.ts'
-import type { JsonNode, JsonSchema } from './json-schema.ts'
+import { findViolation, mapNumbers, toDoubles, type JsonNode, type JsonSchema } from './json-schema.ts'
 
 const COMPARED = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'const', 'enum']
 

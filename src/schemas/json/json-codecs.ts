@@ -12,8 +12,7 @@ import { VALUE_DEPTH_MAX } from '../core/limits.ts'
 import { SchemaFault } from '../core/schema-fault.ts'
 import type { SchemaSource } from '../core/schema-types.ts'
 import { exactValidator } from './exact-validation.ts'
-import { findViolation, mapNumbers, parseJsonSchema, toDoubles } from './json-schema.ts'
-import type { JsonSchema } from './json-schema.ts'
+import { findViolation, mapNumbers, parseJsonSchema, toDoubles, type JsonSchema } from './json-schema.ts'
 import { toJsonValue } from './json-value.ts'
 
 const utf8 = new TextEncoder()

@@ -11,8 +11,7 @@ import { isList, isObject, stringifyJson } from '../core/exact-json.ts'
 import type { Finding } from '../core/format.ts'
 import { quote } from '../core/schema-fault.ts'
 import type { CompatibilityPolicy } from '../core/schema-types.ts'
-import { exactSubschemas, exactValidator } from './exact-validation.ts'
-import type { Validate } from './exact-validation.ts'
+import { exactSubschemas, exactValidator, type Validate } from './exact-validation.ts'
 import { compareBounds, typesOf, valuesOf, valueText } from './json-keywords.ts'
 import {
   checkMatchCost,
@@ -26,8 +25,9 @@ import {
   targetOf,
   toDoubles,
   TYPES,
+  type JsonNode,
+  type JsonSchema,
 } from './json-schema.ts'
-import type { JsonNode, JsonSchema } from './json-schema.ts'
 
 /** Groups of keywords that must be identical in the reader and the writer, with the type that each group applies to. */
 const UNCHANGED: readonly (readonly [type: string | null, keywords: readonly string[]])[] = [

@@ -1,8 +1,14 @@
 /** Compares the keywords of JSON Schema that constrain a value without subschemas. A writer is a list of schemas that all apply. */
 import type { Schema } from '@cfworker/json-schema'
 import { stringifyJson } from '../core/exact-json.ts'
-import { compareDecimals, floorOf, isMultiple, isSameNumber, parseDecimal } from '../core/exact-number.ts'
-import type { Decimal } from '../core/exact-number.ts'
+import {
+  compareDecimals,
+  floorOf,
+  isMultiple,
+  isSameNumber,
+  parseDecimal,
+  type Decimal,
+} from '../core/exact-number.ts'
 import type { Finding } from '../core/format.ts'
 import { shorten } from '../core/schema-fault.ts'
 import { TYPES } from './json-schema.ts'

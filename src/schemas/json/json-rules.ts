@@ -2,8 +2,7 @@
 import { stringifyJson } from '../core/exact-json.ts'
 import type { FormatRules } from '../core/format.ts'
 import { compareJsonSchemas } from './json-compatibility.ts'
-import { checkPatterns, parseJsonSchema } from './json-schema.ts'
-import type { JsonSchema } from './json-schema.ts'
+import { checkPatterns, parseJsonSchema, type JsonSchema } from './json-schema.ts'
 
 function print({ document }: JsonSchema, normalizes: boolean, roundsNumbers = false): string {
   return stringifyJson(document, { sortsKeys: normalizes, roundsNumbers })

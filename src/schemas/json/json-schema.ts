@@ -4,12 +4,9 @@
  *
  * Invariant: a `$ref` resolves within the schema, its registered references and the drafts' meta-schemas. Nothing is ever fetched.
  */
-import { dereference, validate } from '@cfworker/json-schema'
-import type { Schema } from '@cfworker/json-schema'
-import { isList, isObject, parseJson } from '../core/exact-json.ts'
-import type { JsonObject } from '../core/exact-json.ts'
-import { isNumber } from '../core/exact-number.ts'
-import type { JsonNumber } from '../core/exact-number.ts'
+import { dereference, validate, type Schema } from '@cfworker/json-schema'
+import { isList, isObject, parseJson, type JsonObject } from '../core/exact-json.ts'
+import { isNumber, type JsonNumber } from '../core/exact-number.ts'
 import { SCHEMA_DEPTH_MAX } from '../core/limits.ts'
 import { inImport, quote, SchemaFault, shorten } from '../core/schema-fault.ts'
 import type { SchemaSource } from '../core/schema-types.ts'

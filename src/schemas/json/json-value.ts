@@ -14,8 +14,7 @@ import { isList } from '../core/exact-json.ts'
 import { ExactNumber } from '../core/exact-number.ts'
 import { quote, SchemaFault, within } from '../core/schema-fault.ts'
 import { deeper, mismatch } from '../core/values.ts'
-import { targetOf } from './json-schema.ts'
-import type { JsonNode, JsonSchema } from './json-schema.ts'
+import { targetOf, type JsonNode, type JsonSchema } from './json-schema.ts'
 
 type Path = (string | number)[]
 

@@ -3,8 +3,7 @@ import { pushAll } from '../../base/arrays.ts'
 import { Comparison } from '../core/comparison.ts'
 import type { Finding } from '../core/format.ts'
 import type { ProtoSchema } from './proto-schema.ts'
-import { isPackable } from './proto-types.ts'
-import type { FieldType, ProtoField, ProtoMessage } from './proto-types.ts'
+import { isPackable, type FieldType, type ProtoField, type ProtoMessage } from './proto-types.ts'
 
 /** Types with the same encoding. */
 const INTERCHANGEABLE: readonly (readonly string[])[] = [

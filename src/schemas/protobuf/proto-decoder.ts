@@ -2,10 +2,8 @@
 import { setProperty } from '../core/exact-json.ts'
 import { SchemaFault, within } from '../core/schema-fault.ts'
 import type { ValueReader } from '../core/value-reader.ts'
-import { fromBytes, fromReal, narrow } from '../core/values.ts'
-import type { ValueStyle } from '../core/values.ts'
-import { isPackable } from './proto-types.ts'
-import type { FieldType, ProtoField, ProtoMessage } from './proto-types.ts'
+import { fromBytes, fromReal, narrow, type ValueStyle } from '../core/values.ts'
+import { isPackable, type FieldType, type ProtoField, type ProtoMessage } from './proto-types.ts'
 import { fromTimestamp, TIMESTAMP, WIRE, wireTypeOf } from './proto-values.ts'
 
 /**

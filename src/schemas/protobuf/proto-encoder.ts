@@ -17,8 +17,8 @@ import {
   toReal,
   UINT32,
   UINT64,
+  type ValueStyle,
 } from '../core/values.ts'
-import type { ValueStyle } from '../core/values.ts'
 import type { FieldType, ProtoField, ProtoMessage } from './proto-types.ts'
 import { dateToTimestamp, TIMESTAMP, toTimestamp, WIRE, wireTypeOf } from './proto-values.ts'
 import { fromWellKnown, holdsNull } from './well-known-json.ts'

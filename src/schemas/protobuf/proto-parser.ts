@@ -3,19 +3,26 @@
  * order of nested types, so this module converts its reflection objects instead. It never requests a codec, so no code is
  * generated.
  */
-import protobuf from 'protobufjs'
-import type { Enum, Field, NamespaceBase, ReflectionObject, Service, Type } from 'protobufjs'
+import protobuf, {
+  type Enum,
+  type Field,
+  type NamespaceBase,
+  type ReflectionObject,
+  type Service,
+  type Type,
+} from 'protobufjs'
 import builtIn from 'protobufjs/ext/descriptor.js'
 import { isList, isObject } from '../core/exact-json.ts'
 import { quote, SchemaFault, shorten } from '../core/schema-fault.ts'
-import { jsonName, SCALARS } from './descriptor.ts'
-import type {
-  EnumDescriptor,
-  FieldDescriptor,
-  FileDescriptor,
-  MessageDescriptor,
-  Options,
-  Range,
+import {
+  jsonName,
+  SCALARS,
+  type EnumDescriptor,
+  type FieldDescriptor,
+  type FileDescriptor,
+  type MessageDescriptor,
+  type Options,
+  type Range,
 } from './descriptor.ts'
 
 /** Details of the text that `protobufjs` does not report. The maps' keys are names relative to the package. */

@@ -7,14 +7,16 @@
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { isList, isObject } from '../core/exact-json.ts'
 import { fromLatin1, shortestFloat, toLatin1 } from '../core/values.ts'
-import { candidates, FIELD_NUMBER_MAX, jsonName } from './descriptor.ts'
-import type {
-  EnumDescriptor,
-  FieldDescriptor,
-  FileDescriptor,
-  MessageDescriptor,
-  Options,
-  Range,
+import {
+  candidates,
+  FIELD_NUMBER_MAX,
+  jsonName,
+  type EnumDescriptor,
+  type FieldDescriptor,
+  type FileDescriptor,
+  type MessageDescriptor,
+  type Options,
+  type Range,
 } from './descriptor.ts'
 import type { ProtoField, ProtoMessage, ProtoTypes } from './proto-types.ts'
 

@@ -7,8 +7,7 @@ import { SchemaFault } from '../core/schema-fault.ts'
 import { hasTwoNumberings } from './message-indexes.ts'
 import { compareProto } from './proto-compatibility.ts'
 import { printProto } from './proto-printer.ts'
-import { parseProtoSchema } from './proto-schema.ts'
-import type { ProtoSchema } from './proto-schema.ts'
+import { parseProtoSchema, type ProtoSchema } from './proto-schema.ts'
 
 export const protoRules: FormatRules<ProtoSchema> = {
   parse: parseProtoSchema,

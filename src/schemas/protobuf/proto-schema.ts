@@ -11,8 +11,7 @@ import { readMessage } from './proto-decoder.ts'
 import { writeMessage } from './proto-encoder.ts'
 import { descriptorFile, parseProto } from './proto-parser.ts'
 import { findOption, optionValue, printProto } from './proto-printer.ts'
-import { ProtoTypes } from './proto-types.ts'
-import type { ProtoMessage } from './proto-types.ts'
+import { ProtoTypes, type ProtoMessage } from './proto-types.ts'
 
 export interface ProtoSchema {
   /** The `.proto` text as given, or as printed from the descriptor. */

@@ -1,14 +1,17 @@
 /** Links descriptors into a graph of types, and checks the rules of the language that `protobufjs` does not. */
 import { isObject } from '../core/exact-json.ts'
 import { quote, SchemaFault } from '../core/schema-fault.ts'
-import { candidates, FIELD_NUMBER_MAX, jsonName, SCALARS } from './descriptor.ts'
-import type {
-  EnumDescriptor,
-  FieldDescriptor,
-  FileDescriptor,
-  MessageDescriptor,
-  Options,
-  Scalar,
+import {
+  candidates,
+  FIELD_NUMBER_MAX,
+  jsonName,
+  SCALARS,
+  type EnumDescriptor,
+  type FieldDescriptor,
+  type FileDescriptor,
+  type MessageDescriptor,
+  type Options,
+  type Scalar,
 } from './descriptor.ts'
 
 export interface ProtoEnum {

@@ -3,8 +3,7 @@
  * because they are printed in that form. So a `Struct`, `Value` or `ListValue` with exactly the fields of its message is read as
  * that message.
  */
-import { isList, isObject } from '../core/exact-json.ts'
-import type { JsonObject } from '../core/exact-json.ts'
+import { isList, isObject, type JsonObject } from '../core/exact-json.ts'
 import { isNumber, isSameNumber } from '../core/exact-number.ts'
 import { quote, SchemaFault } from '../core/schema-fault.ts'
 import { mismatch } from '../core/values.ts'

@@ -4,8 +4,7 @@
  * The request names the log end offset that it continues. If the log is longer, the extra batches must be a prefix of the
  * request's, left by an earlier attempt. So a retry appends nothing twice, and another producer's records are noticed.
  */
-import { outcomeOf, SUCCESS } from '../../controller/operation.ts'
-import type { Outcome } from '../../controller/operation.ts'
+import { outcomeOf, SUCCESS, type Outcome } from '../../controller/operation.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { isInternalTopic } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'

@@ -8,13 +8,11 @@ import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { MarkStep } from '../../protocol/messages/cut.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { mayBeReplaced } from '../../broker/partitions/may-be-replaced.ts'
-import type { LeadershipEvidence } from '../../broker/partitions/may-be-replaced.ts'
+import { mayBeReplaced, type LeadershipEvidence } from '../../broker/partitions/may-be-replaced.ts'
 import type { PartitionRegistry } from '../../broker/partitions/partition-registry.ts'
 import type { TransactionCoordination } from '../transactions/transaction-coordination.ts'
 import { Mark } from './mark.ts'
-import { PinnedMarks } from './pinned-marks.ts'
-import type { PinnedMark } from './pinned-marks.ts'
+import { PinnedMarks, type PinnedMark } from './pinned-marks.ts'
 
 export interface ParticipantParts extends LeadershipEvidence {
   readonly image: () => ClusterImage

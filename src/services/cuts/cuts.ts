@@ -25,8 +25,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { MarkStep } from '../../protocol/messages/cut.ts'
 import type { DroppedTransaction } from '../../records/dropped-transactions.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { CutParticipant, shardCountOf } from './cut-participant.ts'
-import type { ParticipantParts } from './cut-participant.ts'
+import { CutParticipant, shardCountOf, type ParticipantParts } from './cut-participant.ts'
 import type { Mark } from './mark.ts'
 
 const METADATA_WAIT_MS = 500

@@ -1,8 +1,7 @@
 /** Consistent cuts across partitions, for backups and restore points, and the writes of a restore. */
 import { Cuts, HOLD_COMMITS, MARK_PARTITIONS } from './cuts.ts'
 import { restoreBatchesApi } from './restore-batches.ts'
-import { takeCutApi } from './take-cut.ts'
-import type { CutParts } from './take-cut.ts'
+import { takeCutApi, type CutParts } from './take-cut.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import type { TransactionParts } from '../transactions/parts.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'

@@ -6,10 +6,9 @@ import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { CutStep } from '../../protocol/messages/cut.ts'
 import { operationBit } from '../../security/permissions.ts'
 import { principalText } from '../../security/principal.ts'
-import { CutError } from './cuts.ts'
+import { CutError, type Cuts } from './cuts.ts'
 import type { BrokerServices, RequestContext } from '../../broker/services.ts'
 import { anyBroker } from '../../broker/handlers/api-declaration.ts'
-import type { Cuts } from './cuts.ts'
 import { BY_STATE } from '../../broker/handlers/api-limits.ts'
 
 type Request = RequestOf<'TakeCut'>

@@ -11,8 +11,7 @@
  * Data plane: one lookup and one entry for each ID.
  */
 import { sleep, within } from '../../base/wait.ts'
-import { duplicateFailure } from '../../broker/produce/conditional-append.ts'
-import type { ConditionFailure } from '../../broker/produce/conditional-append.ts'
+import { duplicateFailure, type ConditionFailure } from '../../broker/produce/conditional-append.ts'
 import type {
   AppendNote,
   DeduplicationPort,
@@ -30,13 +29,10 @@ import type { LeaderState } from '../../replication/leader-state.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { RemotePort } from '../../replication/remote-part.ts'
 import { Fingerprints } from './fingerprints.ts'
-import { IdBudget } from './id-budget.ts'
-import type { Account } from './id-budget.ts'
-import { IdTable, sizeOfId } from './id-table.ts'
-import type { WindowStart } from './id-table.ts'
+import { IdBudget, type Account } from './id-budget.ts'
+import { IdTable, sizeOfId, type WindowStart } from './id-table.ts'
 import { RecentIds } from './recent-ids.ts'
-import { lookUpIds, readStoredIds } from './stored-ids.ts'
-import type { IdPorts } from './stored-ids.ts'
+import { lookUpIds, readStoredIds, type IdPorts } from './stored-ids.ts'
 import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'
 
 /**

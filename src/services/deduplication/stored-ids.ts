@@ -2,12 +2,10 @@
 import { attributesAt, isTransactional } from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
-import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText } from '../../records/record-ids.ts'
-import type { Original } from '../../records/record-ids.ts'
+import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText, type Original } from '../../records/record-ids.ts'
 import { readRecords } from '../../records/record-reader.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { readTiered } from '../../replication/remote-part.ts'
-import type { RemotePort } from '../../replication/remote-part.ts'
+import { readTiered, type RemotePort } from '../../replication/remote-part.ts'
 import { LogError } from '../../log/log-error.ts'
 
 const READ_BYTES = 256 * 1024

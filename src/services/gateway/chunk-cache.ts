@@ -7,8 +7,7 @@
  */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'
-import { containsPosition } from './record-chunks.ts'
-import type { LogGeneration, RecordChunk } from './record-chunks.ts'
+import { containsPosition, type LogGeneration, type RecordChunk } from './record-chunks.ts'
 
 const BYTES_MAX = 32 * 1024 * 1024
 /** The most chunks in the cache. The number is limited because a lookup is a linear search. */

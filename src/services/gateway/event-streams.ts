@@ -4,8 +4,7 @@
  * the shared readers of its topics (`TopicFeed`). When a client is no longer authorized, `EventStreams` ends
  * its stream.
  */
-import { singleFamily } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { singleFamily, type MetricFamily } from '../../base/metric-family.ts'
 import { sleep } from '../../base/wait.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { Cancel } from '../../env/index.ts'
@@ -15,10 +14,8 @@ import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { sourceTopicIdOf } from '../../metadata/mirrored-topics.ts'
 import type { BrokerAccess } from './broker-access.ts'
 import { CatchUp } from './catch-up.ts'
-import { FIRST_POSITION, invalidId } from './event-id.ts'
-import type { TopicPosition } from './event-id.ts'
-import { EventStream } from './event-stream.ts'
-import type { StreamPorts, Subscriber } from './event-stream.ts'
+import { FIRST_POSITION, invalidId, type TopicPosition } from './event-id.ts'
+import { EventStream, type StreamPorts, type Subscriber } from './event-stream.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { KeyIndex } from './key-index.ts'
 import { LogSource, RETRY_MS } from './log-source.ts'

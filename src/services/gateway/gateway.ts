@@ -10,20 +10,17 @@
  * Visitors count against the listener's connection limits. Some connections are reserved for other clients, so visitors
  * cannot lock those clients out.
  */
-import { labelsOf } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { labelsOf, type MetricFamily } from '../../base/metric-family.ts'
 import { within } from '../../base/wait.ts'
 import { EARLIEST, LATEST } from '../../broker/calls/leader-offsets.ts'
 import type { HttpGate } from '../../broker/network/http-gate.ts'
 import type { HttpRequest, HttpResponse, Random } from '../../env/index.ts'
 import { findTopicNameProblem } from '../../metadata/topic-name.ts'
 import { STREAM_KEYS_MAX } from '../../security/token-format.ts'
-import { CLIENT_ID } from './broker-access.ts'
-import type { BrokerAccess } from './broker-access.ts'
+import { CLIENT_ID, type BrokerAccess } from './broker-access.ts'
 import { parseEventId } from './event-id.ts'
 import type { Subscriber } from './event-stream.ts'
-import { EventStreams } from './event-streams.ts'
-import type { Selection } from './event-streams.ts'
+import { EventStreams, type Selection } from './event-streams.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { isFromBrowser } from './handshake.ts'
 import { HttpProducer } from './http-producer.ts'

@@ -33,10 +33,8 @@ import type { BrokerAccess, Caller } from './broker-access.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { findSlackChallenge } from './handshake.ts'
 import { parseProduceOptions } from './produce-options.ts'
-import { checkRecordParameters, parseRecords } from './produce-body.ts'
-import type { PostedRecord } from './produce-body.ts'
-import { failureOf, replyOf, unknownOutcome } from './produce-outcome.ts'
-import type { Outcome, Reply } from './produce-outcome.ts'
+import { checkRecordParameters, parseRecords, type PostedRecord } from './produce-body.ts'
+import { failureOf, replyOf, unknownOutcome, type Outcome, type Reply } from './produce-outcome.ts'
 
 /** The size limit of a request body. It fits a record of the default `max.message.bytes` in base64. */
 const BODY_BYTES_MAX = 2 * 1024 * 1024

@@ -15,8 +15,7 @@
  *   log again.
  */
 import type { Position } from './event-id.ts'
-import { containsPosition } from './record-chunks.ts'
-import type { LogGeneration, RecordChunk } from './record-chunks.ts'
+import { containsPosition, type LogGeneration, type RecordChunk } from './record-chunks.ts'
 
 /** The memory limit of the index. It holds about 3.5 million records. */
 const BYTES_MAX = 32 * 1024 * 1024

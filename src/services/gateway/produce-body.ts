@@ -14,8 +14,7 @@ import type { BodyFormat, ProduceOptions } from './produce-options.ts'
 import { findText, JSON_KEY_HEADER } from './record-event.ts'
 import { parseTime } from './request-input.ts'
 import { outlinedJson, scanJson, shallowJson } from './scan-json.ts'
-import { deduplicationIdOf, keptHeadersOf, RECEIVED_HEADER } from './webhook.ts'
-import type { WebhookOptions } from './webhook.ts'
+import { deduplicationIdOf, keptHeadersOf, RECEIVED_HEADER, type WebhookOptions } from './webhook.ts'
 
 const RECORDS_MAX = 10_000
 const DEPTH_MAX = 200

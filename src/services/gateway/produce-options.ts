@@ -3,12 +3,10 @@
  * happens before the body is read.
  */
 import type { HttpRequest } from '../../env/index.ts'
-import { BATCHED_EVENT, findCloudEvent } from './cloud-event.ts'
-import type { CloudEvent } from './cloud-event.ts'
+import { BATCHED_EVENT, findCloudEvent, type CloudEvent } from './cloud-event.ts'
 import { badRequest, GatewayError } from './gateway-error.ts'
 import { parseQuery } from './request-input.ts'
-import { parseWebhook } from './webhook.ts'
-import type { WebhookOptions } from './webhook.ts'
+import { parseWebhook, type WebhookOptions } from './webhook.ts'
 
 /**
  * The format of a request body:

@@ -5,8 +5,7 @@
  * appended later.
  */
 import type { PartitionResponse } from '../../broker/produce/pending-produce.ts'
-import { errorByCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 import { parseConflict, parseKeyConflict, parseStaleToken } from '../../records/append-conditions.ts'
 import { GatewayError } from './gateway-error.ts'
 

@@ -15,8 +15,7 @@ import { readMarkerAt } from '../../records/control-batch.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
 import { readRecords, RecordIterator } from '../../records/record-reader.ts'
 import type { Position } from './event-id.ts'
-import { RecordEvent } from './record-event.ts'
-import type { TopicIdPartition } from './record-event.ts'
+import { RecordEvent, type TopicIdPartition } from './record-event.ts'
 
 /** The target size of a chunk. A chunk ends with the record that makes it reach this size. */
 const CHUNK_BYTES = 32 * 1024

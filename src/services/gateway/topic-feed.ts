@@ -6,8 +6,7 @@
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { FIRST_POSITION } from './event-id.ts'
 import type { Delivery, EventStream } from './event-stream.ts'
-import { PartitionFeed } from './partition-feed.ts'
-import type { FeedListener, FeedPorts } from './partition-feed.ts'
+import { PartitionFeed, type FeedListener, type FeedPorts } from './partition-feed.ts'
 import type { RecordEvent } from './record-event.ts'
 import type { RecordChunk } from './record-chunks.ts'
 

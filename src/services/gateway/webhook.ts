@@ -11,8 +11,7 @@ import { isList, isObject } from '../../schemas/core/exact-json.ts'
 import { isNumber } from '../../schemas/core/exact-number.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'
 import { badRequest } from './gateway-error.ts'
-import { parseHandshake } from './handshake.ts'
-import type { Handshake } from './handshake.ts'
+import { parseHandshake, type Handshake } from './handshake.ts'
 import { headerBytes } from './request-input.ts'
 
 const HEADER_NAME = /^[\w.-]+$/

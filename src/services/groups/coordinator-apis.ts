@@ -3,13 +3,16 @@
  * unknown", so that is the error when a forwarded request gets no response.
  */
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import { HANDLE_LOCALLY, READ_ONLY, leavingHeartbeat } from '../../broker/handlers/api-declaration.ts'
-import type { ApiDeclarations, Forwarding } from '../../broker/handlers/api-declaration.ts'
-import { byCoordinator, listGroupsFanOut } from '../../broker/handlers/fan-out.ts'
-import type { GroupFields } from '../../broker/handlers/fan-out.ts'
-import { refuseGroupRequest } from './group-refusals.ts'
-import type { GroupApi } from './group-refusals.ts'
+import { errorCode, type ErrorName } from '../../protocol/errors.ts'
+import {
+  HANDLE_LOCALLY,
+  READ_ONLY,
+  leavingHeartbeat,
+  type ApiDeclarations,
+  type Forwarding,
+} from '../../broker/handlers/api-declaration.ts'
+import { byCoordinator, listGroupsFanOut, type GroupFields } from '../../broker/handlers/fan-out.ts'
+import { refuseGroupRequest, type GroupApi } from './group-refusals.ts'
 import { oneGroupHandlers } from './group-requests.ts'
 import { toBroker, toCoordinator } from '../../broker/handlers/routes.ts'
 import {
@@ -20,7 +23,6 @@ import {
   handleOffsetFetch,
 } from './several-groups.ts'
 import { groupRules } from './group-rules.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
 import type { GroupServices } from './parts.ts'
 import { FIXED, BY_REQUEST, BY_STATE, CALL_BYTES } from '../../broker/handlers/api-limits.ts'
 import { partitionChanges } from '../../broker/handlers/change-audit.ts'

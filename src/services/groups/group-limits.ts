@@ -1,6 +1,5 @@
 /** The group state that a request leaves in memory, which counts towards the limits on retained state. */
-import { outcomeOf } from '../../controller/operation.ts'
-import type { Outcome } from '../../controller/operation.ts'
+import { outcomeOf, type Outcome } from '../../controller/operation.ts'
 import type { GroupServices } from './parts.ts'
 import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
 

@@ -10,8 +10,7 @@
  */
 import type { CommittedPosition } from './state/offset-store.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { labelsOf, NO_LABELS } from '../../base/metric-family.ts'
-import type { MetricFamily, MetricSample } from '../../base/metric-family.ts'
+import { labelsOf, NO_LABELS, type MetricFamily, type MetricSample } from '../../base/metric-family.ts'
 import type { StoredState } from './state/share/stored-state.ts'
 
 /** A partition in which a share group has a position. */

@@ -4,8 +4,7 @@
  */
 import { joinFault, syncFault } from './state/classic/answers.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../protocol/errors.ts'
 
 /** The requests that only a group's coordinator can handle. */
 export const GROUP_APIS = [

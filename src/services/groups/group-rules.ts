@@ -2,8 +2,7 @@
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { GROUP_OPERATIONS } from '../../broker/handlers/authorized-operations.ts'
-import { refuseGroupRequest } from './group-refusals.ts'
-import type { GroupApi } from './group-refusals.ts'
+import { refuseGroupRequest, type GroupApi } from './group-refusals.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'
 import {
   checkTopic,
@@ -13,8 +12,10 @@ import {
   split,
   TOPIC_DENIED,
   whileAllowed,
+  type Call,
+  type Rule,
+  type Rules,
 } from '../../broker/handlers/rule.ts'
-import type { Call, Rule, Rules } from '../../broker/handlers/rule.ts'
 
 type FetchedGroup = NonNullable<ResponseInputOf<'OffsetFetch'>['groups']>[number]
 type FetchedTopic = FetchedGroup['topics'][number]

@@ -5,14 +5,17 @@ import { POLL_WAIT_MS_MAX } from './state/waiting-polls.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { KEY_RESOURCE_PREFIX, KEY_STORE_KEY_TYPE, NO_TOKEN } from '../../protocol/key-limits.ts'
+import { KEY_RESOURCE_PREFIX, KEY_STORE_KEY_TYPE, NO_TOKEN, type KeyApi } from '../../protocol/key-limits.ts'
 import type { BrokerServices, RequestContext } from '../../broker/services.ts'
-import type { ApiDeclaration, ApiDeclarations, ApiTraits } from '../../broker/handlers/api-declaration.ts'
 import { toBroker } from '../../broker/handlers/routes.ts'
 import { keyFailure, keyRules } from './key-rules.ts'
-import type { KeyApi } from '../../protocol/key-limits.ts'
 import { FIXED, BY_REQUEST, BY_STATE } from '../../broker/handlers/api-limits.ts'
-import { READ_ONLY } from '../../broker/handlers/api-declaration.ts'
+import {
+  READ_ONLY,
+  type ApiDeclaration,
+  type ApiDeclarations,
+  type ApiTraits,
+} from '../../broker/handlers/api-declaration.ts'
 import type { KeyServices } from './parts.ts'
 
 /** The most characters kept of a client ID. It is only for display, and every lease stores one. */

@@ -1,6 +1,5 @@
 /** Metrics of the key store. Only its coordinator reports values other than 0. */
-import { NO_LABELS } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { NO_LABELS, type MetricFamily } from '../../base/metric-family.ts'
 import type { KeyCoordination } from './key-coordination.ts'
 
 export function keyFamilies(keys: Pick<KeyCoordination, 'findShard'>): MetricFamily[] {

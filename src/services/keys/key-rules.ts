@@ -2,15 +2,11 @@
  * Authorization of the key store. ACLs and scopes name a key as the topic `@keys/<key>`, because released clients and tools
  * know no other resource type.
  */
-import { apis } from '../../protocol/apis.ts'
-import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { errorResponse } from '../../protocol/error-response.ts'
-import type { RequestFailure } from '../../protocol/error-response.ts'
-import { KEY_RESOURCE_PREFIX, REQUEST_ITEMS_MAX } from '../../protocol/key-limits.ts'
-import type { KeyApi } from '../../protocol/key-limits.ts'
+import { apis, type RequestOf, type ResponseInputOf } from '../../protocol/apis.ts'
+import { errorResponse, type RequestFailure } from '../../protocol/error-response.ts'
+import { KEY_RESOURCE_PREFIX, REQUEST_ITEMS_MAX, type KeyApi } from '../../protocol/key-limits.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'
-import { whileAllowed } from '../../broker/handlers/rule.ts'
-import type { Call, Rule, Rules } from '../../broker/handlers/rule.ts'
+import { whileAllowed, type Call, type Rule, type Rules } from '../../broker/handlers/rule.ts'
 import type { KeyServices } from './parts.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 

@@ -7,10 +7,14 @@
  *
  * Data plane: a batch is sent as it is stored if that is not much larger than its locked records. Otherwise only those are sent.
  */
-import { throttleThreshold } from '../groups/state/delivery/delivery-window.ts'
-import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
-import { RecordState, sizeOf, SUSPECT } from '../groups/state/delivery/record-ranges.ts'
-import type { OffsetSpan, RecordRange } from '../groups/state/delivery/record-ranges.ts'
+import { throttleThreshold, type DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
+import {
+  RecordState,
+  sizeOf,
+  SUSPECT,
+  type OffsetSpan,
+  type RecordRange,
+} from '../groups/state/delivery/record-ranges.ts'
 import type { LogSlice } from '../../log/partition-log.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
 import {

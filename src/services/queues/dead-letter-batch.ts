@@ -1,13 +1,10 @@
 /** Builds the batch that copies failed records to a dead-letter topic, with the headers of KIP-1191 and the worker's error. */
-import { RecordState } from '../groups/state/delivery/record-ranges.ts'
-import type { OffsetSpan, RecordRange } from '../groups/state/delivery/record-ranges.ts'
+import { RecordState, type OffsetSpan, type RecordRange } from '../groups/state/delivery/record-ranges.ts'
 import { isOffsetCondition } from '../../records/append-conditions.ts'
-import { BatchBuilder } from '../../records/batch-builder.ts'
-import type { RecordHeader, RecordInput } from '../../records/batch-builder.ts'
+import { BatchBuilder, type RecordHeader, type RecordInput } from '../../records/batch-builder.ts'
 import { attributesAt, baseOffsetAt, lastOffsetAt } from '../../records/batch-header.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
-import { loadCodec } from '../../records/compression/codec-set.ts'
-import type { CodecSet } from '../../records/compression/codec-set.ts'
+import { loadCodec, type CodecSet } from '../../records/compression/codec-set.ts'
 import {
   CHECKSUM_HEADER,
   checksumOf,
@@ -17,8 +14,7 @@ import {
 } from '../../records/dead-letter-marks.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { RecordError } from '../../records/record-error.ts'
-import { decodeRecords } from '../../records/record-reader.ts'
-import type { RecordView } from '../../records/record-reader.ts'
+import { decodeRecords, type RecordView } from '../../records/record-reader.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { batchesOf, loadCodecs } from './acquisition.ts'
 

@@ -11,11 +11,9 @@
  */
 import { backoffMs } from '../../base/backoff.ts'
 import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
-import { RecordState } from '../groups/state/delivery/record-ranges.ts'
-import type { RecordRange } from '../groups/state/delivery/record-ranges.ts'
+import { RecordState, type RecordRange } from '../groups/state/delivery/record-ranges.ts'
 import type { Cancel, Clock, Logger, Random } from '../../env/index.ts'
-import { configsOf, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { configsOf, TOPIC_RESOURCE, type ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
 import type { ErrorName } from '../../protocol/errors.ts'

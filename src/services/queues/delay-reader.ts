@@ -4,10 +4,8 @@
  *
  * Invariant: the window changes only after a span was read to its end, in the turn of the last read.
  */
-import type { DelaySpan } from '../groups/state/delivery/delay-spans.ts'
-import { isWaitingIn } from '../groups/state/delivery/delay-spans.ts'
-import { byDueTime } from '../groups/state/delivery/due-times.ts'
-import type { DelayedRecord } from '../groups/state/delivery/due-times.ts'
+import { isWaitingIn, type DelaySpan } from '../groups/state/delivery/delay-spans.ts'
+import { byDueTime, type DelayedRecord } from '../groups/state/delivery/due-times.ts'
 import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
 import type { Cancel } from '../../env/index.ts'
 import { RecordError } from '../../records/record-error.ts'

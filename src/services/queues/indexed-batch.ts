@@ -9,13 +9,12 @@ import {
   isTransactional,
   readBatchHeader,
   writeBatchHeader,
+  type BatchHeader,
 } from '../../records/batch-header.ts'
-import type { BatchHeader } from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { notBeforeOf } from '../../records/not-before.ts'
-import { readRecords, RecordCursor } from '../../records/record-reader.ts'
-import type { RecordView } from '../../records/record-reader.ts'
+import { readRecords, RecordCursor, type RecordView } from '../../records/record-reader.ts'
 import type { OffsetSpan } from '../groups/state/delivery/record-ranges.ts'
 
 /** The estimated memory besides the record bytes: once per batch for its objects, and per record for the index. */

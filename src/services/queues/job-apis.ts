@@ -1,8 +1,6 @@
 /** ListJobs, FindJobs, CancelJob and ChangeJobs, on the partition's leader. All need the rights of a worker. Control plane. */
-import { READ_ONLY } from '../../broker/handlers/api-declaration.ts'
-import type { ApiDeclarations, Forwarding } from '../../broker/handlers/api-declaration.ts'
-import { BY_REQUEST, BY_STATE } from '../../broker/handlers/api-limits.ts'
-import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
+import { READ_ONLY, type ApiDeclarations, type Forwarding } from '../../broker/handlers/api-declaration.ts'
+import { BY_REQUEST, BY_STATE, type RetainedItem } from '../../broker/handlers/api-limits.ts'
 import { toLeader } from '../../broker/handlers/routes.ts'
 import { GROUP_DENIED, TOPIC_DENIED } from '../../broker/handlers/rule.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'

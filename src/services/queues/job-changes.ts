@@ -10,11 +10,9 @@ import type { ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
 import { isWaitingIn } from '../groups/state/delivery/delay-spans.ts'
 import { WAITING_RECORDS_MAX } from '../groups/state/delivery/delivery-window.ts'
 import type { DelayedRecord } from '../groups/state/delivery/due-times.ts'
-import { findSpan, hasFailed, RecordState } from '../groups/state/delivery/record-ranges.ts'
-import type { RecordRange } from '../groups/state/delivery/record-ranges.ts'
+import { findSpan, hasFailed, RecordState, type RecordRange } from '../groups/state/delivery/record-ranges.ts'
 import type { ReadBatches } from './delay-reader.ts'
-import { readAhead } from './read-ahead.ts'
-import type { ReadAheadSource } from './read-ahead.ts'
+import { readAhead, type ReadAheadSource } from './read-ahead.ts'
 
 export interface JobSource extends ReadAheadSource {
   readonly clock: Clock

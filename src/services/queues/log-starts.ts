@@ -7,8 +7,7 @@ import { groupBy } from '../../base/group-by.ts'
 import { EARLIEST } from '../../broker/calls/leader-offsets.ts'
 import type { Cancel, Clock } from '../../env/index.ts'
 import type { SharePosition } from '../groups/group-metrics.ts'
-import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
-import type { StoredState } from '../groups/state/share/stored-state.ts'
+import { NO_OFFSET, type StoredState } from '../groups/state/share/stored-state.ts'
 import type { ShareLinks } from './share-links.ts'
 
 /** The refresh interval, in ms, which is how far the metrics can lag behind retention. */

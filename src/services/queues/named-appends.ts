@@ -3,8 +3,7 @@
  * `retention.share.groups` can hold the name, because the new record would replace the job in all of them. Data plane.
  */
 import { within } from '../../base/wait.ts'
-import { duplicateFailure } from '../../broker/produce/conditional-append.ts'
-import type { ConditionFailure } from '../../broker/produce/conditional-append.ts'
+import { duplicateFailure, type ConditionFailure } from '../../broker/produce/conditional-append.ts'
 import type { JobNamesPort } from '../../broker/produce/job-names-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import type { Clock } from '../../env/index.ts'

@@ -1,8 +1,7 @@
 /** Refuses to add partitions to a topic of a queue with order per key: a key would move while its older jobs are unfinished. Control plane. */
-import { GROUP_RESOURCE, resourceOfKey } from '../../metadata/cluster-image.ts'
+import { GROUP_RESOURCE, resourceOfKey, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ShareCoordination } from './share-coordination.ts'
 import { isHeldBy } from '../groups/state/share/held-topics.ts'
 

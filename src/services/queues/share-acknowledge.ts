@@ -3,21 +3,21 @@
  * and applying acknowledgements. Those of one partition succeed or fail together, and succeed only once they are committed.
  */
 import { sleep } from '../../base/wait.ts'
-import { findBatchFailure } from '../groups/state/delivery/acknowledgements.ts'
-import type { AcknowledgementBatch, ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
+import {
+  findBatchFailure,
+  type AcknowledgementBatch,
+  type ShareFailure,
+} from '../groups/state/delivery/acknowledgements.ts'
 import { isValidMemberId } from '../groups/state/share/share-groups.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../protocol/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'
 import type { RequestContext } from '../../broker/services.ts'
 import { SharePartition } from './share-partition.ts'
-import { CLOSE_EPOCH, partitionKey } from './share-sessions.ts'
-import type { ShareSession } from './share-sessions.ts'
+import { CLOSE_EPOCH, partitionKey, type ShareSession } from './share-sessions.ts'
 import { COORDINATOR_WAIT_MS } from './state-writer.ts'
-import { LeaderHints, NO_HINT } from '../../broker/handlers/records/leader-hints.ts'
-import type { LeaderHint } from '../../broker/handlers/records/leader-hints.ts'
+import { LeaderHints, NO_HINT, type LeaderHint } from '../../broker/handlers/records/leader-hints.ts'
 import type { QueueServices } from './parts.ts'
 
 type Request = RequestOf<'ShareAcknowledge'>

@@ -2,11 +2,15 @@
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { COORDINATOR_WAIT_MS } from './state-writer.ts'
-import { HANDLE_LOCALLY, READ_ONLY, leavingHeartbeat } from '../../broker/handlers/api-declaration.ts'
-import type { ApiDeclarations, Forwarding } from '../../broker/handlers/api-declaration.ts'
+import {
+  HANDLE_LOCALLY,
+  READ_ONLY,
+  leavingHeartbeat,
+  type ApiDeclarations,
+  type Forwarding,
+} from '../../broker/handlers/api-declaration.ts'
 import { byCoordinator } from '../../broker/handlers/fan-out.ts'
-import { toBroker, toCoordinator, toLeader } from '../../broker/handlers/routes.ts'
-import type { RoutePorts } from '../../broker/handlers/routes.ts'
+import { toBroker, toCoordinator, toLeader, type RoutePorts } from '../../broker/handlers/routes.ts'
 import { handleShareAcknowledge, shareFailureResponse } from './share-acknowledge.ts'
 import { handleShareFetch } from './share-fetch.ts'
 import {
@@ -21,13 +25,11 @@ import { shareRules } from './share-rules.ts'
 import { CLOSE_EPOCH, OPEN_EPOCH, shareSessionKey } from './share-sessions.ts'
 import { outcomeOf } from '../../controller/operation.ts'
 import type { QueueServices } from './parts.ts'
-import { BY_REQUEST, BY_STATE, CALL_BYTES } from '../../broker/handlers/api-limits.ts'
-import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
+import { BY_REQUEST, BY_STATE, CALL_BYTES, type RetainedItem } from '../../broker/handlers/api-limits.ts'
 import { partitionChanges } from '../../broker/handlers/change-audit.ts'
 import { groupItems, heartbeatItems, heartbeatFailure } from '../groups/group-limits.ts'
-import { jobApis } from './job-apis.ts'
+import { jobApis, type JobApi } from './job-apis.ts'
 import { findOutcomeApi } from './find-outcome.ts'
-import type { JobApi } from './job-apis.ts'
 
 export type ShareApi =
   | 'ShareGroupHeartbeat'

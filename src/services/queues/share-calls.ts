@@ -2,8 +2,7 @@
  * The calls between brokers for queues. State and records use separate connections, because an acknowledgement must not wait behind
  * a slow write to a dead-letter topic.
  */
-import { internalContext } from '../../broker/calls/peer-call.ts'
-import type { PeerCall } from '../../broker/calls/peer-call.ts'
+import { internalContext, type PeerCall } from '../../broker/calls/peer-call.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import { offsetForLeaderEpochApi } from '../../broker/handlers/records/offset-for-leader-epoch.ts'
 import { produceApi } from '../../broker/handlers/records/produce.ts'

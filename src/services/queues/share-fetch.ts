@@ -23,8 +23,14 @@ import type { AcquireRequest, Acquisition } from './acquisition.ts'
 import { byPriority } from './priorities.ts'
 import type { Loaded } from './share-coordination.ts'
 import { SharePartition } from './share-partition.ts'
-import { CLOSE_EPOCH, OPEN_EPOCH, partitionKey, SESSION_PARTITIONS_MAX } from './share-sessions.ts'
-import type { SessionPartition, ShareSession } from './share-sessions.ts'
+import {
+  CLOSE_EPOCH,
+  OPEN_EPOCH,
+  partitionKey,
+  SESSION_PARTITIONS_MAX,
+  type SessionPartition,
+  type ShareSession,
+} from './share-sessions.ts'
 import { responseBudgetAvailable } from '../../broker/handlers/records/fetch.ts'
 import { LeaderHints } from '../../broker/handlers/records/leader-hints.ts'
 import {
@@ -37,8 +43,9 @@ import {
   LOAD_RETRY_MS,
   shareFailureResponse,
   SUCCESS,
+  type PartitionId,
+  type ShareCall,
 } from './share-acknowledge.ts'
-import type { PartitionId, ShareCall } from './share-acknowledge.ts'
 import { takeReplacementHints } from '../../broker/partitions/replacement-hint.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
 import type { QueueServices } from './parts.ts'

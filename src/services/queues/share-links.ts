@@ -6,8 +6,7 @@ import { GROUP_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized } from '../../metadata/features.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
-import { errorByCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 import {
   FIND_TRUNCATION,
   PRODUCE_TIMEOUT_MS,

@@ -4,8 +4,7 @@
  */
 import type { SharePosition } from '../groups/group-metrics.ts'
 import { RecordState } from '../groups/state/delivery/record-ranges.ts'
-import { labelsOf } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { labelsOf, type MetricFamily } from '../../base/metric-family.ts'
 
 export function shareFamilies(
   places: readonly SharePosition[],

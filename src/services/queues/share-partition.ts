@@ -10,8 +10,13 @@ import { within } from '../../base/wait.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
 import type { DelaySpan, SpanPorts } from '../groups/state/delivery/delay-spans.ts'
 import { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
-import { findSpan, RANGE_BYTES, RecordState, SUSPECT } from '../groups/state/delivery/record-ranges.ts'
-import type { RecordRange } from '../groups/state/delivery/record-ranges.ts'
+import {
+  findSpan,
+  RANGE_BYTES,
+  RecordState,
+  SUSPECT,
+  type RecordRange,
+} from '../groups/state/delivery/record-ranges.ts'
 import type { LogSlice } from '../../log/partition-log.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
@@ -21,31 +26,28 @@ import type { Requester } from '../../broker/authorization/authorizer.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
 import { baseOffsetAt } from '../../records/batch-header.ts'
 import { RecordError } from '../../records/record-error.ts'
-import { Acquisition, batchesOf, hasRecordsToDeliver, loadCodecs } from './acquisition.ts'
-import type { AcquireRequest } from './acquisition.ts'
-import { DeadLetters } from './dead-letters.ts'
-import type { DeadLetterPorts } from './dead-letters.ts'
-import { DelayReader } from './delay-reader.ts'
-import { StateWriter } from './state-writer.ts'
-import type { StateChanges } from './state-writer.ts'
+import {
+  Acquisition,
+  batchesOf,
+  hasRecordsToDeliver,
+  loadCodecs,
+  type AcquireRequest,
+} from './acquisition.ts'
+import { DeadLetters, type DeadLetterPorts } from './dead-letters.ts'
+import { DelayReader, type ReadBatches } from './delay-reader.ts'
+import { StateWriter, type StateChanges } from './state-writer.ts'
 import type { JobCounts } from '../groups/state/delivery/job-counts.ts'
 import { NOTHING_BLOCKED } from '../groups/state/delivery/key-order.ts'
-import { BatchCache } from './batch-cache.ts'
-import type { BatchBudget } from './batch-cache.ts'
-import type { ReadBatches } from './delay-reader.ts'
+import { BatchCache, type BatchBudget } from './batch-cache.ts'
 import { DeliveryGate } from './delivery-gate.ts'
 import { IndexedBatch } from './indexed-batch.ts'
 import { JobChanges } from './job-changes.ts'
-import { findJobs } from './job-lookup.ts'
-import type { FoundJob, JobQueries } from './job-lookup.ts'
-import { JobNames } from './job-names.ts'
-import type { NameBudget } from './job-names.ts'
-import { writeOutcomes } from './outcome-writer.ts'
-import type { EndedJob } from './outcome-writer.ts'
+import { findJobs, type FoundJob, type JobQueries } from './job-lookup.ts'
+import { JobNames, type NameBudget } from './job-names.ts'
+import { writeOutcomes, type EndedJob } from './outcome-writer.ts'
 import { readAhead } from './read-ahead.ts'
 import { OffsetRuns } from '../../bytes/offset-runs.ts'
-import { listJobs } from './job-list.ts'
-import type { JobPage, JobQuery } from './job-list.ts'
+import { listJobs, type JobPage, type JobQuery } from './job-list.ts'
 
 /** How often an idle share partition checks that it still owns the state, and how long it stays in memory unused. In ms. */
 const CHECK_INTERVAL_MS = 30_000

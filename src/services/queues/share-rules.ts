@@ -11,8 +11,8 @@ import {
   split,
   TOPIC_DENIED,
   whileAllowed,
+  type Rules,
 } from '../../broker/handlers/rule.ts'
-import type { Rules } from '../../broker/handlers/rule.ts'
 
 const SESSION_DENIED = { ...GROUP_DENIED, acquisitionLockTimeoutMs: 0, responses: [] }
 

@@ -11,10 +11,14 @@ import { restrictedUser } from '../../broker/authorization/restricted-user.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import { clientHostOf } from '../../broker/config/client-addresses.ts'
 import { isFromPage } from '../../broker/http/web-page.ts'
-import { BODY_BYTES_MAX, errorReply, NO_BODY, REGISTRY_TIMEOUT_MS } from './registry-call.ts'
-import type { RegistryReply } from './registry-call.ts'
-import { bodyTooLarge, replying } from './registry-server.ts'
-import type { RegistryServer } from './registry-server.ts'
+import {
+  BODY_BYTES_MAX,
+  errorReply,
+  NO_BODY,
+  REGISTRY_TIMEOUT_MS,
+  type RegistryReply,
+} from './registry-call.ts'
+import { bodyTooLarge, replying, type RegistryServer } from './registry-server.ts'
 
 /** The response headers. A schema's text is served verbatim, so they stop a browser from treating it as a web page. */
 const HEADERS = {

@@ -1,21 +1,17 @@
 /** Reads the parameters and the body of a request to the registry. Invalid input throws a `RegistryError`. */
 import type { AssumedVersion, VersionSelector } from './state/registry-queries.ts'
-import { invalidSchema } from './state/candidate.ts'
-import type { SchemaInput } from './state/candidate.ts'
-import { isList, isObject, parseJson, stringifyJson } from '../../schemas/core/exact-json.ts'
-import type { JsonObject } from '../../schemas/core/exact-json.ts'
+import { invalidSchema, type SchemaInput } from './state/candidate.ts'
+import { isList, isObject, parseJson, stringifyJson, type JsonObject } from '../../schemas/core/exact-json.ts'
 import {
   EXTRAS_LENGTH_MAX,
   IMPORTS_MAX,
   SCHEMA_DEPTH_MAX,
   SUBJECT_LENGTH_MAX,
 } from '../../schemas/core/limits.ts'
-import { RegistryError } from '../../schemas/core/registry-error.ts'
-import type { REGISTRY_ERRORS } from '../../schemas/core/registry-error.ts'
+import { RegistryError, type REGISTRY_ERRORS } from '../../schemas/core/registry-error.ts'
 import { quote, SchemaFault } from '../../schemas/core/schema-fault.ts'
 import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
-import { SCHEMA_ID_MAX, SCHEMA_TYPES } from '../../schemas/core/schema-types.ts'
-import type { SchemaReference } from '../../schemas/core/schema-types.ts'
+import { SCHEMA_ID_MAX, SCHEMA_TYPES, type SchemaReference } from '../../schemas/core/schema-types.ts'
 import { contextOf, inContext, withoutContext } from '../../schemas/core/subject-contexts.ts'
 
 type ErrorName = keyof typeof REGISTRY_ERRORS

@@ -24,8 +24,15 @@ import { ANONYMOUS, principalText } from '../../security/principal.ts'
 import { principalFields } from '../../broker/authorization/forwarded-principal.ts'
 import { restrictedUser } from '../../broker/authorization/restricted-user.ts'
 import type { RegistryBudgets, Release } from './registry-budgets.ts'
-import { BODY_BYTES_MAX, errorReply, lengthOf, REGISTRY_TIMEOUT_MS, textReply } from './registry-call.ts'
-import type { RegistryCall, RegistryReply } from './registry-call.ts'
+import {
+  BODY_BYTES_MAX,
+  errorReply,
+  lengthOf,
+  REGISTRY_TIMEOUT_MS,
+  textReply,
+  type RegistryCall,
+  type RegistryReply,
+} from './registry-call.ts'
 import { RegistryInput } from './registry-input.ts'
 import type { RegistryRoute } from './registry-route.ts'
 import { REGISTRY_ROUTES } from './registry-routes.ts'

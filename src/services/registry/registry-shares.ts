@@ -1,7 +1,10 @@
 /** Charges the schema registry's state, request bodies and responses to the budgets that all other APIs use. */
 import type { RegistryBudgets, Release } from './registry-budgets.ts'
-import { NEW_PARTS_FRACTION } from '../../broker/limits/state-accounts.ts'
-import type { StateAccounts, ChargedStateKind } from '../../broker/limits/state-accounts.ts'
+import {
+  NEW_PARTS_FRACTION,
+  type StateAccounts,
+  type ChargedStateKind,
+} from '../../broker/limits/state-accounts.ts'
 import type { SharedBudget } from '../../broker/limits/shared-budget.ts'
 import type { UnsentResponses } from '../../broker/limits/unsent-responses.ts'
 

@@ -1,6 +1,5 @@
 /** The registry's topic and, while this broker leads it, its shard. Nothing runs until the first write creates the topic. */
-import { SCHEMA_CODEC } from './state/schema-record.ts'
-import type { SchemaRecord } from './state/schema-record.ts'
+import { SCHEMA_CODEC, type SchemaRecord } from './state/schema-record.ts'
 import { SchemaShard } from './state/schema-shard.ts'
 import type { NoShard } from '../../coordinator/runtime.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -10,13 +9,10 @@ import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ControllerGateway } from '../../broker/cluster/controller-gateway.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
-import { Coordinators } from '../../broker/coordinator/coordinators.ts'
-import type { CoordinatorsPorts } from '../../broker/coordinator/coordinators.ts'
-import { InternalTopic } from '../../broker/coordinator/internal-topic.ts'
+import { Coordinators, type CoordinatorsPorts } from '../../broker/coordinator/coordinators.ts'
+import { InternalTopic, type InternalTopicSpec } from '../../broker/coordinator/internal-topic.ts'
 import type { PartitionRegistry } from '../../broker/partitions/partition-registry.ts'
-import type { InternalTopicSpec } from '../../broker/coordinator/internal-topic.ts'
-import { NO_BUDGETS } from './registry-budgets.ts'
-import type { RegistryBudgets } from './registry-budgets.ts'
+import { NO_BUDGETS, type RegistryBudgets } from './registry-budgets.ts'
 
 const COMMIT_TIMEOUT_MS = 5000
 /** The topic's batch size limit. It fits a schema of the largest size with every character escaped. */

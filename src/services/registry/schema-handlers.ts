@@ -9,12 +9,15 @@ import {
   liveVersions,
   schemaOf,
 } from './state/registry-queries.ts'
-import { keyOf } from './state/registry-state.ts'
-import type { RegistryState, SubjectVersion } from './state/registry-state.ts'
-import { schemaKey, splitKey } from './state/schema-record.ts'
-import type { SchemaKey, SchemaRecord, StoredSchema } from './state/schema-record.ts'
-import { isObject } from '../../schemas/core/exact-json.ts'
-import type { JsonObject } from '../../schemas/core/exact-json.ts'
+import { keyOf, type RegistryState, type SubjectVersion } from './state/registry-state.ts'
+import {
+  schemaKey,
+  splitKey,
+  type SchemaKey,
+  type SchemaRecord,
+  type StoredSchema,
+} from './state/schema-record.ts'
+import { isObject, type JsonObject } from '../../schemas/core/exact-json.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
 import { contextOf, inContext, withoutContext } from '../../schemas/core/subject-contexts.ts'

@@ -1,8 +1,7 @@
 /** Runs the registry's jobs one at a time on a worker thread. Without one, as in the simulator, they run on the event loop. */
 import { loadModule } from '../../base/module-loads.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { invalidSchema } from './state/candidate.ts'
-import type { RunJob } from './state/candidate.ts'
+import { invalidSchema, type RunJob } from './state/candidate.ts'
 import type { Env } from '../../env/index.ts'
 import { WorkerLimitError, WorkerStarvedError } from '../../env/worker.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'

@@ -1,6 +1,5 @@
 /** The schema registry, over HTTP and over the Kafka protocol, and the validation of produced records against it. */
-import { FORWARD_READ, FORWARD_WRITE, schemaRegistryApi } from './registry-api.ts'
-import type { RegistryParts } from './registry-api.ts'
+import { FORWARD_READ, FORWARD_WRITE, schemaRegistryApi, type RegistryParts } from './registry-api.ts'
 import { respondAsRegistry } from './registry-endpoint.ts'
 import { isRegistryPath } from './registry-routes.ts'
 import { RegistryServer } from './registry-server.ts'

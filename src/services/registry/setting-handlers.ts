@@ -13,8 +13,8 @@ import {
   COMPATIBILITY_LEVELS,
   COMPATIBILITY_POLICIES,
   REGISTRY_MODES,
+  type RegistryMode,
 } from '../../schemas/core/schema-types.ts'
-import type { RegistryMode } from '../../schemas/core/schema-types.ts'
 import type { Handle } from './registry-route.ts'
 
 const UNSUPPORTED_CONFIGS = [

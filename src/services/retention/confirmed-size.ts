@@ -12,8 +12,7 @@
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { crc32c } from '../../bytes/crc32c.ts'
-import { FileError } from '../../env/index.ts'
-import type { FileSystem, Logger } from '../../env/index.ts'
+import { FileError, type FileSystem, type Logger } from '../../env/index.ts'
 import { isDeviceFailure, readWhole, writeAtomically } from '../../log/fs/atomic-file.ts'
 import { CONFIRMED_RETENTION } from '../../log/fs/file-names.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'

@@ -5,12 +5,12 @@
 import { maxOf, minOf } from '../../base/arrays.ts'
 import type { TopicOpinion } from '../../broker/retention-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
-import { UNRESTRICTED } from '../../log/cleanup/cleanup-guard.ts'
-import type {
-  CleanupGuard,
-  RetentionBounds,
-  RetentionRule,
-  TombstoneBounds,
+import {
+  UNRESTRICTED,
+  type CleanupGuard,
+  type RetentionBounds,
+  type RetentionRule,
+  type TombstoneBounds,
 } from '../../log/cleanup/cleanup-guard.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { Partition } from '../../replication/partition.ts'

@@ -1,8 +1,7 @@
 /** The settings that nodes report to each other: those for which a mistake in one node's settings file could lose data. */
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { ExpiringState } from '../../broker/retention-port.ts'
-import { explainConfig } from '../../metadata/config-resolution.ts'
-import type { ConfigLayer } from '../../metadata/config-resolution.ts'
+import { explainConfig, type ConfigLayer } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
 

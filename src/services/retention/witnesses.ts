@@ -7,8 +7,7 @@
  * @see docs/development/retention-design.md
  */
 import { maxOf, minOf } from '../../base/arrays.ts'
-import { agreedExpiry } from '../../base/expiry.ts'
-import type { Expiry } from '../../base/expiry.ts'
+import { agreedExpiry, type Expiry } from '../../base/expiry.ts'
 import type { ExpiringState, TopicOpinion } from '../../broker/retention-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import { machineOf } from '../../controller/failure-domains.ts'
@@ -18,8 +17,8 @@ import {
   resolveConfigs,
   resolveTopicConfig,
   topicLayers,
+  type ConfigLayer,
 } from '../../metadata/config-resolution.ts'
-import type { ConfigLayer } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
 import type { ConfirmedSize, SizeAgreement } from './confirmed-size.ts'

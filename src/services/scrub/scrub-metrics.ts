@@ -1,6 +1,5 @@
 /** Metrics of the background scrub. They have no labels. */
-import { singleFamily } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { singleFamily, type MetricFamily } from '../../base/metric-family.ts'
 
 /** Totals since startup. */
 export class ScrubCounters {

@@ -11,12 +11,17 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import type { KeepRules } from './store/kept-points.ts'
 import { Sweeper } from './store/sweeper.ts'
 import { CutError } from '../cuts/cuts.ts'
-import { NOT_ENABLED } from './bucket.ts'
-import type { TimedView } from './bucket.ts'
+import { NOT_ENABLED, type TimedView } from './bucket.ts'
 import { BucketLease } from './bucket-lease.ts'
 import type { ProblemKind, RemoteProblems } from './problems.ts'
-import { completeToOf, describeLag, readNewestPoint, storeRestorePoint } from './restore-point-writer.ts'
-import type { StoredPoint, WriterParts } from './restore-point-writer.ts'
+import {
+  completeToOf,
+  describeLag,
+  readNewestPoint,
+  storeRestorePoint,
+  type StoredPoint,
+  type WriterParts,
+} from './restore-point-writer.ts'
 
 const RETRY = { initialMs: 500, maxMs: 10_000 }
 const FULL_SWEEP_MS = 86_400_000

@@ -9,13 +9,17 @@
  */
 import type { SerialQueue } from '../../base/serial-queue.ts'
 import type { Controller } from '../../controller/controller.ts'
-import { advanceClaim, branchClaim, changeClaim, dependsOnBucket } from '../../controller/remote-logs.ts'
-import type { Tick } from '../../controller/remote-logs.ts'
+import {
+  advanceClaim,
+  branchClaim,
+  changeClaim,
+  dependsOnBucket,
+  type Tick,
+} from '../../controller/remote-logs.ts'
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
-import { newClaim } from '../../metadata/remote-logs.ts'
-import type { BucketClaim } from '../../metadata/remote-logs.ts'
+import { newClaim, type BucketClaim } from '../../metadata/remote-logs.ts'
 import { CONFLICT, OWNERS, padded } from './store/layout.ts'
 import {
   claimPrefix,
@@ -24,11 +28,10 @@ import {
   standingOf,
   writeHeartbeat,
   writeMarker,
+  type Owner,
 } from './store/ownership.ts'
-import type { Owner } from './store/ownership.ts'
 import { keepBranch, listRestorePoints } from './store/restore-points.ts'
-import { BEHIND, silenceMsFor } from './bucket.ts'
-import type { Bucket, TimedView } from './bucket.ts'
+import { BEHIND, silenceMsFor, type Bucket, type TimedView } from './bucket.ts'
 import { readNewestPoint } from './restore-point-writer.ts'
 
 /**

@@ -3,13 +3,19 @@
  * read named this cluster (docs/development/faults.md O6). That also stops a broker that was given another bucket than the other brokers.
  */
 import type { Env } from '../../env/index.ts'
-import { ObjectStoreError } from '../../env/object-store.ts'
-import type { ObjectStore } from '../../env/object-store.ts'
+import { ObjectStoreError, type ObjectStore } from '../../env/object-store.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { Manifests } from './store/manifests.ts'
-import { guardWrites, readHeartbeat, readOwner, standingOf } from './store/ownership.ts'
-import type { BucketView, Heartbeat, OwnershipState } from './store/ownership.ts'
+import {
+  guardWrites,
+  readHeartbeat,
+  readOwner,
+  standingOf,
+  type BucketView,
+  type Heartbeat,
+  type OwnershipState,
+} from './store/ownership.ts'
 import type { RemoteSettings } from '../../broker/config/remote-settings.ts'
 import type { RemoteProblems } from './problems.ts'
 

@@ -1,10 +1,8 @@
 /** Finds the entries for a new manifest of a tiered log, from its objects and the leader's disk. Control plane. */
 import { pushAll } from '../../base/arrays.ts'
-import { ObjectStoreError } from '../../env/object-store.ts'
-import type { ObjectStore } from '../../env/object-store.ts'
+import { ObjectStoreError, type ObjectStore } from '../../env/object-store.ts'
 import type { RemoteLogImage } from '../../metadata/remote-logs.ts'
-import { findSegments, isGap, overlaps, withGaps } from './store/find-segments.ts'
-import type { Gap } from './store/find-segments.ts'
+import { findSegments, isGap, overlaps, withGaps, type Gap } from './store/find-segments.ts'
 import { isInherited } from './store/layout.ts'
 import type { Part } from './store/manifests.ts'
 import { unlessLost } from './store/object-format.ts'

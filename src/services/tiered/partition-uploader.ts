@@ -11,27 +11,30 @@
  */
 import type { Clock, Random } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
-import { writerEpochOf, NO_REMOTE_LOG } from '../../metadata/remote-logs.ts'
-import type { RemoteLogImage } from '../../metadata/remote-logs.ts'
+import { writerEpochOf, NO_REMOTE_LOG, type RemoteLogImage } from '../../metadata/remote-logs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { RemoteLogStep } from '../../protocol/messages/remote-logs.ts'
 import { attributesAt, isControl } from '../../records/batch-header.ts'
 import { droppedBatchTest } from '../../records/dropped-transactions.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { isGap } from './store/find-segments.ts'
-import type { Gap } from './store/find-segments.ts'
+import { isGap, type Gap } from './store/find-segments.ts'
 import { isInherited, logKey, ObjectNames, parseVersion } from './store/layout.ts'
 import { marksAfter } from './store/lineage.ts'
-import { EMPTY_MANIFEST, PAGE_SEGMENTS, partsOf, totalOf } from './store/manifests.ts'
-import type { Manifest, Manifests, Part } from './store/manifests.ts'
+import {
+  EMPTY_MANIFEST,
+  PAGE_SEGMENTS,
+  partsOf,
+  totalOf,
+  type Manifest,
+  type Manifests,
+  type Part,
+} from './store/manifests.ts'
 import { isObjectLost, unlessLost } from './store/object-format.ts'
 import type { PartitionCopy } from './store/restore-points.ts'
-import { OBJECT_BYTES } from './store/segment-upload.ts'
-import type { UploadedSegment, UploadRange } from './store/segment-upload.ts'
+import { OBJECT_BYTES, type UploadedSegment, type UploadRange } from './store/segment-upload.ts'
 import type { Mark } from '../cuts/mark.ts'
 import { copyKindOf, mayBeCompacted } from './copy-kind.ts'
-import { rebuildManifest } from './manifest-rebuild.ts'
-import type { RebuildPorts } from './manifest-rebuild.ts'
+import { rebuildManifest, type RebuildPorts } from './manifest-rebuild.ts'
 import { UploadLag } from './upload-lag.ts'
 import type { RetentionParts, TopicOpinion } from '../../broker/retention-port.ts'
 import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'

@@ -1,6 +1,5 @@
 /** The metrics of tiered storage. A broker without a bucket has none. */
-import { labelsOf, NO_LABELS, singleFamily } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { labelsOf, NO_LABELS, singleFamily, type MetricFamily } from '../../base/metric-family.ts'
 import type { PartitionRegistry } from '../../broker/partitions/partition-registry.ts'
 import type { RemoteStatus, RemoteStorage } from './remote-storage.ts'
 

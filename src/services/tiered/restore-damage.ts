@@ -13,11 +13,9 @@ import type { RequestOf } from '../../protocol/apis.ts'
 import { findSegments, isGap, withGaps } from './store/find-segments.ts'
 import { logKey, ObjectNames, parseVersion } from './store/layout.ts'
 import { cutOf, marksAfter } from './store/lineage.ts'
-import { EMPTY_MANIFEST, partsOf, totalOf } from './store/manifests.ts'
-import type { Manifests, Part } from './store/manifests.ts'
+import { EMPTY_MANIFEST, partsOf, totalOf, type Manifests, type Part } from './store/manifests.ts'
 import { isObjectLost, unlessLost } from './store/object-format.ts'
-import { findSource, listNames } from './restore-source.ts'
-import type { RestoreSource, SavedCopy, Target } from './restore-source.ts'
+import { findSource, listNames, type RestoreSource, type SavedCopy, type Target } from './restore-source.ts'
 
 /** The most earlier restore points to consider. An older point would lose more data in all partitions than the damage does in a few. */
 const EARLIER_POINTS_MAX = 8

@@ -19,14 +19,17 @@ import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { restorePointKey } from './store/layout.ts'
 import { unlessLost } from './store/object-format.ts'
 import { placeOf } from './store/ownership.ts'
-import { listRestorePoints, readRestorePoint, writeRestorePoint } from './store/restore-points.ts'
-import type { PartitionCopy, RestorePoint } from './store/restore-points.ts'
+import {
+  listRestorePoints,
+  readRestorePoint,
+  writeRestorePoint,
+  type PartitionCopy,
+  type RestorePoint,
+} from './store/restore-points.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
-import { CutError } from '../cuts/cuts.ts'
-import type { Cut, Cuts } from '../cuts/cuts.ts'
+import { CutError, type Cut, type Cuts } from '../cuts/cuts.ts'
 import type { Bucket } from './bucket.ts'
-import { emptyCopy, holdBack } from './consistent-copies.ts'
-import type { CutEntry } from './consistent-copies.ts'
+import { emptyCopy, holdBack, type CutEntry } from './consistent-copies.ts'
 import { copyKindOf, mayBeCompacted } from './copy-kind.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
 import { effectiveConfigs } from '../../metadata/copied-configs.ts'

@@ -11,8 +11,13 @@ import type { RequestOf } from '../../protocol/apis.ts'
 import type { RestorePointName } from './store/layout.ts'
 import type { Part } from './store/manifests.ts'
 import { isObjectLost, unlessLost } from './store/object-format.ts'
-import { imageOf, listRestorePoints, readRestorePoint } from './store/restore-points.ts'
-import type { BehindPartition, PartitionCopy } from './store/restore-points.ts'
+import {
+  imageOf,
+  listRestorePoints,
+  readRestorePoint,
+  type BehindPartition,
+  type PartitionCopy,
+} from './store/restore-points.ts'
 import type { Configs } from '../../metadata/copied-configs.ts'
 
 const NAMED_MAX = 10

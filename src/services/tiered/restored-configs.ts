@@ -5,8 +5,13 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import { replicationFactorOf } from '../../controller/bucket-restore.ts'
-import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import {
+  ALL_BROKERS,
+  BROKER_RESOURCE,
+  configsOf,
+  TOPIC_RESOURCE,
+  type ClusterImage,
+} from '../../metadata/cluster-image.ts'
 import { brokerLayers } from '../../metadata/config-resolution.ts'
 import {
   acceptConfigs,
@@ -16,8 +21,9 @@ import {
   liftRetention,
   stricterInherited,
   withInherited,
+  type Configs,
+  type SourceConfigs,
 } from '../../metadata/copied-configs.ts'
-import type { Configs, SourceConfigs } from '../../metadata/copied-configs.ts'
 import { isInternalTopic } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import type { RestoreSource, SavedTopic } from './restore-source.ts'

@@ -4,8 +4,7 @@
  */
 import { pushAll } from '../../base/arrays.ts'
 import { sleep } from '../../base/wait.ts'
-import { rejectRestore, restoreFromBucket } from '../../controller/bucket-restore.ts'
-import type { BucketRestore } from '../../controller/bucket-restore.ts'
+import { rejectRestore, restoreFromBucket, type BucketRestore } from '../../controller/bucket-restore.ts'
 import type { Controller } from '../../controller/controller.ts'
 import { Rejection, SUCCESS } from '../../controller/operation.ts'
 import { changeClaim, dependsOnBucket } from '../../controller/remote-logs.ts'
@@ -18,17 +17,19 @@ import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../../metadata/topic-na
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { isObjectLost } from './store/object-format.ts'
-import { readHeartbeat } from './store/ownership.ts'
-import type { Owner } from './store/ownership.ts'
+import { readHeartbeat, type Owner } from './store/ownership.ts'
 import { keepBranch } from './store/restore-points.ts'
 import type { BucketKeeper } from './bucket-keeper.ts'
-import { silenceMsFor } from './bucket.ts'
-import type { Bucket } from './bucket.ts'
+import { silenceMsFor, type Bucket } from './bucket.ts'
 import { chooseSource, storeManifests } from './restore-damage.ts'
-import { listAlternatives, listNames, listRemaining } from './restore-source.ts'
-import type { RestoreSource, SavedTopic } from './restore-source.ts'
-import { readSavedPositions } from './saved-positions.ts'
-import type { SavedPositions } from './saved-positions.ts'
+import {
+  listAlternatives,
+  listNames,
+  listRemaining,
+  type RestoreSource,
+  type SavedTopic,
+} from './restore-source.ts'
+import { readSavedPositions, type SavedPositions } from './saved-positions.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { Configs } from '../../metadata/copied-configs.ts'
 import { readSavedSchemas } from './saved-schemas.ts'

@@ -2,11 +2,9 @@
 import { attributesAt, isControl } from '../../records/batch-header.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { droppedBatchTest } from '../../records/dropped-transactions.ts'
-import { decodeRecords } from '../../records/record-reader.ts'
-import type { RecordView } from '../../records/record-reader.ts'
+import { decodeRecords, type RecordView } from '../../records/record-reader.ts'
 import type { Manifests } from './store/manifests.ts'
-import { batchesIn, blocksOf } from './store/remote-lookup.ts'
-import type { CopyRange } from './store/remote-lookup.ts'
+import { batchesIn, blocksOf, type CopyRange } from './store/remote-lookup.ts'
 
 /**
  * Yields the records of a copy, one batch at a time.

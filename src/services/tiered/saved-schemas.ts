@@ -8,8 +8,13 @@ import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { Rejection } from '../../controller/operation.ts'
 import { contextOf } from '../../schemas/core/subject-contexts.ts'
 import { schemaIdIn, versionIdOf, withReferences } from '../../schemas/core/used-schemas.ts'
-import { SCHEMA_CODEC, schemaKey } from '../registry/state/schema-record.ts'
-import type { SchemaKey, SchemaRecord, StoredSchema } from '../registry/state/schema-record.ts'
+import {
+  SCHEMA_CODEC,
+  schemaKey,
+  type SchemaKey,
+  type SchemaRecord,
+  type StoredSchema,
+} from '../registry/state/schema-record.ts'
 import type { RestoreSource, SavedCopy } from './restore-source.ts'
 import { readSavedRecords } from './saved-records.ts'
 import type { Manifests } from './store/manifests.ts'

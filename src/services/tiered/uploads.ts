@@ -2,27 +2,28 @@
 import { backoffMs } from '../../base/backoff.ts'
 import { BufferPool } from '../../base/buffer-pool.ts'
 import { Lanes } from '../../base/serial-queue.ts'
-import { FileError } from '../../env/index.ts'
-import type { Env } from '../../env/index.ts'
+import { FileError, type Env } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
 import { LogError } from '../../log/log-error.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Gap } from './store/find-segments.ts'
-import { logKey } from './store/layout.ts'
-import type { ObjectNames } from './store/layout.ts'
+import { logKey, type ObjectNames } from './store/layout.ts'
 import type { Part } from './store/manifests.ts'
 import { Pacer } from './store/pacer.ts'
-import { OBJECT_BYTES, uploadSegment } from './store/segment-upload.ts'
-import type { UploadedSegment, UploadRange } from './store/segment-upload.ts'
+import {
+  OBJECT_BYTES,
+  uploadSegment,
+  type UploadedSegment,
+  type UploadRange,
+} from './store/segment-upload.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { Mark } from '../cuts/mark.ts'
 import type { PartitionRegistry } from '../../broker/partitions/partition-registry.ts'
 import type { Bucket } from './bucket.ts'
 import { copyKindOf } from './copy-kind.ts'
 import { CommitError } from './log-commits.ts'
-import { PartitionUploader } from './partition-uploader.ts'
-import type { UploaderPorts } from './partition-uploader.ts'
+import { PartitionUploader, type UploaderPorts } from './partition-uploader.ts'
 import type { RemoteProblems } from './problems.ts'
 
 const STEPS_MAX = 16

@@ -7,8 +7,7 @@
  * With a transactional id, the coordinator of that id responds.
  */
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../protocol/errors.ts'
 import type { RequestContext } from '../../broker/services.ts'
 import { answerOr } from '../groups/group-requests.ts'
 import type { TransactionServices } from './parts.ts'

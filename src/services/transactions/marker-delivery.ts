@@ -2,8 +2,7 @@
  * Sends the markers of one decided transaction to the leaders of its partitions, and retries until each is committed or
  * the delivery is cancelled (docs/development/faults.md T2, TX-10). Leaders are served independently of each other.
  */
-import { backoffMs } from '../../base/backoff.ts'
-import type { BackoffOptions } from '../../base/backoff.ts'
+import { backoffMs, type BackoffOptions } from '../../base/backoff.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Calls } from '../../broker/calls/calls.ts'
@@ -14,8 +13,7 @@ import type { Cancel, Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
-import { errorByCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 
 const BACKOFF: BackoffOptions = { initialMs: 20, maxMs: 1000 }
 /** The attempt at which a warning is logged: after about half a minute of failures, which is longer than a failover takes. */

@@ -3,12 +3,16 @@ import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { writeMarkers } from './marker-writes.ts'
 import { partitionResults } from './transaction-coordination.ts'
-import { HANDLE_LOCALLY, READ_ONLY } from '../../broker/handlers/api-declaration.ts'
-import type { ApiDeclarations, FanOut, Forwarding } from '../../broker/handlers/api-declaration.ts'
+import {
+  HANDLE_LOCALLY,
+  READ_ONLY,
+  type ApiDeclarations,
+  type FanOut,
+  type Forwarding,
+} from '../../broker/handlers/api-declaration.ts'
 import { byCoordinator } from '../../broker/handlers/fan-out.ts'
 import { handleInitProducerId, rejectInitProducerId } from './init-producer-id.ts'
-import { toBroker, toCoordinator, toLeader } from '../../broker/handlers/routes.ts'
-import type { RoutePorts } from '../../broker/handlers/routes.ts'
+import { toBroker, toCoordinator, toLeader, type RoutePorts } from '../../broker/handlers/routes.ts'
 import {
   failedDescription,
   failedListing,
@@ -27,8 +31,13 @@ import {
 import { transactionRules } from './transaction-rules.ts'
 import { TRANSACTION_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
 import type { TransactionServices } from './parts.ts'
-import { FIXED, BY_REQUEST, BY_STATE, CALL_BYTES } from '../../broker/handlers/api-limits.ts'
-import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
+import {
+  FIXED,
+  BY_REQUEST,
+  BY_STATE,
+  CALL_BYTES,
+  type RetainedItem,
+} from '../../broker/handlers/api-limits.ts'
 import { partitionChanges } from '../../broker/handlers/change-audit.ts'
 import { groupItems } from '../groups/group-limits.ts'
 

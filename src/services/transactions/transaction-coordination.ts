@@ -9,31 +9,25 @@ import { firstRecoveredProducerId } from '../../controller/recovered-image.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
 import { CoordinatorFailure, errorOf } from '../../coordinator/shard-context.ts'
 import type { TransactionServices } from './parts.ts'
-import { TRANSACTION_CODEC } from './state/transaction-record.ts'
-import type { TransactionRecord } from './state/transaction-record.ts'
-import { TransactionShard } from './state/transaction-shard.ts'
-import type { TransactionCounters } from './state/transaction-shard.ts'
+import { TRANSACTION_CODEC, type TransactionRecord } from './state/transaction-record.ts'
+import { TransactionShard, type TransactionCounters } from './state/transaction-shard.ts'
 import { partitionSets } from './state/transitions.ts'
 import type { Cancel } from '../../env/index.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../protocol/errors.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
-import { Coordinators } from '../../broker/coordinator/coordinators.ts'
-import type { CoordinatorsPorts } from '../../broker/coordinator/coordinators.ts'
-import { InternalTopic } from '../../broker/coordinator/internal-topic.ts'
-import type { InternalTopicSpec } from '../../broker/coordinator/internal-topic.ts'
-import { MarkerDelivery } from './marker-delivery.ts'
-import type { DeliveryPorts } from './marker-delivery.ts'
+import { Coordinators, type CoordinatorsPorts } from '../../broker/coordinator/coordinators.ts'
+import { InternalTopic, type InternalTopicSpec } from '../../broker/coordinator/internal-topic.ts'
+import { MarkerDelivery, type DeliveryPorts } from './marker-delivery.ts'
 import { WRITE_TIMEOUT_MS } from './marker-writes.ts'
-import { PartitionVerifier } from '../../broker/produce/partition-verifier.ts'
-import type {
-  PartitionsRequest,
-  PartitionsResult,
-  TransactionalWriter,
+import {
+  PartitionVerifier,
+  type PartitionsRequest,
+  type PartitionsResult,
+  type TransactionalWriter,
 } from '../../broker/produce/partition-verifier.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
 import { handleAddPartitionsToTxn } from './transaction-requests.ts'

@@ -1,8 +1,7 @@
 /** Metrics of the transactions that this broker coordinates. No label comes from a client. */
 import { TRANSACTION_STATES } from './state/transaction-record.ts'
 import type { TransactionCoordination } from './transaction-coordination.ts'
-import { labelsOf, NO_LABELS } from '../../base/metric-family.ts'
-import type { MetricFamily } from '../../base/metric-family.ts'
+import { labelsOf, NO_LABELS, type MetricFamily } from '../../base/metric-family.ts'
 
 export type TransactionSources = Pick<TransactionCoordination, 'counters' | 'loadingCount' | 'shards'>
 

@@ -10,8 +10,8 @@ import {
   perItem,
   TOPIC_DENIED,
   TRANSACTION_DENIED,
+  type Rules,
 } from '../../broker/handlers/rule.ts'
-import type { Rules } from '../../broker/handlers/rule.ts'
 
 /** From this version on, AddPartitionsToTxn is meant for brokers. */
 const BROKERS_ONLY_SINCE_VERSION = 4

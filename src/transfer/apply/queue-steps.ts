@@ -6,8 +6,15 @@ import { warnIfCompacted, warnOfDropping } from '../../client/dead-letter-warnin
 import { groupConfigsOf, SETTING_NAMES, typeOfSetting } from '../../client/queue-settings.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import { extraTopicsOf } from '../extra-topics.ts'
-import { DeclarationError, describeChange, located } from './declaration.ts'
-import type { DeclaredQueue, DeclaredTopic, Difference, Step } from './declaration.ts'
+import {
+  DeclarationError,
+  describeChange,
+  located,
+  type DeclaredQueue,
+  type DeclaredTopic,
+  type Difference,
+  type Step,
+} from './declaration.ts'
 
 export const QUEUE_SETTING_TYPES: ReadonlyMap<string, string> = new Map(
   SETTING_NAMES.map((name) => [name, typeOfSetting(name)]),

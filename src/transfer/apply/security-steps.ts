@@ -7,19 +7,19 @@ import { errorCode } from '../../protocol/errors.ts'
 import type { Acl } from '../state/acl-patterns.ts'
 import { aclKind } from '../state/acls.ts'
 import { byId } from '../state/follow.ts'
-import { describeLimits, limitsOf, writeQuota } from '../state/quota-requests.ts'
-import type { Quota } from '../state/quota-requests.ts'
+import { describeLimits, limitsOf, writeQuota, type Quota } from '../state/quota-requests.ts'
 import { isMirrorExemption, quotaKind } from '../state/quotas.ts'
 import { hasPassword, readProtectedNames, userKind } from '../state/users.ts'
-import { DeclarationError, located } from './declaration.ts'
-import type {
-  ApplyOptions,
-  DeclaredAcl,
-  DeclaredQuota,
-  DeclaredUser,
-  Difference,
-  Path,
-  Step,
+import {
+  DeclarationError,
+  located,
+  type ApplyOptions,
+  type DeclaredAcl,
+  type DeclaredQuota,
+  type DeclaredUser,
+  type Difference,
+  type Path,
+  type Step,
 } from './declaration.ts'
 
 const ACLS_PER_REQUEST = 100

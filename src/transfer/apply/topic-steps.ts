@@ -15,17 +15,18 @@ import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
-import { DeclarationError, describeChange, located } from './declaration.ts'
-import type {
-  ApplyOptions,
-  Declaration,
-  DeclaredQueue,
-  DeclaredTopic,
-  Difference,
-  Step,
+import {
+  DeclarationError,
+  describeChange,
+  located,
+  type ApplyOptions,
+  type Declaration,
+  type DeclaredQueue,
+  type DeclaredTopic,
+  type Difference,
+  type Step,
 } from './declaration.ts'
-import { planQueue } from './queue-steps.ts'
-import type { QueueTopicPlan } from './queue-steps.ts'
+import { planQueue, type QueueTopicPlan } from './queue-steps.ts'
 import { wordsOf } from './retention.ts'
 import { RetentionSurvey } from './retention-survey.ts'
 

@@ -10,13 +10,25 @@ import type { Reporter } from '../reporter.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupDirectory } from './backup-directory.ts'
 import { BackupWriter } from './backup-writer.ts'
-import { checkSameTopics, choosePoint, findNewlyCompacted, snapshotCluster } from './cluster-snapshot.ts'
-import type { ClusterSnapshot } from './cluster-snapshot.ts'
+import {
+  checkSameTopics,
+  choosePoint,
+  findNewlyCompacted,
+  snapshotCluster,
+  type ClusterSnapshot,
+} from './cluster-snapshot.ts'
 import { CutLease, CutLost } from './cut-lease.ts'
-import { BASE_FORMAT_VERSION, FORMAT, needsFormat4, needsFormat5, recordFileName } from './manifest.ts'
-import type { Manifest, SavedPartition, SavedTopic } from './manifest.ts'
-import { saveSections } from './section-steps.ts'
-import type { SavedSection, SectionOptions } from './section-steps.ts'
+import {
+  BASE_FORMAT_VERSION,
+  FORMAT,
+  needsFormat4,
+  needsFormat5,
+  recordFileName,
+  type Manifest,
+  type SavedPartition,
+  type SavedTopic,
+} from './manifest.ts'
+import { saveSections, type SavedSection, type SectionOptions } from './section-steps.ts'
 
 /** The default timeout, which is longer than a broker restart usually takes. */
 const TIMEOUT_MS = 120_000

@@ -1,12 +1,16 @@
 /** Reads the files of a backup and checks them against the manifest. A backup is untrusted input. */
 import { codeOf, TransferError } from '../transfer-error.ts'
-import { observed } from './backup-directory.ts'
-import type { BackupDirectory } from './backup-directory.ts'
-import { decodeBatches } from './batch-codec.ts'
-import type { SavedChunk } from './batch-codec.ts'
+import { observed, type BackupDirectory } from './backup-directory.ts'
+import { decodeBatches, type SavedChunk } from './batch-codec.ts'
 import { checksumLine, checksumList, CHECKSUMS_FILE, MANIFEST_FILE } from './checksums.ts'
-import { damagedBackup, MANIFEST_BYTES_MAX, parseManifest, recordFileName } from './manifest.ts'
-import type { Manifest, SavedTopic } from './manifest.ts'
+import {
+  damagedBackup,
+  MANIFEST_BYTES_MAX,
+  parseManifest,
+  recordFileName,
+  type Manifest,
+  type SavedTopic,
+} from './manifest.ts'
 import { decodeRecords, MalformedRecords } from './record-codec.ts'
 
 export class BackupReader {

@@ -4,11 +4,9 @@
  */
 import { isFileManagerFile } from '../../base/file-manager-files.ts'
 import { TransferError } from '../transfer-error.ts'
-import { observed } from './backup-directory.ts'
-import type { BackupDirectory, Chunks } from './backup-directory.ts'
+import { observed, type BackupDirectory, type Chunks } from './backup-directory.ts'
 import { checksumList, CHECKSUMS_FILE, MANIFEST_FILE } from './checksums.ts'
-import { formatManifest, MANIFEST_BYTES_MAX } from './manifest.ts'
-import type { Manifest } from './manifest.ts'
+import { formatManifest, MANIFEST_BYTES_MAX, type Manifest } from './manifest.ts'
 
 /** Entries that Linux, macOS or Windows creates in the root of an empty volume. A directory with only these counts as empty. */
 const VOLUME_ENTRIES: ReadonlySet<string> = new Set([

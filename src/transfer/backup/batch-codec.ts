@@ -5,8 +5,7 @@
 import { isControl, isTransactional } from '../../records/batch-header.ts'
 import { codeOf } from '../transfer-error.ts'
 import { readBatchRecords } from './batch-records.ts'
-import { encodedSize, MalformedRecords, splitFrames } from './record-codec.ts'
-import type { SavedRecord } from './record-codec.ts'
+import { encodedSize, MalformedRecords, splitFrames, type SavedRecord } from './record-codec.ts'
 
 const HEADER_BYTES = 61
 /** The size of a batch's base offset and length fields. The length counts the bytes after this prefix. */

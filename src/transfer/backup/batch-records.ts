@@ -1,8 +1,7 @@
 /** Decodes a batch of any codec. */
 import { attributesAt } from '../../records/batch-header.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
-import { decodeRecords } from '../../records/record-reader.ts'
-import type { RecordView } from '../../records/record-reader.ts'
+import { decodeRecords, type RecordView } from '../../records/record-reader.ts'
 
 const codecs = new CodecSet({ canWrite: false })
 

@@ -1,6 +1,5 @@
 /** The `SHA256SUMS` file of a backup, in the format that `sha256sum --check` reads. */
-import { recordFileName } from './manifest.ts'
-import type { Manifest } from './manifest.ts'
+import { recordFileName, type Manifest } from './manifest.ts'
 
 export const MANIFEST_FILE = 'manifest.json'
 export const CHECKSUMS_FILE = 'SHA256SUMS'

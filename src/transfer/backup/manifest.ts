@@ -4,11 +4,9 @@
  * Invariant: no text of a manifest becomes part of a path. File names are derived from array indexes.
  */
 import type { Position } from '../../client/backup/read-group-positions.ts'
-import { effectiveConfigs } from '../../metadata/copied-configs.ts'
-import type { Configs } from '../../metadata/copied-configs.ts'
+import { effectiveConfigs, type Configs } from '../../metadata/copied-configs.ts'
 import { configs, count, InvalidField, list, object, string } from '../state/fields.ts'
-import { parseDelivery } from '../state/positions.ts'
-import type { GroupPositions } from '../state/positions.ts'
+import { parseDelivery, type GroupPositions } from '../state/positions.ts'
 import { TransferError } from '../transfer-error.ts'
 
 export const FORMAT = 'millrace-backup'

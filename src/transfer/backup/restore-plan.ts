@@ -14,31 +14,26 @@ import {
   liftRetention,
   stricterInherited,
   withInherited,
+  type Configs,
 } from '../../metadata/copied-configs.ts'
-import type { Configs } from '../../metadata/copied-configs.ts'
 import { VersionLevel } from '../../metadata/features.ts'
 import { LEVEL_3_TOPICS } from '../../metadata/topic-name.ts'
 import { clockOf, readFeatureLevel } from '../cluster-queries.ts'
 import { readGroupConfigs } from '../described-configs.ts'
 import { inParallel } from '../in-parallel.ts'
-import { listRanges } from '../partition-ranges.ts'
-import type { PartitionRange } from '../partition-ranges.ts'
+import { listRanges, type PartitionRange } from '../partition-ranges.ts'
 import { countRepeats } from '../queue-state.ts'
-import { counted } from '../reporter.ts'
-import type { Reporter } from '../reporter.ts'
+import { counted, type Reporter } from '../reporter.ts'
 import { alterGroups, groupConfigsOf } from '../state/group-configs.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { readBatchRecords } from './batch-records.ts'
-import { isInternalTopic } from './manifest.ts'
-import type { Manifest, SavedGroup, SavedTopic } from './manifest.ts'
-import { encodeRecords } from './record-codec.ts'
-import type { SavedRecord } from './record-codec.ts'
+import { isInternalTopic, type Manifest, type SavedGroup, type SavedTopic } from './manifest.ts'
+import { encodeRecords, type SavedRecord } from './record-codec.ts'
 import { loadingConfigs, withoutTiering, withOverrides } from './restored-configs.ts'
 import { markStaleReference } from './stale-references.ts'
 import { readTargetDefaults } from './target-defaults.ts'
-import { isSendableTimestamp } from './verification.ts'
-import type { VerifiedBackup, VerifiedTopic } from './verification.ts'
+import { isSendableTimestamp, type VerifiedBackup, type VerifiedTopic } from './verification.ts'
 
 const READ_TIMEOUT_MS = 120_000
 const TIERED = 'remote.storage.enable'

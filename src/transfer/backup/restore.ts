@@ -3,8 +3,7 @@ import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { Client } from '../../client/client.ts'
 import type { SchemaExport } from '../../client/schemas/schema-types.ts'
 import { withReferences } from '../../schemas/core/used-schemas.ts'
-import { counted } from '../reporter.ts'
-import type { Reporter } from '../reporter.ts'
+import { counted, type Reporter } from '../reporter.ts'
 import { describeNeeded } from '../../client/schemas/missing-versions.ts'
 import { planNeededSchemas } from '../state/needed-schemas.ts'
 import { schemaKind } from '../state/schemas.ts'
@@ -13,14 +12,16 @@ import { TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { readClusterConfigs } from './cluster-snapshot.ts'
 import { checkKeptOffsets } from './kept-offsets.ts'
-import { total } from './manifest.ts'
-import type { Manifest, SavedTopic } from './manifest.ts'
-import { planRestore } from './restore-plan.ts'
-import type { PlanOptions, RestorePlan } from './restore-plan.ts'
-import { continueEpochs, runRestore } from './restore-steps.ts'
-import type { StepOptions } from './restore-steps.ts'
-import { planSections, readSections, restoreSections } from './section-steps.ts'
-import type { SavedSection, SectionOptions } from './section-steps.ts'
+import { total, type Manifest, type SavedTopic } from './manifest.ts'
+import { planRestore, type PlanOptions, type RestorePlan } from './restore-plan.ts'
+import { continueEpochs, runRestore, type StepOptions } from './restore-steps.ts'
+import {
+  planSections,
+  readSections,
+  restoreSections,
+  type SavedSection,
+  type SectionOptions,
+} from './section-steps.ts'
 import { verifyBackup } from './verification.ts'
 
 const PERMISSIONS_PER_REQUEST = 500

@@ -1,6 +1,5 @@
 /** The configs of a topic while it is restored, and afterwards. Pure. */
-import { liftedLocalLimit } from '../../metadata/copied-configs.ts'
-import type { Configs } from '../../metadata/copied-configs.ts'
+import { liftedLocalLimit, type Configs } from '../../metadata/copied-configs.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import type { VerifiedTopic } from './verification.ts'
 

@@ -1,8 +1,7 @@
 /** Reads what a restored topic will inherit from its cluster, without creating it. */
 import type { ConfigEntry } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
-import { clusterDefaults, copyRuleOf } from '../../metadata/copied-configs.ts'
-import type { Configs } from '../../metadata/copied-configs.ts'
+import { clusterDefaults, copyRuleOf, type Configs } from '../../metadata/copied-configs.ts'
 import { requestsOf } from '../cluster-queries.ts'
 
 /**

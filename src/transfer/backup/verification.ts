@@ -8,8 +8,7 @@ import { inParallel } from '../in-parallel.ts'
 import { clampPosition, offsetsIn, renumberPosition, withAddedPartitions } from '../queue-state.ts'
 import type { Reporter } from '../reporter.ts'
 import type { BackupReader } from './backup-reader.ts'
-import { total } from './manifest.ts'
-import type { SavedGroup, SavedTopic } from './manifest.ts'
+import { total, type SavedGroup, type SavedTopic } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
 
 /** The size of a batch header, plus a filler batch for an offset gap before the batch. */

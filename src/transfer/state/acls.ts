@@ -8,15 +8,21 @@ import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
 import { openIfDenied, readAuthorizer } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
-import { covers, EVERYONE } from './acl-patterns.ts'
-import type { Acl } from './acl-patterns.ts'
+import { covers, EVERYONE, type Acl } from './acl-patterns.ts'
 import { choice, list, object, string } from './fields.ts'
-import { applyEach, byId, isRefusal, notCopied, refused } from './follow.ts'
-import type { Change, Reconcile, Refusals } from './follow.ts'
+import {
+  applyEach,
+  byId,
+  isRefusal,
+  notCopied,
+  refused,
+  type Change,
+  type Reconcile,
+  type Refusals,
+} from './follow.ts'
 import { concernsMirror, ownIdentity } from './own-identity.ts'
 import type { Round } from './round.ts'
-import { applyChange, emptyIfAbsent, itemsOf, nullIfEmpty } from './state-kind.ts'
-import type { FollowedKind } from './state-kind.ts'
+import { applyChange, emptyIfAbsent, itemsOf, nullIfEmpty, type FollowedKind } from './state-kind.ts'
 import type { Switched } from './switched.ts'
 
 const ACLS_PER_REQUEST = 1000

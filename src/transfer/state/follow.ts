@@ -16,8 +16,7 @@ import { readFounding } from '../cluster-queries.ts'
 import { codeOf } from '../transfer-error.ts'
 import { MirrorLedger } from './mirror-ledger.ts'
 import type { Round } from './round.ts'
-import { findOtherSource, judgeRemovals } from './mass-removal-guard.ts'
-import type { Removals, SourceEvidence } from './mass-removal-guard.ts'
+import { findOtherSource, judgeRemovals, type Removals, type SourceEvidence } from './mass-removal-guard.ts'
 import { Switched } from './switched.ts'
 
 export interface Change<Item> {

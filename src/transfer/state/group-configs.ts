@@ -10,12 +10,10 @@ import type { Configs } from '../../metadata/copied-configs.ts'
 import { configsFrom, readGroupConfigs } from '../described-configs.ts'
 import { someNames } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
-import { isRefusal } from './follow.ts'
-import type { Change, Reconcile } from './follow.ts'
+import { isRefusal, type Change, type Reconcile } from './follow.ts'
 import { digestOf } from './mirror-ledger.ts'
 import type { Round } from './round.ts'
-import { itemsOf } from './state-kind.ts'
-import type { FollowedKind } from './state-kind.ts'
+import { itemsOf, type FollowedKind } from './state-kind.ts'
 
 interface GroupConfig {
   readonly groupId: string

@@ -4,8 +4,8 @@ import {
   KEYS_TOPIC,
   SCHEMAS_TOPIC,
   TRANSACTION_STATE_TOPIC,
+  type InternalTopicName,
 } from '../../metadata/topic-name.ts'
-import type { InternalTopicName } from '../../metadata/topic-name.ts'
 import { aclKind } from './acls.ts'
 import { groupConfigKind } from './group-configs.ts'
 import { keyKind } from './keys.ts'

@@ -9,15 +9,19 @@ import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { readFeatureLevel } from '../cluster-queries.ts'
 import { counted, keptNote } from '../reporter.ts'
 import { list } from './fields.ts'
-import { notCopied } from './follow.ts'
-import type { Reconcile } from './follow.ts'
+import { notCopied, type Reconcile } from './follow.ts'
 import { digestOf } from './mirror-ledger.ts'
 import { concernsMirror, ownIdentity } from './own-identity.ts'
-import { limitsOf, listQuotas, parseQuota, withoutLaterRates, writeQuota } from './quota-requests.ts'
-import type { Quota } from './quota-requests.ts'
+import {
+  limitsOf,
+  listQuotas,
+  parseQuota,
+  withoutLaterRates,
+  writeQuota,
+  type Quota,
+} from './quota-requests.ts'
 import type { Round } from './round.ts'
-import { compareSaved, emptyIfAbsent, itemsOf, nullIfEmpty } from './state-kind.ts'
-import type { FollowedKind } from './state-kind.ts'
+import { compareSaved, emptyIfAbsent, itemsOf, nullIfEmpty, type FollowedKind } from './state-kind.ts'
 
 const UNLIMITED: Quota = { producerByteRate: 1e15, consumerByteRate: 1e15, requestPercentage: 1e9 }
 const NONE: Quota = {}

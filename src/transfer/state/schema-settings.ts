@@ -3,8 +3,7 @@
  * written separately.
  */
 import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-types.ts'
-import { applyEach, byId } from './follow.ts'
-import type { Change, Items, Refusals } from './follow.ts'
+import { applyEach, byId, type Change, type Items, type Refusals } from './follow.ts'
 import { digestOf } from './mirror-ledger.ts'
 import type { RegistryPair } from './schema-versions.ts'
 

@@ -7,11 +7,18 @@ import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.
 import type { SchemaRegistry } from '../../client/schemas/schema-registry.ts'
 import type { SchemaExport } from '../../client/schemas/schema-types.ts'
 import { versionIdOf, withReferences } from '../../schemas/core/used-schemas.ts'
-import { applyEach, byId, conflict, isRefusal, refused } from './follow.ts'
-import type { Change, Items, Refusals } from './follow.ts'
+import {
+  applyEach,
+  byId,
+  conflict,
+  isRefusal,
+  refused,
+  type Change,
+  type Items,
+  type Refusals,
+} from './follow.ts'
 import type { Round } from './round.ts'
-import { itemsOf } from './state-kind.ts'
-import type { FollowedKind } from './state-kind.ts'
+import { itemsOf, type FollowedKind } from './state-kind.ts'
 
 export interface RegistryPair {
   readonly round: Round

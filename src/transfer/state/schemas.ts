@@ -13,17 +13,20 @@ import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { versionIdOf } from '../../schemas/core/used-schemas.ts'
 import { someNames } from '../reporter.ts'
 import { TransferError } from '../transfer-error.ts'
-import { byId, notCopied } from './follow.ts'
-import type { Reconcile } from './follow.ts'
-import { findContinuation, guessContinuation, storeContinuation } from './issued-numbers.ts'
-import type { Series } from './issued-numbers.ts'
+import { byId, notCopied, type Reconcile } from './follow.ts'
+import { findContinuation, guessContinuation, storeContinuation, type Series } from './issued-numbers.ts'
 import { LastPass } from './last-pass.ts'
 import { digestOf } from './mirror-ledger.ts'
 import type { Round } from './round.ts'
 import { lacksRegistry, schemaSection } from './schema-section.ts'
 import { settingItems } from './schema-settings.ts'
-import { describeVersion, findOrNull, versionItems } from './schema-versions.ts'
-import type { RegistryPair, Version } from './schema-versions.ts'
+import {
+  describeVersion,
+  findOrNull,
+  versionItems,
+  type RegistryPair,
+  type Version,
+} from './schema-versions.ts'
 import type { FollowedKind, Follower, FollowOptions } from './state-kind.ts'
 
 const IDS: Series = { section: 'schemas', step: 100_000, max: 2 ** 31 - 1 }

@@ -3,8 +3,7 @@ import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../../base/subject-
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import { openIfDenied, readAuthorizer } from '../cluster-queries.ts'
 import { codeOf } from '../transfer-error.ts'
-import { EVERYONE } from './acl-patterns.ts'
-import type { Acl } from './acl-patterns.ts'
+import { EVERYONE, type Acl } from './acl-patterns.ts'
 import type { Round } from './round.ts'
 
 export class Switched {

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Admission } from '../../../src/broker/cluster/admission.ts'
-import type { AdmissionView } from '../../../src/broker/cluster/admission.ts'
+import { Admission, type AdmissionView } from '../../../src/broker/cluster/admission.ts'
 import { silentLogger } from '../../../src/env/index.ts'
 import { PeerError } from '../../../src/rpc/peer-error.ts'
 import { ManualClock } from '../../controller/support.ts'

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ControllerGateway } from '../../../src/broker/cluster/controller-gateway.ts'
-import type { LocalController } from '../../../src/broker/cluster/controller-gateway.ts'
+import { ControllerGateway, type LocalController } from '../../../src/broker/cluster/controller-gateway.ts'
 import type { PeerChannel } from '../../../src/rpc/peer-channel.ts'
 import type { RequestOf } from '../../../src/protocol/apis.ts'
 import { ManualClock, settle } from '../../controller/support.ts'

@@ -1,10 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { Membership } from '../../../src/broker/cluster/membership.ts'
-import type { MembershipGateway, MembershipOptions } from '../../../src/broker/cluster/membership.ts'
+import {
+  Membership,
+  type MembershipGateway,
+  type MembershipOptions,
+} from '../../../src/broker/cluster/membership.ts'
 import { silentLogger } from '../../../src/env/index.ts'
 import type { RequestOf, ResponseOf } from '../../../src/protocol/apis.ts'
-import { errorCode } from '../../../src/protocol/errors.ts'
-import type { ErrorName } from '../../../src/protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../src/protocol/errors.ts'
 import { ManualClock, settle } from '../../controller/support.ts'
 
 type Heartbeat = RequestOf<'BrokerHeartbeat'>

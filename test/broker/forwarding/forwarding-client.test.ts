@@ -1,7 +1,10 @@
 /** One client connection whose requests go elsewhere: what is under way together, what waits, and what ends with it. */
 import { describe, expect, it } from 'vitest'
-import { ForwardingClient } from '../../../src/broker/forwarding/forwarding-client.ts'
-import type { AnyResponse, RawResponse } from '../../../src/broker/forwarding/forwarding-client.ts'
+import {
+  ForwardingClient,
+  type AnyResponse,
+  type RawResponse,
+} from '../../../src/broker/forwarding/forwarding-client.ts'
 import { ForwardedFetchBudget } from '../../../src/broker/forwarding/response-budget.ts'
 import type { RequestContext } from '../../../src/broker/services.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'

@@ -4,14 +4,12 @@
  */
 import { describe, expect, it } from 'vitest'
 import type { Env } from '../../../src/env/index.ts'
-import { apis } from '../../../src/protocol/apis.ts'
-import type { ApiName, RequestInputOf, ResponseOf } from '../../../src/protocol/apis.ts'
+import { apis, type ApiName, type RequestInputOf, type ResponseOf } from '../../../src/protocol/apis.ts'
 import { errorByCode } from '../../../src/protocol/errors.ts'
 import { decodeResponse, encodeRequest } from '../../../src/protocol/frame.ts'
 import { Peers } from '../../../src/rpc/peers.ts'
 import { GATEWAY, GatewayCluster } from '../../sim/support/gateway.ts'
-import { CLUSTER_ID, PORT } from '../../sim/support/sim-cluster.ts'
-import type { Settings, SimCluster } from '../../sim/support/sim-cluster.ts'
+import { CLUSTER_ID, PORT, type Settings, type SimCluster } from '../../sim/support/sim-cluster.ts'
 import type { RawClient } from '../../support/raw-client.ts'
 import { fetchRequest, makeBatch, produceRequest } from '../support/batches.ts'
 

@@ -2,10 +2,15 @@
 import { beforeAll, describe, expect, it } from 'vitest'
 import { apis } from '../../../src/protocol/apis.ts'
 import { loadCodec } from '../../../src/records/compression/codec-set.ts'
-import type { RawClient } from '../../support/raw-client.ts'
-import { versionsOf } from '../../support/raw-client.ts'
-import { baseOffsetsOf, fetchRequest, makeBatch, produceRequest, valuesOf } from '../support/batches.ts'
-import type { FetchOptions } from '../support/batches.ts'
+import { versionsOf, type RawClient } from '../../support/raw-client.ts'
+import {
+  baseOffsetsOf,
+  fetchRequest,
+  makeBatch,
+  produceRequest,
+  valuesOf,
+  type FetchOptions,
+} from '../support/batches.ts'
 import { nameOf, SimBroker } from '../support/sim-broker.ts'
 
 const IDS_SINCE = 13

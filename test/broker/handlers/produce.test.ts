@@ -3,8 +3,15 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { loadCodec } from '../../../src/records/compression/codec-set.ts'
 import type { Codec } from '../../../src/records/compression/codec.ts'
 import { versionsOf } from '../../support/raw-client.ts'
-import { fetchRequest, forge, makeBatch, produceRequest, START_MS, valuesOf } from '../support/batches.ts'
-import type { BatchOptions } from '../support/batches.ts'
+import {
+  fetchRequest,
+  forge,
+  makeBatch,
+  produceRequest,
+  START_MS,
+  valuesOf,
+  type BatchOptions,
+} from '../support/batches.ts'
 import { nameOf, SimBroker } from '../support/sim-broker.ts'
 
 const IDS_SINCE = 13

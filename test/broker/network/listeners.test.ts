@@ -1,9 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
 import { Listeners } from '../../../src/broker/network/listeners.ts'
-import { silentLogger } from '../../../src/env/index.ts'
-import type { Connection, ListenOptions, Logger, Network } from '../../../src/env/index.ts'
-import { NetworkError } from '../../../src/env/index.ts'
+import {
+  silentLogger,
+  NetworkError,
+  type Connection,
+  type ListenOptions,
+  type Logger,
+  type Network,
+} from '../../../src/env/index.ts'
 import { FakeConnection } from '../../support/fake-connection.ts'
 
 /** A network whose listeners the test plays. */

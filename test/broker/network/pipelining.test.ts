@@ -1,7 +1,6 @@
 /** What one connection may have under way together. */
 import { expect, it } from 'vitest'
-import { apis } from '../../../src/protocol/apis.ts'
-import type { ClientApiName } from '../../../src/protocol/apis.ts'
+import { apis, type ClientApiName } from '../../../src/protocol/apis.ts'
 import { SERVICES } from '../../../src/server/services.ts'
 
 const { overlapOf } = SERVICES.apis

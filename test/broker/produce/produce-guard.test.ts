@@ -1,8 +1,7 @@
 /** What followed a batch that failed does not overtake it. */
 import { describe, expect, it } from 'vitest'
 import type { RequestOf, ResponseInputOf } from '../../../src/protocol/apis.ts'
-import { errorCode } from '../../../src/protocol/errors.ts'
-import type { ErrorName } from '../../../src/protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../src/protocol/errors.ts'
 import { GUARDED_MAX, ProduceGuard } from '../../../src/broker/produce/produce-guard.ts'
 import { makeBatch, produceRequest } from '../support/batches.ts'
 

@@ -1,7 +1,6 @@
 /** What `cluster health` finds, and what it says to do. */
 import { describe, expect, it } from 'vitest'
-import { assessHealth } from '../../../src/health/assess-health.ts'
-import type { HealthFacts } from '../../../src/health/assess-health.ts'
+import { assessHealth, type HealthFacts } from '../../../src/health/assess-health.ts'
 import { describeLoss } from '../../../cli/topic/topic-elect.ts'
 
 const partition = {

@@ -2,8 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client, GroupConsumer } from '../../../src/index.ts'
 import { Cluster } from '../../../src/testing.ts'
-import { runCommand } from '../../support/run-command.ts'
-import type { CommandResult } from '../../support/run-command.ts'
+import { runCommand, type CommandResult } from '../../support/run-command.ts'
 
 let cluster: Cluster
 let client: Client

@@ -1,8 +1,7 @@
 /** Where a group goes on, for each way to ask. */
 import { describe, expect, it } from 'vitest'
 import { shortList } from '../../../cli/group/group-describe.ts'
-import { isChange, planSeek } from '../../../cli/group/seek-plan.ts'
-import type { SeekPartition, SeekTarget } from '../../../cli/group/seek-plan.ts'
+import { isChange, planSeek, type SeekPartition, type SeekTarget } from '../../../cli/group/seek-plan.ts'
 
 const partition: SeekPartition = {
   ...{ topic: 't', partition: 0, currentOffset: 20, startOffset: 10, endOffset: 30, foundOffset: null },

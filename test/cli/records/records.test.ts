@@ -2,8 +2,12 @@
 import { InvalidArgumentError } from 'commander'
 import { describe, expect, it } from 'vitest'
 import { Backlog, mergeByTime } from '../../../cli/records/backlog.ts'
-import { compileFormat, payloadText, toRecordObject } from '../../../cli/records/record-format.ts'
-import type { ShownRecord } from '../../../cli/records/record-format.ts'
+import {
+  compileFormat,
+  payloadText,
+  toRecordObject,
+  type ShownRecord,
+} from '../../../cli/records/record-format.ts'
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text)
 

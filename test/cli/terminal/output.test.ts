@@ -6,8 +6,7 @@ import { counted, humanBytes, humanDuration, isoTime } from '../../../cli/termin
 import { humanCount } from '../../../src/base/human-count.ts'
 import * as page from '../../../src/console/ui/format.ts'
 import { seedFromEnv } from '../../support/seed.ts'
-import { printFields, printRows } from '../../../cli/terminal/output.ts'
-import type { Column, OutputFormat } from '../../../cli/terminal/output.ts'
+import { printFields, printRows, type Column, type OutputFormat } from '../../../cli/terminal/output.ts'
 import { Terminal } from '../../../cli/terminal/terminal.ts'
 
 interface Row {

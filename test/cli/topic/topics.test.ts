@@ -3,11 +3,9 @@
  * commands do that are for such times.
  */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { Cluster } from '../../../src/testing.ts'
-import type { ClusterOptions } from '../../../src/testing.ts'
+import { Cluster, type ClusterOptions } from '../../../src/testing.ts'
 import { until } from '../../support/cluster-processes.ts'
-import { runCommand } from '../../support/run-command.ts'
-import type { CommandResult } from '../../support/run-command.ts'
+import { runCommand, type CommandResult } from '../../support/run-command.ts'
 
 interface PartitionJson {
   readonly leader: number | null

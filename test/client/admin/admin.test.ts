@@ -2,8 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { errorCode } from '../../../src/protocol/errors.ts'
 import { apiList } from '../../../src/protocol/apis.ts'
-import { metadata, ScriptedBroker, TOPIC_ID } from '../scripted-broker.ts'
-import type { Rules } from '../scripted-broker.ts'
+import { metadata, ScriptedBroker, TOPIC_ID, type Rules } from '../scripted-broker.ts'
 
 const NODES = [
   { nodeId: 1, host: 'one', port: 1 },

@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import manifest from '../../../package.json' with { type: 'json' }
 import { apiList } from '../../../src/protocol/apis.ts'
-import { metadata, produced, ScriptedBroker } from '../scripted-broker.ts'
-import type { Rules } from '../scripted-broker.ts'
+import { metadata, produced, ScriptedBroker, type Rules } from '../scripted-broker.ts'
 
 const ranges = (last: (key: number, known: number) => number) =>
   apiList.map(({ key, versions }) => ({

@@ -5,8 +5,7 @@ import { ProducerState } from '../../../src/log/state/producer-state.ts'
 import type { ResponseInputOf } from '../../../src/protocol/apis.ts'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { decodeRecords } from '../../../src/records/record-reader.ts'
-import { batchesOf, metadata, produced, ScriptedBroker, TOPIC_ID } from '../scripted-broker.ts'
-import type { Rules } from '../scripted-broker.ts'
+import { batchesOf, metadata, produced, ScriptedBroker, TOPIC_ID, type Rules } from '../scripted-broker.ts'
 
 type Metadata = ResponseInputOf<'Metadata'>
 

@@ -1,7 +1,6 @@
 /** Topics that were deleted and created anew under the same name, as clients that had used them meet them. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { Client } from '../../../src/index.ts'
-import { text, silentLogger } from '../../../src/index.ts'
+import { text, silentLogger, type Client } from '../../../src/index.ts'
 import { errorCode } from '../../../src/protocol/errors.ts'
 import { Cluster } from '../../../src/testing.ts'
 import { metadata, produced, ScriptedBroker } from '../scripted-broker.ts'

@@ -2,8 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { errorCode } from '../../../src/protocol/errors.ts'
 import { simulate } from '../../../src/testing.ts'
-import { metadata, produced, ScriptedBroker, TOPIC_ID } from '../scripted-broker.ts'
-import type { Rules } from '../scripted-broker.ts'
+import { metadata, produced, ScriptedBroker, TOPIC_ID, type Rules } from '../scripted-broker.ts'
 
 const UNKNOWN_TOPIC = errorCode('UNKNOWN_TOPIC_OR_PARTITION')
 const MINUTE_MS = 60_000

@@ -3,8 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { Consumer } from '../../../src/client/consumer/consumer.ts'
 import { text } from '../../../src/client/serde.ts'
 import { errorCode } from '../../../src/protocol/errors.ts'
-import { metadata, ScriptedBroker } from '../scripted-broker.ts'
-import type { Rules } from '../scripted-broker.ts'
+import { metadata, ScriptedBroker, type Rules } from '../scripted-broker.ts'
 import { logRules, ScriptedLog } from '../scripted-log.ts'
 
 async function start(log: ScriptedLog, rules: Rules = {}) {

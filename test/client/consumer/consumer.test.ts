@@ -5,8 +5,7 @@ import { text } from '../../../src/client/serde.ts'
 import { apiList } from '../../../src/protocol/apis.ts'
 import { errorCode } from '../../../src/protocol/errors.ts'
 import { buildEndTransactionMarker } from '../../../src/records/control-batch.ts'
-import { metadata, ScriptedBroker, TOPIC_ID } from '../scripted-broker.ts'
-import type { Rules } from '../scripted-broker.ts'
+import { metadata, ScriptedBroker, TOPIC_ID, type Rules } from '../scripted-broker.ts'
 import { logRules, ScriptedLog } from '../scripted-log.ts'
 
 type Text = ConsumerOptions<Uint8Array | null, string | null>

@@ -1,14 +1,14 @@
 /** Consumers in groups, as users use them, on a cluster in this process. Faults of groups: test/sim. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type {
-  Client,
-  ConsumerRecord,
-  GroupConsumer,
-  GroupConsumerOptions,
-  TopicPartition,
-} from '../../../src/index.ts'
 import { Cluster } from '../../../src/testing.ts'
-import { silentLogger } from '../../../src/index.ts'
+import {
+  silentLogger,
+  type Client,
+  type ConsumerRecord,
+  type GroupConsumer,
+  type GroupConsumerOptions,
+  type TopicPartition,
+} from '../../../src/index.ts'
 
 let cluster: Cluster
 let client: Client

@@ -3,8 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { GroupConsumerOptions } from '../../../src/client/group/group-options.ts'
 import { text } from '../../../src/client/serde.ts'
 import { errorCode } from '../../../src/protocol/errors.ts'
-import { metadata, ScriptedBroker, TOPIC_ID } from '../scripted-broker.ts'
-import type { Rules } from '../scripted-broker.ts'
+import { metadata, ScriptedBroker, TOPIC_ID, type Rules } from '../scripted-broker.ts'
 import { logRules, ScriptedLog } from '../scripted-log.ts'
 
 const LOADING = errorCode('COORDINATOR_LOAD_IN_PROGRESS')

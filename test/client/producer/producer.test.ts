@@ -3,15 +3,20 @@ import { PartitionQueue } from '../../../src/client/producer/partition-queue.ts'
 import { ProducerBatch } from '../../../src/client/producer/producer-batch.ts'
 import type { Producer } from '../../../src/client/producer/producer.ts'
 import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
-import { errorCode } from '../../../src/protocol/errors.ts'
-import type { ErrorName } from '../../../src/protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../src/protocol/errors.ts'
 import { BatchBuilder } from '../../../src/records/batch-builder.ts'
 import { decodeRecords } from '../../../src/records/record-reader.ts'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { decodeUtf8 } from '../../../src/bytes/utf8.ts'
 import type { RequestOf } from '../../../src/protocol/apis.ts'
-import { batchesOf, metadata, produced, ScriptedBroker } from '../scripted-broker.ts'
-import type { Reaction, Rules } from '../scripted-broker.ts'
+import {
+  batchesOf,
+  metadata,
+  produced,
+  ScriptedBroker,
+  type Reaction,
+  type Rules,
+} from '../scripted-broker.ts'
 
 type Produce = RequestOf<'Produce'>
 

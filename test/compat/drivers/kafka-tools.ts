@@ -4,8 +4,7 @@ import { murmur2 } from '../../../src/client/producer/partitioner.ts'
 import type { LineProcess } from '../../support/child-process.ts'
 import { runKafkaTool, startKafkaTool } from '../kafka/kafka.ts'
 import type { ReadRecord, Settings } from '../support/driver.ts'
-import { LocalDriver, waitFor } from '../support/local-driver.ts'
-import type { Handlers } from '../support/local-driver.ts'
+import { LocalDriver, waitFor, type Handlers } from '../support/local-driver.ts'
 
 const FORMAT = ['--formatter-property=print.partition=true', '--formatter-property=print.offset=true']
 

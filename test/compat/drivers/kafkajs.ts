@@ -3,20 +3,21 @@ import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { inspect } from 'node:util'
-import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs'
-import type {
-  Admin,
-  Consumer,
-  ISocketFactory,
-  KafkaConfig,
-  Producer,
-  SASLOptions,
-  Transaction,
+import kafkajs, {
+  Kafka,
+  logLevel,
+  Partitioners,
+  type Admin,
+  type Consumer,
+  type ISocketFactory,
+  type KafkaConfig,
+  type Producer,
+  type SASLOptions,
+  type Transaction,
 } from 'kafkajs'
 import { loadCodec } from '../../../src/records/compression/codec-set.ts'
 import type { Security, Settings } from '../support/driver.ts'
-import { byPartition, Inbox, LocalDriver, waitFor } from '../support/local-driver.ts'
-import type { Handlers } from '../support/local-driver.ts'
+import { byPartition, Inbox, LocalDriver, waitFor, type Handlers } from '../support/local-driver.ts'
 
 const { CompressionCodecs, CompressionTypes } = kafkajs
 const { version } = createRequire(import.meta.url)('kafkajs/package.json') as { version: string }

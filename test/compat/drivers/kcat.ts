@@ -1,8 +1,7 @@
 /** kcat: every command is a run of it; a member of a group is one that goes on. */
 import { LineProcess, run } from '../../support/child-process.ts'
 import type { ReadRecord, Settings } from '../support/driver.ts'
-import { byPartition, Inbox, LocalDriver, waitFor } from '../support/local-driver.ts'
-import type { Handlers } from '../support/local-driver.ts'
+import { byPartition, Inbox, LocalDriver, waitFor, type Handlers } from '../support/local-driver.ts'
 
 /** How it prints a record: partition, offset and value. Values are text without line ends. */
 const FORMAT = '%p %o %s\\n'

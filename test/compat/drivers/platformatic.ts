@@ -4,11 +4,17 @@ import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { inspect } from 'node:util'
-import { Admin, Consumer, Producer, stringDeserializers, stringSerializers } from '@platformatic/kafka'
-import type { Message, MessagesStream } from '@platformatic/kafka'
+import {
+  Admin,
+  Consumer,
+  Producer,
+  stringDeserializers,
+  stringSerializers,
+  type Message,
+  type MessagesStream,
+} from '@platformatic/kafka'
 import type { Settings } from '../support/driver.ts'
-import { byPartition, Inbox, LocalDriver, waitFor } from '../support/local-driver.ts'
-import type { Handlers } from '../support/local-driver.ts'
+import { byPartition, Inbox, LocalDriver, waitFor, type Handlers } from '../support/local-driver.ts'
 
 /** Beside its `dist`: the package does not export its manifest. */
 const manifest = new URL('../package.json', import.meta.resolve('@platformatic/kafka'))

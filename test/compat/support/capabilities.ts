@@ -11,8 +11,7 @@ import { inSync } from '../../support/every-broker.ts'
 import { storedBatches, storedCodecs } from '../../support/stored-batches.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import type { Capability } from './capability-names.ts'
-import { CODECS } from './driver.ts'
-import type { Driver, ReadRecord, SentRecord, Settings } from './driver.ts'
+import { CODECS, type Driver, type ReadRecord, type SentRecord, type Settings } from './driver.ts'
 import { waitFor } from './local-driver.ts'
 
 export interface CompatClient {

@@ -8,8 +8,8 @@ import type {
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
+  type CoordinatorRecord,
 } from '../../../src/services/groups/state/records/coordinator-record.ts'
-import type { CoordinatorRecord } from '../../../src/services/groups/state/records/coordinator-record.ts'
 import type { ErrorName } from '../../../src/protocol/errors.ts'
 import { BatchBuilder } from '../../../src/records/batch-builder.ts'
 import { assignOffsets, baseOffsetAt, lastOffsetAt } from '../../../src/records/batch-header.ts'

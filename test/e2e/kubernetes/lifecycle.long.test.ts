@@ -1,8 +1,7 @@
 /** What happens to a release in its life, under a real kubelet and a foreign producer and group. */
 import { afterAll, expect, it, vi } from 'vitest'
 import { Ledger } from './ledger.ts'
-import { SECURED, SMALL } from './release.ts'
-import type { Release } from './release.ts'
+import { SECURED, SMALL, type Release } from './release.ts'
 import { useRelease } from './steps.ts'
 import { describeOn, PATIENTLY, sampleWith } from './test-node.ts'
 

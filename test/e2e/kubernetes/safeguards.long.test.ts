@@ -2,8 +2,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { afterAll, expect, it } from 'vitest'
 import { Ledger } from './ledger.ts'
-import { CHART, QUICK, SECURED } from './release.ts'
-import type { Release } from './release.ts'
+import { CHART, QUICK, SECURED, type Release } from './release.ts'
 import { useRelease } from './steps.ts'
 import { describeOn, PATIENTLY } from './test-node.ts'
 

@@ -1,8 +1,7 @@
 /** The rules for repeating what Windows rejects, on any system, and the real adapter against real open files on Windows. */
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import type { Clock, LogFields } from '../../../src/env/index.ts'
-import { silentLogger } from '../../../src/env/index.ts'
+import { silentLogger, type Clock, type LogFields } from '../../../src/env/index.ts'
 import { BUSY_MS_MAX, BusyFiles } from '../../../src/env/node/busy-files.ts'
 import { NodeFileSystem } from '../../../src/env/node/node-file-system.ts'
 import { IS_POSIX } from '../../support/systems.ts'

@@ -4,8 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { silentLogger } from '../../../src/env/logger.ts'
 import { lengthPrefix } from '../../../src/env/length-prefix.ts'

@@ -1,7 +1,6 @@
 /** The clock of real processes, where it differs from the simulated one: they may stand still. */
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { expect, it } from 'vitest'
 import { NodeClock } from '../../../src/env/node/node-clock.ts'
 

@@ -2,8 +2,7 @@
  * What only the real file adapter can be asked: rights, limits of the system, and the lock between processes. Other
  * processes run the built adapter, which `npm test` builds first.
  */
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { constants } from 'node:os'

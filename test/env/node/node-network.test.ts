@@ -2,11 +2,9 @@
  * The bounds of a listening port on real sockets, against the attacks of faults.md 6 that they are there for.
  */
 import { once } from 'node:events'
-import { connect as connectSocket, createServer } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect as connectSocket, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { WebSocket, WebSocketServer } from 'ws'
-import type { ClientOptions } from 'ws'
+import { WebSocket, WebSocketServer, type ClientOptions } from 'ws'
 import type { Connection, ListenLimits, Listener, ListenOptions } from '../../../src/env/index.ts'
 import { NodeListener } from '../../../src/env/node/node-listener.ts'
 import { ManualClock } from '../../controller/support.ts'

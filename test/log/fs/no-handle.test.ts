@@ -1,7 +1,6 @@
 /** A process that has no file handle left to sync a directory by (docs/development/faults.md ST-9, D1). */
 import { expect, it } from 'vitest'
-import type { Env, FileSystem } from '../../../src/env/index.ts'
-import { FileError } from '../../../src/env/index.ts'
+import { FileError, type Env, type FileSystem } from '../../../src/env/index.ts'
 import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'
 import { LogManager } from '../../../src/log/manager/log-manager.ts'
 import { append, logConfig, openLog, simulate, TOPIC_ID, whenDurable } from '../support.ts'

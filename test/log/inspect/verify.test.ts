@@ -4,8 +4,12 @@ import type { Env } from '../../../src/env/index.ts'
 import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import { LogManager } from '../../../src/log/manager/log-manager.ts'
-import { verifyDirectory } from '../../../src/log/inspect/verify.ts'
-import type { VerifiedDirectory, VerifiedLog, VerifyFault } from '../../../src/log/inspect/verify.ts'
+import {
+  verifyDirectory,
+  type VerifiedDirectory,
+  type VerifiedLog,
+  type VerifyFault,
+} from '../../../src/log/inspect/verify.ts'
 import { append, logConfig, simulate, TOPIC_ID, whenDurable } from '../support.ts'
 
 const HOME = '/data/log'

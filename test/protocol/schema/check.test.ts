@@ -1,9 +1,15 @@
 /** Declarations that contradict themselves do not load. */
 import { describe, expect, test } from 'vitest'
-import { array, int32, message, records, string, struct } from '../../../src/protocol/schema/fields.ts'
-import type { Shape } from '../../../src/protocol/schema/fields.ts'
-import { hasVersion, isWithin, parseVersions } from '../../../src/protocol/schema/versions.ts'
-import type { Versions } from '../../../src/protocol/schema/versions.ts'
+import {
+  array,
+  int32,
+  message,
+  records,
+  string,
+  struct,
+  type Shape,
+} from '../../../src/protocol/schema/fields.ts'
+import { hasVersion, isWithin, parseVersions, type Versions } from '../../../src/protocol/schema/versions.ts'
 
 const declare = (shape: Shape, versions: Versions = '0-3', flexible: Versions = '2+'): (() => unknown) => {
   return () => message('Checked', { versions, flexible }, shape)

@@ -28,8 +28,12 @@ import {
   uint16,
   uint32,
   uuid,
+  type Codec,
+  type Infer,
+  type InferInput,
+  type Message,
+  type Shape,
 } from '../../../src/protocol/schema/fields.ts'
-import type { Codec, Infer, InferInput, Message, Shape } from '../../../src/protocol/schema/fields.ts'
 import { interpretCodec } from '../../../src/protocol/schema/interpreter.ts'
 import { write } from '../../support/protocol-messages.ts'
 

@@ -2,16 +2,18 @@
  * Raft cores without a driver: every message, sync and tick is the test's to give. Logs are lists in memory, of which
  * a crash keeps what was synced.
  */
-import { CoreState } from '../../../src/raft/core-state.ts'
-import type { LogView, RaftEffect, RaftSettings, Ready } from '../../../src/raft/core-state.ts'
-import { NO_STATE } from '../../../src/raft/quorum-state.ts'
-import type { QuorumState } from '../../../src/raft/quorum-state.ts'
-import { RaftCore } from '../../../src/raft/raft-core.ts'
-import type { RaftEvent } from '../../../src/raft/raft-core.ts'
+import {
+  CoreState,
+  type LogView,
+  type RaftEffect,
+  type RaftSettings,
+  type Ready,
+} from '../../../src/raft/core-state.ts'
+import { NO_STATE, type QuorumState } from '../../../src/raft/quorum-state.ts'
+import { RaftCore, type RaftEvent } from '../../../src/raft/raft-core.ts'
 import type { RaftMessage } from '../../../src/raft/raft-messages.ts'
 import type { SnapshotId } from '../../../src/raft/snapshot-file.ts'
-import { VoterHistory, VoterSet } from '../../../src/raft/voter-set.ts'
-import type { Endpoint, Voter } from '../../../src/raft/voter-set.ts'
+import { VoterHistory, VoterSet, type Endpoint, type Voter } from '../../../src/raft/voter-set.ts'
 
 export const WORLD_SETTINGS: RaftSettings = {
   electionTimeoutMs: 100,

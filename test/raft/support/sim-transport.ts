@@ -1,8 +1,7 @@
 /** A network for Raft messages in the simulation: delays, losses, repetitions, one-way cuts. */
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import type { Simulation } from '../../../src/env/sim/simulation.ts'
-import { decodeRaftMessage } from '../../../src/raft/raft-messages.ts'
-import type { RaftMessage } from '../../../src/raft/raft-messages.ts'
+import { decodeRaftMessage, type RaftMessage } from '../../../src/raft/raft-messages.ts'
 import type { RaftTransport } from '../../../src/raft/raft-transport.ts'
 
 export interface LinkFaults {

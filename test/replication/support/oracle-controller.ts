@@ -4,12 +4,14 @@
  * images and answers arrive is the cluster's business.
  */
 import { ZERO_UUID } from '../../../src/bytes/uuid.ts'
-import { EMPTY_IMAGE, resourceKey, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
-import type {
-  BrokerImage,
-  ClusterImage,
-  PartitionImage,
-  TopicImage,
+import {
+  EMPTY_IMAGE,
+  resourceKey,
+  TOPIC_RESOURCE,
+  type BrokerImage,
+  type ClusterImage,
+  type PartitionImage,
+  type TopicImage,
 } from '../../../src/metadata/cluster-image.ts'
 import { ShardedMap } from '../../../src/metadata/sharded-map.ts'
 import type { AlterOutcome } from '../../../src/replication/isr-state.ts'

@@ -1,8 +1,7 @@
 /**
  * A few nodes that replicate one topic, an oracle for a controller, and everything that can go wrong between them.
  */
-import { FileError } from '../../../src/env/index.ts'
-import type { LogFields, Logger } from '../../../src/env/index.ts'
+import { FileError, type LogFields, type Logger } from '../../../src/env/index.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import type { SimNode } from '../../../src/env/sim/sim-node.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'
@@ -15,8 +14,7 @@ import { makeBatch } from '../../log/support.ts'
 import { OracleController, TOPIC } from './oracle-controller.ts'
 import { ReplicaInvariants } from './replica-invariants.ts'
 import { ReplicaLinks } from './replica-links.ts'
-import { HOME, NodeLife } from './replica-node.ts'
-import type { LifePorts, NodeSettings } from './replica-node.ts'
+import { HOME, NodeLife, type LifePorts, type NodeSettings } from './replica-node.ts'
 
 export interface ClusterOptions {
   readonly seed: number | string

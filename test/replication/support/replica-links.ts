@@ -8,8 +8,7 @@ import {
   encodeRequest,
   encodeResponse,
 } from '../../../src/protocol/frame.ts'
-import { apis } from '../../../src/protocol/apis.ts'
-import type { RequestInputOf, ResponseOf } from '../../../src/protocol/apis.ts'
+import { apis, type RequestInputOf, type ResponseOf } from '../../../src/protocol/apis.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import type { Simulation } from '../../../src/env/sim/simulation.ts'
 import type { FetchLink } from '../../../src/replication/replica-fetcher.ts'

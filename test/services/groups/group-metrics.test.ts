@@ -4,8 +4,8 @@ import {
   GROUP_NAME_LENGTH_MAX,
   GROUP_OFFSETS_MAX,
   groupFamilies,
+  type GroupCensus,
 } from '../../../src/services/groups/group-metrics.ts'
-import type { GroupCensus } from '../../../src/services/groups/group-metrics.ts'
 import { renderFamily } from '../../../src/base/metric-family.ts'
 import { makeBatch, produceRequest } from '../../broker/support/batches.ts'
 import { SimBroker } from '../../broker/support/sim-broker.ts'

@@ -2,8 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { ZERO_UUID } from '../../../src/bytes/uuid.ts'
 import type { RequestInputOf, ResponseOf } from '../../../src/protocol/apis.ts'
-import type { RawClient } from '../../support/raw-client.ts'
-import { versionsOf } from '../../support/raw-client.ts'
+import { versionsOf, type RawClient } from '../../support/raw-client.ts'
 import { makeBatch, produceRequest } from '../../broker/support/batches.ts'
 import { nameOf, PORT, SimBroker } from '../../broker/support/sim-broker.ts'
 

@@ -15,11 +15,9 @@ import { SimCluster as DefaultCluster } from '../../../src/sim/sim-cluster.ts'
 import { fail } from '../oracle/violation.ts'
 import type { Place } from '../support/cluster-clients.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
-import { formatSaid, SimCluster } from '../support/sim-cluster.ts'
-import type { Settings } from '../support/sim-cluster.ts'
+import { formatSaid, SimCluster, type Settings } from '../support/sim-cluster.ts'
 import type { SimRunOptions, RunPhase } from './cluster-run.ts'
-import { anyOf } from './fault-schedule.ts'
-import type { Act, FaultSchedule } from './fault-schedule.ts'
+import { anyOf, type Act, type FaultSchedule } from './fault-schedule.ts'
 
 const HEALTH_INTERVAL_MS = 2000
 /** From the restart of a broker. */

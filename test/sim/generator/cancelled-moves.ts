@@ -1,8 +1,7 @@
 /** An operator cancels a reassignment at the worst moment: after an old replica has stopped and a new one has taken its place in the ISR. */
 import { SESSION_MS } from '../support/sim-cluster.ts'
 import { anyOf } from './fault-schedule.ts'
-import { die } from './world.ts'
-import type { Fault } from './world.ts'
+import { die, type Fault } from './world.ts'
 
 export const CANCELLED_MOVES: Readonly<Record<string, Fault>> = {
   cancelMove: (world) => {

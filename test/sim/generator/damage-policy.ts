@@ -13,8 +13,7 @@ import { configsOf, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.t
 import type { Inode } from '../../../src/env/sim/disk-image.ts'
 import { baseOffsetAt, batchSizeAt, lastOffsetAt, leaderEpochAt } from '../../../src/records/batch-header.ts'
 import { findBatchFault } from '../../../src/records/batch-validator.ts'
-import { DIRECTORY } from '../support/sim-cluster.ts'
-import type { Host, SimCluster } from '../support/sim-cluster.ts'
+import { DIRECTORY, type Host, type SimCluster } from '../support/sim-cluster.ts'
 
 const HEADER_BYTES = 61
 const MIN_ISR = 'min.insync.replicas'

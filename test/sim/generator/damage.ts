@@ -10,13 +10,11 @@
  */
 import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
-import { DIRECTORY } from '../support/sim-cluster.ts'
-import type { Host } from '../support/sim-cluster.ts'
+import { DIRECTORY, type Host } from '../support/sim-cluster.ts'
 import { directoryId, METADATA_LOG, namesIn } from './damage-policy.ts'
 import type { Scene } from './scene.ts'
 import { anyOf } from './fault-schedule.ts'
-import { aLeader, anyHost } from './world.ts'
-import type { Fault, World } from './world.ts'
+import { aLeader, anyHost, type Fault, type World } from './world.ts'
 
 /** A machine that is down is counted on by nobody after this, in ms, if others are well. */
 const SPARE_MS_MAX = 10_000

@@ -2,17 +2,14 @@
  * Disks that are slow, stuck, full, or fail an operation (docs/development/faults.md F-SLOW, F-FULL, F-EIO). A broker that has to stop for it is
  * started again every half second until its disk is well.
  */
-import type { DiskOperationKind } from '../../../src/env/sim/sim-disk.ts'
-import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
+import { USUAL_LATENCY, type DiskOperationKind } from '../../../src/env/sim/sim-disk.ts'
 import { JOURNAL_SUFFIX } from '../../../src/log/fs/file-names.ts'
-import { DIRECTORY } from '../support/sim-cluster.ts'
-import type { Host } from '../support/sim-cluster.ts'
+import { DIRECTORY, type Host } from '../support/sim-cluster.ts'
 import { METADATA_LOG } from './damage-policy.ts'
 import { WHOLE_MS_MAX } from './damage.ts'
 import type { Scene } from './scene.ts'
 import { anyOf } from './fault-schedule.ts'
-import { aLeader, anyHost, VOLUME_BYTES } from './world.ts'
-import type { Fault } from './world.ts'
+import { aLeader, anyHost, VOLUME_BYTES, type Fault } from './world.ts'
 
 /** Which paths fail: any, those of the metadata log, those of partitions, the checkpoints beside them. */
 const PLACES: readonly ((path: string) => boolean)[] = [

@@ -1,11 +1,9 @@
 /** Machines boot without their volumes, which return later (docs/development/faults.md F-DISK, M14). */
 import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
-import { SESSION_MS } from '../support/sim-cluster.ts'
-import type { Host, SimCluster } from '../support/sim-cluster.ts'
+import { SESSION_MS, type Host, type SimCluster } from '../support/sim-cluster.ts'
 import { comeBack, WHOLE_MS_MAX } from './damage.ts'
 import { anyOf } from './fault-schedule.ts'
-import { aLeader, anyHost } from './world.ts'
-import type { Fault, World } from './world.ts'
+import { aLeader, anyHost, type Fault, type World } from './world.ts'
 
 export const EMPTY_BOOTS: Readonly<Record<string, Fault>> = {
   emptyBoot: (world) => {

@@ -9,8 +9,7 @@ import { NETWORK_FAULTS } from './network-faults.ts'
 import { OPERATOR_ACTS } from './operator-acts.ts'
 import { OUTAGES } from './outages.ts'
 import { TOPIC_ACTS } from './topic-acts.ts'
-import { aLeader, anyHost, die, pause, reviveLater } from './world.ts'
-import type { Fault } from './world.ts'
+import { aLeader, anyHost, die, pause, reviveLater, type Fault } from './world.ts'
 
 /** F-KILL, F-PWR, F-PAUSE, F-CLK. */
 export const PROCESS_FAULTS: Readonly<Record<string, Fault>> = {

@@ -2,12 +2,10 @@
  * A cluster that began with one voter grows while it is at work (docs/operations/balancing.md): the others get votes one after the other, or
  * all nodes get other settings and a new quorum is founded out of the old one (decision 4).
  */
-import { PORT } from '../support/sim-cluster.ts'
-import type { Host } from '../support/sim-cluster.ts'
+import { PORT, type Host } from '../support/sim-cluster.ts'
 import { changeVoter, WHOLE_MS_MAX } from './damage.ts'
 import { anyOf } from './fault-schedule.ts'
-import { shuffled } from './world.ts'
-import type { World } from './world.ts'
+import { shuffled, type World } from './world.ts'
 
 /** It begins within this, in ms. */
 const BEGIN_MS_MAX = 3000

@@ -7,11 +7,9 @@ import { configsOf, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.t
 import { fail } from '../oracle/violation.ts'
 import type { Place } from '../support/cluster-clients.ts'
 import type { ClusterLoad } from '../support/cluster-load.ts'
-import { SESSION_MS } from '../support/sim-cluster.ts'
-import type { Host } from '../support/sim-cluster.ts'
+import { SESSION_MS, type Host } from '../support/sim-cluster.ts'
 import { anyOf } from './fault-schedule.ts'
-import { aLeader } from './world.ts'
-import type { World } from './world.ts'
+import { aLeader, type World } from './world.ts'
 
 /** The takeover may need two session timeouts; clients then need their request timeouts to notice, and a disk its probation. */
 const SERVING_MS = 10 * SESSION_MS

@@ -1,8 +1,7 @@
 /** Faults of links (docs/development/faults.md F-PART, F-NET). What is cut heals by itself, at the latest when the storm ends. */
 import { SESSION_MS } from '../support/sim-cluster.ts'
 import { anyOf } from './fault-schedule.ts'
-import { aLeader, anyHost, healLater, isolate, shuffled } from './world.ts'
-import type { Fault, World } from './world.ts'
+import { aLeader, anyHost, healLater, isolate, shuffled, type Fault, type World } from './world.ts'
 
 export const NETWORK_FAULTS: Readonly<Record<string, Fault>> = {
   isolate: (world) => isolate(world, anyHost(world)),

@@ -3,13 +3,11 @@
  * settings change. One thing at a time takes votes away or disks (damage-policy.ts), the rest goes on beside anything else.
  */
 import { ClientError } from '../../../src/client/client-error.ts'
-import { PORT, SESSION_MS } from '../support/sim-cluster.ts'
-import type { Host, Settings } from '../support/sim-cluster.ts'
+import { PORT, SESSION_MS, type Host, type Settings } from '../support/sim-cluster.ts'
 import { changeVoter, WHOLE_MS_MAX } from './damage.ts'
 import type { Scene } from './scene.ts'
 import { anyOf } from './fault-schedule.ts'
-import { anyHost } from './world.ts'
-import type { Fault, World } from './world.ts'
+import { anyHost, type Fault, type World } from './world.ts'
 
 /** Machines of a cluster at most: each costs time to simulate. */
 const HOSTS_MAX = 6

@@ -6,8 +6,7 @@
  * was acknowledged.
  */
 import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
-import { SESSION_MS } from '../support/sim-cluster.ts'
-import type { Host } from '../support/sim-cluster.ts'
+import { SESSION_MS, type Host } from '../support/sim-cluster.ts'
 import {
   cachesOf,
   comeBack,
@@ -20,11 +19,10 @@ import {
   rot,
   segmentsOf,
   WHOLE_MS_MAX,
+  type Damage,
 } from './damage.ts'
-import type { Damage } from './damage.ts'
 import { anyOf } from './fault-schedule.ts'
-import { aLeader, anyHost, shuffled } from './world.ts'
-import type { Fault, World } from './world.ts'
+import { aLeader, anyHost, shuffled, type Fault, type World } from './world.ts'
 
 /** @param backup - A copy of the disk from shortly before the outage. */
 type Harm = (world: World, host: Host, backup: DirectoryInode) => readonly Damage[]

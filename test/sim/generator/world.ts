@@ -1,8 +1,7 @@
 /** A run under way, and the hands that faults are made with. */
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import type { Place } from '../support/cluster-clients.ts'
-import { SESSION_MS } from '../support/sim-cluster.ts'
-import type { Host, SimCluster } from '../support/sim-cluster.ts'
+import { SESSION_MS, type Host, type SimCluster } from '../support/sim-cluster.ts'
 import type { Scene } from './scene.ts'
 import { anyOf } from './fault-schedule.ts'
 

@@ -8,8 +8,7 @@ import { spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
-import type { PlantedBug, TestName } from './planted-bug.ts'
-import { plant } from './planted-bug.ts'
+import { plant, type PlantedBug, type TestName } from './planted-bug.ts'
 import type { RunLine, RunsOrder } from './planted-runs.ts'
 
 export interface Outcome {

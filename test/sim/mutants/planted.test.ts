@@ -3,8 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { PLANTED_BUGS } from './bugs/index.ts'
 import { isAsExpected } from './expectation.ts'
-import { plant, StalePlantedBugError } from './planted-bug.ts'
-import type { PlantedBug } from './planted-bug.ts'
+import { plant, StalePlantedBugError, type PlantedBug } from './planted-bug.ts'
 import { INVARIANTS, SCENARIOS, TOP_SCENARIOS } from './promises.ts'
 
 const BUG: PlantedBug = {

@@ -17,8 +17,8 @@ import {
   CRC_RANGE_START,
   leaderEpochAt,
   readBatchHeader,
+  type BatchHeader,
 } from '../../../src/records/batch-header.ts'
-import type { BatchHeader } from '../../../src/records/batch-header.ts'
 
 export type Layer = 'live' | 'durable'
 

@@ -4,8 +4,7 @@ import type { SimNode } from '../../../src/env/sim/sim-node.ts'
 import { BatchBuilder } from '../../../src/records/batch-builder.ts'
 import { assignOffsets } from '../../../src/records/batch-header.ts'
 import { DiskLog } from './disk-log.ts'
-import { checkEqual, LogRules } from './logs.ts'
-import type { LogUnderTest } from './logs.ts'
+import { checkEqual, LogRules, type LogUnderTest } from './logs.ts'
 import { PartitionTruth } from './truth.ts'
 
 interface Written {

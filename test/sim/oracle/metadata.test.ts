@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
-import type {
-  BrokerImage,
-  ClusterImage,
-  PartitionImage,
-  TopicImage,
+import {
+  EMPTY_IMAGE,
+  type BrokerImage,
+  type ClusterImage,
+  type PartitionImage,
+  type TopicImage,
 } from '../../../src/metadata/cluster-image.ts'
 import { ShardedMap } from '../../../src/metadata/sharded-map.ts'
 import { MetadataRules } from './metadata.ts'

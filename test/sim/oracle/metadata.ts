@@ -11,12 +11,13 @@
  * And counts the rare paths that are seen in metadata (life/marks.ts).
  */
 import { candidatesOf } from '../../../src/controller/partition-change.ts'
-import { configsOf, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
-import type {
-  BrokerImage,
-  ClusterImage,
-  PartitionImage,
-  TopicImage,
+import {
+  configsOf,
+  TOPIC_RESOURCE,
+  type BrokerImage,
+  type ClusterImage,
+  type PartitionImage,
+  type TopicImage,
 } from '../../../src/metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../../src/metadata/features.ts'
 import type { PartitionTruth, Truths } from './truth.ts'

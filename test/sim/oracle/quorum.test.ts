@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { DiskBatch, DiskLog } from './disk-log.ts'
-import { QuorumRules } from './quorum.ts'
-import type { QuorumLike, QuorumMember } from './quorum.ts'
+import { QuorumRules, type QuorumLike, type QuorumMember } from './quorum.ts'
 
 /** A voter whose metadata log has one batch for each offset, with these leader epochs. */
 function aVoter(id: number, epochs: readonly number[], crc = 0, isRotten = false): QuorumMember {

@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { DEFAULT_LOG_CONFIG } from '../../../src/log/log-config.ts'
 import type { PartitionImage } from '../../../src/metadata/cluster-image.ts'
-import { ReplicaRules } from './replicas.ts'
-import type { LeaderLike, ReplicaLike } from './replicas.ts'
+import { ReplicaRules, type LeaderLike, type ReplicaLike } from './replicas.ts'
 import { Truths } from './truth.ts'
 
 const B1 = { id: 1, name: 'b1#1' }

@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { AssertionError } from '../../../src/base/assert.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'
-import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
-import type {
-  BrokerImage,
-  ClusterImage,
-  PartitionImage,
-  TopicImage,
+import {
+  EMPTY_IMAGE,
+  type BrokerImage,
+  type ClusterImage,
+  type PartitionImage,
+  type TopicImage,
 } from '../../../src/metadata/cluster-image.ts'
 import { ShardedMap } from '../../../src/metadata/sharded-map.ts'
 import type { Ended } from '../../../src/sim/sim-host.ts'

@@ -4,8 +4,7 @@
  * has seen. Kept by the oracle alone (docs/development/faults.md section 7.8).
  */
 import type { PartitionImage } from '../../../src/metadata/cluster-image.ts'
-import { fail } from './violation.ts'
-import type { Violation } from './violation.ts'
+import { fail, type Violation } from './violation.ts'
 
 /** What identifies a batch wherever it lies: the checksum covers all but offset and epoch. */
 export interface CommittedBatch {

@@ -1,8 +1,7 @@
 /** What is found out about a run that has failed, before anybody looks at it. */
 import { counted, humanDuration } from '../../../cli/terminal/format.ts'
 import { commandFor } from './command.ts'
-import type { RunSummary, RunTask, ExecuteRun } from './run-messages.ts'
-import { symptomOf } from './run-messages.ts'
+import { symptomOf, type RunSummary, type RunTask, type ExecuteRun } from './run-messages.ts'
 import { shrink } from './shrink.ts'
 import { wrapText } from './wrap.ts'
 

@@ -1,7 +1,6 @@
 /** `npm run sim`: runs of simulated clusters, many or one (docs/development/simulation.md). */
 import { fileURLToPath } from 'node:url'
-import type { SwarmOrder } from './options.ts'
-import { parseOrder } from './options.ts'
+import { parseOrder, type SwarmOrder } from './options.ts'
 import { RunPool } from './pool.ts'
 import { Progress } from './progress.ts'
 import { replay } from './replay.ts'

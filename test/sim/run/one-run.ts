@@ -1,10 +1,8 @@
 /** One run in this process, with everything that went astray in it: a promise whose rejection nobody took fails it too (S4). */
-import { simulateRun } from '../generator/cluster-run.ts'
-import type { RunReport } from '../generator/cluster-run.ts'
+import { simulateRun, type RunReport } from '../generator/cluster-run.ts'
 import { STORM_MS } from '../generator/fault-schedule.ts'
 import type { RunSummary, RunTask, Story } from './run-messages.ts'
-import { Timeline } from './timeline.ts'
-import type { TimelineOptions } from './timeline.ts'
+import { Timeline, type TimelineOptions } from './timeline.ts'
 import { describeFaultSchedule } from './fault-schedule-text.ts'
 
 /** Rejections and exceptions that reached nobody. Processes execute one run at a time, so they are of the run under way. */

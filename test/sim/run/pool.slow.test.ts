@@ -4,8 +4,7 @@ import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { RunSummary } from './run-messages.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { RunPool } from './pool.ts'
-import type { PoolOptions } from './pool.ts'
+import { RunPool, type PoolOptions } from './pool.ts'
 
 /** Stands for the process that executes runs: by its seed a run goes well, its process dies, or it never ends. */
 const SOURCE = `

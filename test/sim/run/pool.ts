@@ -2,10 +2,8 @@
  * Processes that execute runs: each one run at a time, and after some hundred a fresh one takes its place, so that memory stays
  * bounded and no run depends on thousands before it. One that dies or stands still costs the run that it was at.
  */
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
-import type { RunSummary, RunTask } from './run-messages.ts'
-import { lostRun } from './run-messages.ts'
+import { fork, type ChildProcess } from 'node:child_process'
+import { lostRun, type RunSummary, type RunTask } from './run-messages.ts'
 
 export interface PoolOptions {
   /** How many processes at once. */

@@ -1,8 +1,7 @@
 /** The shrinker on failures made up for it: what is left is what the failure needs. */
 import { describe, expect, it } from 'vitest'
 import type { Cuts } from '../generator/cluster-run.ts'
-import { shrink } from './shrink.ts'
-import type { Failing } from './shrink.ts'
+import { shrink, type Failing } from './shrink.ts'
 
 const SIM_RUN: Failing = {
   acts: Array.from({ length: 45 }, (_, index) => index),

@@ -2,8 +2,7 @@
  * A swarm: many runs, a few at a time, and what is found out about those that fail. It goes on after a failure, to tell whether it
  * is one bug or many; of failures with the same symptom only the first is looked into.
  */
-import type { RunSummary, RunTask, ExecuteRun } from './run-messages.ts'
-import { symptomOf } from './run-messages.ts'
+import { symptomOf, type RunSummary, type RunTask, type ExecuteRun } from './run-messages.ts'
 import { commandFor } from './command.ts'
 import { headline, investigate } from './investigate.ts'
 import type { SwarmOrder } from './options.ts'

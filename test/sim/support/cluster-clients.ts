@@ -9,8 +9,7 @@ import type { Consumer } from '../../../src/client/consumer/consumer.ts'
 import type { Producer } from '../../../src/client/producer/producer.ts'
 import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
-import { LogHistory } from '../../support/log-checker.ts'
-import type { LogRead, ReadRecord } from '../../support/log-checker.ts'
+import { LogHistory, type LogRead, type ReadRecord } from '../../support/log-checker.ts'
 import type { SimCluster } from './sim-cluster.ts'
 
 /** The producer's defaults. */

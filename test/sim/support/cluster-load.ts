@@ -1,11 +1,17 @@
 /** Producers and consumers at work on a cluster, and the verdict on what became of their records. */
 import { checkLogs, formatFaults } from '../../support/log-checker.ts'
-import { Ledger, logName, readAll, SteadyConsumer, SteadyProducer } from './cluster-clients.ts'
-import type { Place, SteadyOptions } from './cluster-clients.ts'
+import {
+  Ledger,
+  logName,
+  readAll,
+  SteadyConsumer,
+  SteadyProducer,
+  type Place,
+  type SteadyOptions,
+} from './cluster-clients.ts'
 import { fail } from '../oracle/violation.ts'
 import { Oracle } from '../oracle/oracle.ts'
-import { PATIENCE_MS } from './sim-cluster.ts'
-import type { SimCluster } from './sim-cluster.ts'
+import { PATIENCE_MS, type SimCluster } from './sim-cluster.ts'
 
 /** A record may take its whole delivery time, and that is the producer's default. */
 const LAST_OUTCOME_MS = 130_000

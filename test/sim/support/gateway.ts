@@ -6,8 +6,7 @@ import type { Client } from '../../../src/client/client.ts'
 import type { ClientOptions } from '../../../src/client/client-options.ts'
 import type { Connection, Subprotocol } from '../../../src/env/index.ts'
 import { RawClient } from '../../support/raw-client.ts'
-import { PORT, SimCluster } from './sim-cluster.ts'
-import type { Host, SimClusterOptions } from './sim-cluster.ts'
+import { PORT, SimCluster, type Host, type SimClusterOptions } from './sim-cluster.ts'
 
 const NAME = 'gateway'
 export const GATEWAY = { host: NAME, port: PORT }

@@ -4,11 +4,9 @@
  */
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import { checkKept, STILL_MS } from '../oracle/rest.ts'
-import type { Ledger, Place } from './cluster-clients.ts'
-import { logName } from './cluster-clients.ts'
+import { logName, type Ledger, type Place } from './cluster-clients.ts'
 import { GroupHistory } from './group-history.ts'
-import { GROUP, GROUP_SESSION_MS, GroupMember, isSettled } from './group-members.ts'
-import type { MemberOptions } from './group-members.ts'
+import { GROUP, GROUP_SESSION_MS, GroupMember, isSettled, type MemberOptions } from './group-members.ts'
 import type { Host, SimCluster } from './sim-cluster.ts'
 
 /** A group is at rest again within this after the last fault (G8): the dead are found out, and partitions change hands. */

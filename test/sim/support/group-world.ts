@@ -1,10 +1,8 @@
 /** A cluster of three, a topic that is written to all the time, and a group that reads it: for tests of one fault each. */
-import type { Place } from './cluster-clients.ts'
-import { Ledger, SteadyProducer } from './cluster-clients.ts'
+import { Ledger, SteadyProducer, type Place } from './cluster-clients.ts'
 import { GroupLoad } from './group-load.ts'
 import { GROUP_SETTINGS } from './group-members.ts'
-import { SimCluster } from './sim-cluster.ts'
-import type { Host, Settings } from './sim-cluster.ts'
+import { SimCluster, type Host, type Settings } from './sim-cluster.ts'
 
 const LAST_OUTCOME_MS = 130_000
 

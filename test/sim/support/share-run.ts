@@ -23,8 +23,7 @@ import {
   trim,
   wallMs,
 } from './raw-share.ts'
-import { findViolations } from './share-history.ts'
-import type { Delivery } from './share-history.ts'
+import { findViolations, type Delivery } from './share-history.ts'
 import { PORT, SESSION_MS } from './sim-cluster.ts'
 
 const PARTITIONS = [0, 1]

@@ -5,11 +5,9 @@
 import type { Client } from '../../../src/client/client.ts'
 import type { ClientOptions } from '../../../src/client/client-options.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../../../src/protocol/apis.ts'
-import { SimCluster as Cluster } from '../../../src/sim/sim-cluster.ts'
-import type { SimClusterOptions } from '../../../src/sim/sim-cluster.ts'
+import { SimCluster as Cluster, type SimClusterOptions } from '../../../src/sim/sim-cluster.ts'
 import type { Settings } from '../../../src/broker/config/broker-config.ts'
-import type { Host } from '../../../src/sim/sim-host.ts'
-import { PORT } from '../../../src/sim/sim-host.ts'
+import { PORT, type Host } from '../../../src/sim/sim-host.ts'
 import { RawClient } from '../../support/raw-client.ts'
 
 export { CLUSTER_ID, PATIENCE_MS } from '../../../src/sim/sim-cluster.ts'

@@ -2,8 +2,7 @@
 import type { HttpRequest, HttpResponse, HttpSource } from '../../../src/env/network.ts'
 import type { SimProcess } from '../../../src/env/sim/sim-node.ts'
 import { EventLog } from '../../support/event-log.ts'
-import { PORT } from './sim-cluster.ts'
-import type { Host, SimCluster } from './sim-cluster.ts'
+import { PORT, type Host, type SimCluster } from './sim-cluster.ts'
 
 const WINDOW_BYTES = 2000
 

@@ -1,9 +1,7 @@
 /** The disks of a cluster that has been in use and has stopped, and the kinds of files on them. */
-import { newDirectory, newFile } from '../../../src/env/sim/disk-image.ts'
-import type { DirectoryInode, Inode } from '../../../src/env/sim/disk-image.ts'
+import { newDirectory, newFile, type DirectoryInode, type Inode } from '../../../src/env/sim/disk-image.ts'
 import { numbered, sendEach } from './records.ts'
-import { DIRECTORY, SimCluster } from './sim-cluster.ts'
-import type { Host } from './sim-cluster.ts'
+import { DIRECTORY, SimCluster, type Host } from './sim-cluster.ts'
 
 export type Stop = 'close' | 'crash'
 

@@ -4,15 +4,22 @@
  * and after it has started.
  */
 import assert from 'node:assert/strict'
-import { newDirectory } from '../../../src/env/sim/disk-image.ts'
-import type { DirectoryInode, Inode } from '../../../src/env/sim/disk-image.ts'
+import { newDirectory, type DirectoryInode, type Inode } from '../../../src/env/sim/disk-image.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import { batchSizeAt } from '../../../src/records/batch-header.ts'
 import { sendEach } from './records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from './sim-cluster.ts'
-import { copyOf, fileOf, findEntry, findKinds, setEntry, stopAfterUse } from './stopped-cluster.ts'
-import { STOPPED_SETTINGS, TRIMMED_COUNT } from './stopped-cluster.ts'
-import type { StoppedCluster } from './stopped-cluster.ts'
+import {
+  copyOf,
+  fileOf,
+  findEntry,
+  findKinds,
+  setEntry,
+  stopAfterUse,
+  STOPPED_SETTINGS,
+  TRIMMED_COUNT,
+  type StoppedCluster,
+} from './stopped-cluster.ts'
 
 const DAMAGES = ['flip', 'halve', 'empty', 'delete', 'old copy'] as const
 const ORDERS = ['together', '1 2 3', '1 3 2', '2 1 3', '2 3 1', '3 1 2', '3 2 1']

@@ -9,14 +9,13 @@ import {
   PatternType,
   Permission,
   ResourceType,
+  type Acl,
 } from '../../../security/acl.ts'
 import type { BrokerServices } from '../../services.ts'
 import { askController } from '../controller-requests.ts'
-import { anyBroker, READ_ONLY } from '../api-declaration.ts'
-import type { ApiDeclaration, ApiTraits } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY, type ApiDeclaration, type ApiTraits } from '../api-declaration.ts'
 import { CLUSTER_DENIED } from '../rule.ts'
 import { onCluster, onController } from './cluster-rules.ts'
-import type { Acl } from '../../../security/acl.ts'
 import { BY_REQUEST, BY_STATE } from '../api-limits.ts'
 import type { Change } from '../change-audit.ts'
 

@@ -4,8 +4,7 @@ import type { OperationName } from '../../../security/acl.ts'
 import type { ControllerApi } from '../../cluster/controller-gateway.ts'
 import { CLUSTER_OPERATIONS } from '../authorized-operations.ts'
 import type { Access } from '../../authorization/authorizer.ts'
-import { CLUSTER_DENIED } from '../rule.ts'
-import type { Call, Rule } from '../rule.ts'
+import { CLUSTER_DENIED, type Call, type Rule } from '../rule.ts'
 
 /** The value of a `clusterAuthorizedOperations` field. */
 export function clusterOperations(access: Access): number {

@@ -4,8 +4,7 @@
  */
 import { groupBy } from '../../../base/group-by.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import type { ErrorName } from '../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import { ANONYMOUS } from '../../../security/principal.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { anyBroker, READ_ONLY } from '../api-declaration.ts'

@@ -1,10 +1,8 @@
 /** DescribeClientQuotas (API key 48), from this broker's metadata. */
-import { outcomeOf, repeated, SUCCESS } from '../../../controller/operation.ts'
-import type { Outcome } from '../../../controller/operation.ts'
+import { outcomeOf, repeated, SUCCESS, type Outcome } from '../../../controller/operation.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { QuotaMatch } from '../../../protocol/messages/client-quotas.ts'
-import { CLIENT_ENTITY, IP_ENTITY, USER_ENTITY } from '../../../security/quota.ts'
-import type { QuotaEntityParts } from '../../../security/quota.ts'
+import { CLIENT_ENTITY, IP_ENTITY, USER_ENTITY, type QuotaEntityParts } from '../../../security/quota.ts'
 import type { BrokerServices } from '../../services.ts'
 import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { CLUSTER_DENIED } from '../rule.ts'

@@ -15,29 +15,30 @@ import {
   configsOf,
   GROUP_RESOURCE,
   TOPIC_RESOURCE,
+  type ClusterImage,
 } from '../../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { clientMetricsConfigs } from '../../../metadata/config-client-metrics.ts'
 import { describeConfig } from '../../../metadata/config-codes.ts'
 import { groupConfigs, groupLayers } from '../../../metadata/config-groups.ts'
-import { brokerLayers, explainConfig, topicLayers } from '../../../metadata/config-resolution.ts'
-import type { ConfigLayer } from '../../../metadata/config-resolution.ts'
-import { quote } from '../../../metadata/config-table.ts'
-import type { ConfigTable } from '../../../metadata/config-table.ts'
+import {
+  brokerLayers,
+  explainConfig,
+  topicLayers,
+  type ConfigLayer,
+} from '../../../metadata/config-resolution.ts'
+import { quote, type ConfigTable } from '../../../metadata/config-table.ts'
 import { THROTTLE_RATE_KEYS } from '../../../metadata/config-throttles.ts'
 import { topicConfigs } from '../../../metadata/topic-config.ts'
 import { findTopicNameProblem } from '../../../metadata/topic-name.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import type { ErrorName } from '../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import { derivedEntries, describedBrokerTable } from '../../config/derived-settings.ts'
 import { BROKER_LOGGER_RESOURCE, describeLoggers, findLogLevels } from '../../config/broker-loggers.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { isOwnClient } from '../../client-software.ts'
-import type { ApiDeclaration } from '../api-declaration.ts'
 import { toConfiguredBroker } from '../routes.ts'
 import { configRules } from './config-rules.ts'
 import { BY_STATE, CONFIG_LIST_BYTES } from '../api-limits.ts'
-import { READ_ONLY } from '../api-declaration.ts'
+import { READ_ONLY, type ApiDeclaration } from '../api-declaration.ts'
 import { keystoreDefinition } from '../../../metadata/config-keystores.ts'
 import { storedKeystores } from '../../config/dynamic-keystores.ts'
 

@@ -15,12 +15,11 @@ import { findIneffectiveLimits } from '../../partitions/ineffective-limits.ts'
 import { KEPT_COUNT_MAX } from '../../partitions/kept-data.ts'
 import { findNearlyFull } from '../../limits/budget-use.ts'
 import type { BrokerServices } from '../../services.ts'
-import type { ApiDeclaration } from '../api-declaration.ts'
 import { toBroker, toReplica } from '../routes.ts'
 import { CLUSTER_DENIED } from '../rule.ts'
 import { onCluster } from './cluster-rules.ts'
 import { BY_STATE } from '../api-limits.ts'
-import { READ_ONLY } from '../api-declaration.ts'
+import { READ_ONLY, type ApiDeclaration } from '../api-declaration.ts'
 
 /** The lag of a replica that has had no response from its leader yet (Kafka's INVALID_OFFSET_LAG). */
 const UNKNOWN_LAG = -1

@@ -5,13 +5,11 @@
  * UNSUPPORTED_VERSION, which clients report instead of retrying.
  */
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import type { ErrorName } from '../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import { findClientAddress } from '../../config/client-addresses.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { anyBroker } from '../api-declaration.ts'
-import { CLUSTER_DENIED, perItem } from '../rule.ts'
-import type { Call, Served } from '../rule.ts'
+import { CLUSTER_DENIED, perItem, type Call, type Served } from '../rule.ts'
 import { GROUP_KEY_TYPE, TRANSACTION_KEY_TYPE } from '../../coordinator/coordinator-kind.ts'
 import { BY_REQUEST } from '../api-limits.ts'
 

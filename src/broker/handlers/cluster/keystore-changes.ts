@@ -3,12 +3,10 @@
  * the config, because only the broker has the files.
  */
 import { outcomeOf } from '../../../controller/operation.ts'
-import { ALL_BROKERS, BROKER_RESOURCE } from '../../../metadata/cluster-image.ts'
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { ALL_BROKERS, BROKER_RESOURCE, type ClusterImage } from '../../../metadata/cluster-image.ts'
 import { DELETE_OPERATION } from '../../../metadata/config-codes.ts'
 import { isKeystoreKey } from '../../../metadata/config-keystores.ts'
-import { quote } from '../../../metadata/config-table.ts'
-import type { ConfigEntries } from '../../../metadata/config-table.ts'
+import { quote, type ConfigEntries } from '../../../metadata/config-table.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { storedKeystores } from '../../config/dynamic-keystores.ts'
 import type { Certificates } from '../../network/certificates.ts'

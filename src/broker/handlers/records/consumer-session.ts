@@ -9,13 +9,16 @@
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { RequestContext } from '../../services.ts'
-import { ChangedPartitions } from './changed-partitions.ts'
-import type { Watching } from './changed-partitions.ts'
+import { ChangedPartitions, type Watching } from './changed-partitions.ts'
 import { namedOnce } from '../named-once.ts'
-import { FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION } from '../../../replication/fetch-sessions.ts'
-import type { FetchSession, FetchSessions } from '../../../replication/fetch-sessions.ts'
-import { isSamePrincipal } from '../../../security/principal.ts'
-import type { Principal } from '../../../security/principal.ts'
+import {
+  FINAL_EPOCH,
+  INITIAL_EPOCH,
+  NO_SESSION,
+  type FetchSession,
+  type FetchSessions,
+} from '../../../replication/fetch-sessions.ts'
+import { isSamePrincipal, type Principal } from '../../../security/principal.ts'
 import { TOPIC_NAME_LENGTH_MAX } from '../../../metadata/topic-name.ts'
 
 type Request = RequestOf<'Fetch'>

@@ -26,12 +26,10 @@ import { Turns } from '../../../base/turns.ts'
 import { sleep } from '../../../base/wait.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import type { ErrorName } from '../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import { NO_SESSION } from '../../../replication/fetch-sessions.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
-import { openFetch } from './consumer-session.ts'
-import type { ConsumerSession, OpenedFetch } from './consumer-session.ts'
+import { openFetch, type ConsumerSession, type OpenedFetch } from './consumer-session.ts'
 import {
   isReadable,
   NONE,
@@ -39,14 +37,13 @@ import {
   resolve,
   resolveChanged,
   TOPIC_IDS_SINCE_VERSION,
+  type Target,
 } from './fetch-targets.ts'
-import type { Target } from './fetch-targets.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
 import { REMOTE_RETRY_MS, RemoteWaits } from './remote-waits.ts'
 import { findHintedReplica, takeReplacementHints } from '../../partitions/replacement-hint.ts'
 import { storageErrorOf } from '../../storage-error.ts'
-import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
-import type { ApiDeclaration } from '../api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY, type ApiDeclaration } from '../api-declaration.ts'
 import { toLeader, toReplica } from '../routes.ts'
 import { UNSENT_RETRY_MS } from '../../limits/unsent-responses.ts'
 import { unrestricted } from '../rule.ts'

@@ -4,8 +4,7 @@
  */
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import { findClientAddress } from '../../config/client-addresses.ts'
-import type { Asker } from '../../config/client-addresses.ts'
+import { findClientAddress, type Asker } from '../../config/client-addresses.ts'
 import type { BrokerServices } from '../../services.ts'
 
 export interface LeaderHint {

@@ -7,11 +7,9 @@
  * were lost. The returned offset gives no access to uncommitted records.
  */
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import type { ErrorName } from '../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import type { BrokerServices } from '../../services.ts'
-import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
-import type { ApiDeclaration } from '../api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY, type ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { perItem, TOPIC_DENIED } from '../rule.ts'
 import { BY_REQUEST } from '../api-limits.ts'

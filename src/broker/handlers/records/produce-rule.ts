@@ -1,7 +1,6 @@
 /** Authorization of Produce. */
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { checkTopic, split, TRANSACTION_DENIED } from '../rule.ts'
-import type { Call, Rule } from '../rule.ts'
+import { checkTopic, split, TRANSACTION_DENIED, type Call, type Rule } from '../rule.ts'
 import { attributesAt, BATCH_HEADER_BYTES, isTransactional } from '../../../records/batch-header.ts'
 
 const PRODUCE_IDS_SINCE_VERSION = 13

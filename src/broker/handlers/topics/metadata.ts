@@ -12,8 +12,7 @@
  *   (services/groups/offsets-topic.ts).
  */
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
-import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
-import { liveBrokers } from '../../../metadata/cluster-image.ts'
+import { liveBrokers, type ClusterImage, type TopicImage } from '../../../metadata/cluster-image.ts'
 import { findTopicNameProblem, isInternalIn, isInternalTopic } from '../../../metadata/topic-name.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'

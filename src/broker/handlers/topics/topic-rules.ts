@@ -10,8 +10,7 @@ import { allowsAutoCreation, asksForAllTopics } from './metadata.ts'
 import { namedOnce } from '../named-once.ts'
 import type { Access } from '../../authorization/authorizer.ts'
 import { clusterOperations } from '../cluster/cluster-rules.ts'
-import { perItem, split, TOPIC_DENIED, UNKNOWN_ID } from '../rule.ts'
-import type { Call, Rules } from '../rule.ts'
+import { perItem, split, TOPIC_DENIED, UNKNOWN_ID, type Call, type Rules } from '../rule.ts'
 
 type MetadataTopic = ResponseInputOf<'Metadata'>['topics'][number]
 type DeletionResult = ResponseInputOf<'DeleteTopics'>['responses'][number]

@@ -7,8 +7,7 @@ import { show } from '../../check-options.ts'
 import { ClientError } from '../../client-error.ts'
 import { asClientError, TransactionError } from './transaction-error.ts'
 import type { TransactionSession } from './transaction-session.ts'
-import { TransactionWrites } from './transaction-writes.ts'
-import type { TransactionBuffer } from './transaction-writes.ts'
+import { TransactionWrites, type TransactionBuffer } from './transaction-writes.ts'
 import { Transaction } from './transaction.ts'
 
 interface ProducerPorts<K, V> extends TransactionBuffer, Pick<Transaction<K, V>, 'send' | 'sendAll'> {

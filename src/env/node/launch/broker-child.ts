@@ -4,12 +4,10 @@
  * By default the child has its own session, so Ctrl-C reaches only the parent, which decides how the child stops. It never outlives
  * the parent: see `parent-channel.ts`.
  */
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Settings } from './cluster-settings.ts'
-import { PARENT_VARIABLE, PORT_TAKEN, STATUS, STOP, STOP_ALL } from './parent-channel.ts'
-import type { ProbeStatus } from './parent-channel.ts'
+import { PARENT_VARIABLE, PORT_TAKEN, STATUS, STOP, STOP_ALL, type ProbeStatus } from './parent-channel.ts'
 import type { StartedBroker } from './started-broker.ts'
 
 export interface LaunchOptions {

@@ -1,6 +1,5 @@
 /** Finds unused ports, for processes that must know each other's addresses before they start. */
-import { createServer } from 'node:net'
-import type { AddressInfo, Server } from 'node:net'
+import { createServer, type AddressInfo, type Server } from 'node:net'
 
 export const LOOPBACK = '127.0.0.1'
 

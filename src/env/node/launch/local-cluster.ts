@@ -1,7 +1,6 @@
 /** Brokers 1 to N on free loopback ports, all voters. A broker that has exited can be started again on its port and directory. */
 import { join } from 'node:path'
-import { BrokerChild } from './broker-child.ts'
-import type { LaunchOptions } from './broker-child.ts'
+import { BrokerChild, type LaunchOptions } from './broker-child.ts'
 import { memberSettings, newClusterId } from './cluster-settings.ts'
 import { freePorts, LOOPBACK } from './free-ports.ts'
 

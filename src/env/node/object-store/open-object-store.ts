@@ -3,8 +3,7 @@ import { parseStoreUrl, STORE_TIMEOUT_MS_DEFAULT } from '../../object-names.ts'
 import type { ObjectStore, ObjectStoreOptions } from '../../object-store.ts'
 import { DirectoryObjectStore } from './directory-object-store.ts'
 import { S3ObjectStore } from './s3-object-store.ts'
-import { StoreCalls } from './store-calls.ts'
-import type { StorePorts } from './store-calls.ts'
+import { StoreCalls, type StorePorts } from './store-calls.ts'
 
 /** Does no I/O. @throws {ObjectStoreError} `STORE_INVALID_URL` */
 export function openObjectStore(ports: StorePorts, options: ObjectStoreOptions): ObjectStore {

@@ -1,11 +1,16 @@
 /** The object store port on S3 and compatible stores: retries, pages and deadlines around the requests of s3-requests.ts. */
 import { backoffMs } from '../../../base/backoff.ts'
 import { sleep } from '../../../base/wait.ts'
-import { checkDirectory, checkKey, describeRemoval, isValidName, storeError } from '../../object-names.ts'
-import type { StoreLocation } from '../../object-names.ts'
+import {
+  checkDirectory,
+  checkKey,
+  describeRemoval,
+  isValidName,
+  storeError,
+  type StoreLocation,
+} from '../../object-names.ts'
 import type { ByteRange, ListedObject, ObjectStore, ObjectStoreOptions } from '../../object-store.ts'
-import { toS3Failure } from './s3-errors.ts'
-import type { S3Target } from './s3-errors.ts'
+import { toS3Failure, type S3Target } from './s3-errors.ts'
 import type { S3Attempt, S3Checksum, S3Requests } from './s3-requests.ts'
 import type { StoreCall, StoreCalls, StorePorts } from './store-calls.ts'
 

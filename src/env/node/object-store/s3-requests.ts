@@ -13,12 +13,11 @@ import {
   GetObjectCommand,
   ListObjectsV2Command,
   PutObjectCommand,
+  type S3Client,
 } from '@aws-sdk/client-s3'
-import type { S3Client } from '@aws-sdk/client-s3'
 import { crc32c } from '../../../bytes/crc32c.ts'
 import type { ByteRange, ListedObject, ObjectStoreOptions } from '../../object-store.ts'
-import { explainRefusal, findRefusal, invalidResponse } from './s3-errors.ts'
-import type { S3Target } from './s3-errors.ts'
+import { explainRefusal, findRefusal, invalidResponse, type S3Target } from './s3-errors.ts'
 import { S3Session } from './s3-session.ts'
 import { allocate, SLICE_BYTES, slices } from './slices.ts'
 

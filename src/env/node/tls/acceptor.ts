@@ -3,8 +3,7 @@
  * handshake deadline and connection limits therefore cover the handshake too.
  */
 import type { Socket } from 'node:net'
-import { createServer } from 'node:tls'
-import type { Server, TLSSocket } from 'node:tls'
+import { createServer, type Server, type TLSSocket } from 'node:tls'
 import type { ListenTls, TlsOptions, TlsPeer } from '../../tls.ts'
 import { contextOptions } from './context.ts'
 import { findTlsCause, tlsCause } from './errors.ts'

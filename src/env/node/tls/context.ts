@@ -1,9 +1,13 @@
 /** Translates `TlsOptions` into the options of `node:tls`. */
 import { constants, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
-import { createSecureContext } from 'node:tls'
+import {
+  createSecureContext,
+  type ConnectionOptions,
+  type SecureContext,
+  type SecureContextOptions,
+} from 'node:tls'
 import { types } from 'node:util'
-import type { ConnectionOptions, SecureContext, SecureContextOptions } from 'node:tls'
 import { decodeText } from '../../../base/decode-text.ts'
 import { findPemBlocks } from '../../../base/pem.ts'
 import type { ServerIdentityCheck, TlsOptions } from '../../tls.ts'

@@ -1,6 +1,5 @@
 /** Reads keystores and truststores, and validates them before any connection uses them. The content decides the format. */
-import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
-import type { KeyObject } from 'node:crypto'
+import { createHash, createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext } from 'node:tls'
 import { minOf } from '../../../base/arrays.ts'

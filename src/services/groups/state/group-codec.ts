@@ -2,8 +2,11 @@
 import { BATCH_HEADER_BYTES } from '../../../records/batch-header.ts'
 import { recordBytesMax } from '../../../coordinator/batch-size.ts'
 import type { RecordCodec } from '../../../coordinator/record-codec.ts'
-import { decodeCoordinatorRecord, encodeCoordinatorRecord } from './records/coordinator-record.ts'
-import type { CoordinatorRecord } from './records/coordinator-record.ts'
+import {
+  decodeCoordinatorRecord,
+  encodeCoordinatorRecord,
+  type CoordinatorRecord,
+} from './records/coordinator-record.ts'
 
 export const GROUP_CODEC: RecordCodec<CoordinatorRecord> = {
   encode: encodeCoordinatorRecord,

@@ -17,15 +17,13 @@
  */
 import { pushAll } from '../../../base/arrays.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import type { ErrorName } from '../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/apis.ts'
 import type { ImageDelta } from '../../../metadata/image-delta.ts'
 import type { CoordinatorRecord } from './records/coordinator-record.ts'
 import type { TransactionMarker } from '../../../coordinator/coordinator-log.ts'
 import type { TransactionReplay } from '../../../coordinator/shard-context.ts'
-import { isShareRecord } from './share/share-group.ts'
-import type { ShareGroup } from './share/share-group.ts'
+import { isShareRecord, type ShareGroup } from './share/share-group.ts'
 import { ShareGroups } from './share/share-groups.ts'
 import { ShareStates } from './share/share-states.ts'
 import { mayUpgrade } from '../../../coordinator/group-config.ts'
@@ -37,8 +35,15 @@ import type { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { CommittedPartition, CommittingMember, Group } from './group.ts'
 import { GroupRegistry } from './group-registry.ts'
 import { Housekeeping, writeInPieces } from './housekeeping.ts'
-import { existingPartitions, OFFSETS_BYTES_MAX, OffsetStore, rejectCommit } from './offset-store.ts'
-import type { CommittedPosition, FetchedTopic, FetchTopic } from './offset-store.ts'
+import {
+  existingPartitions,
+  OFFSETS_BYTES_MAX,
+  OffsetStore,
+  rejectCommit,
+  type CommittedPosition,
+  type FetchedTopic,
+  type FetchTopic,
+} from './offset-store.ts'
 import { RetentionClock } from '../../../coordinator/retention-clock.ts'
 import type { VisibleTopics } from './consumer/pattern-visibility.ts'
 import { GROUP_BYTES, GroupSizes } from './group-sizes.ts'

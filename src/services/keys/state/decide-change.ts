@@ -10,8 +10,7 @@ import {
 import type { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
 import { refusal } from './change-checks.ts'
 import type { Entry, KeyRecord, Lease } from './key-record.ts'
-import { entryBytes, isReservedKey, leaseBytes } from './key-store.ts'
-import type { KeyStore, LiveLease } from './key-store.ts'
+import { entryBytes, isReservedKey, leaseBytes, type KeyStore, type LiveLease } from './key-store.ts'
 
 type Request = RequestOf<'ChangeKeys'>
 

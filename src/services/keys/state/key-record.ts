@@ -8,8 +8,16 @@
  * encoding of the protocol; a later version may add tagged ones. The TTL fields are written from feature level 4 on.
  */
 import { ByteReader } from '../../../bytes/byte-reader.ts'
-import { bool, bytes, int32, int64, message, string, struct } from '../../../protocol/schema/fields.ts'
-import type { Infer } from '../../../protocol/schema/fields.ts'
+import {
+  bool,
+  bytes,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  type Infer,
+} from '../../../protocol/schema/fields.ts'
 import type { RecordCodec } from '../../../coordinator/record-codec.ts'
 import { decodeWhole, encodePrefixed } from '../../../coordinator/prefixed-message.ts'
 

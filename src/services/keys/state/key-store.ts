@@ -8,8 +8,7 @@
  */
 import { MIRROR_KEY_PREFIX, MIRROR_LEDGER_PREFIX } from '../../../base/mirror-keys.ts'
 import { lockNameOf, NO_LEASE } from '../../../protocol/key-limits.ts'
-import { NO_RECOVERY } from './key-record.ts'
-import type { Entry, KeyRecord, Lease, Recovery } from './key-record.ts'
+import { NO_RECOVERY, type Entry, type KeyRecord, type Lease, type Recovery } from './key-record.ts'
 import { SortedKeys } from './sorted-keys.ts'
 
 /** The estimated heap size of an entry, excluding its key and value: the object, the array, and its slots in the indexes. */

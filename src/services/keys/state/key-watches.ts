@@ -3,11 +3,9 @@ import type { Clock } from '../../../env/index.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { ANY_REVISION } from '../../../protocol/key-limits.ts'
 import type { KeyHistory } from './key-history.ts'
-import { POLL_WAIT_MS_MAX, WaitingPolls } from './waiting-polls.ts'
-import type { PollConnection } from './waiting-polls.ts'
+import { POLL_WAIT_MS_MAX, WaitingPolls, type PollConnection } from './waiting-polls.ts'
 import { scanHistory } from './watch-scan.ts'
-import { WatchSessions } from './watch-sessions.ts'
-import type { WatchSession } from './watch-sessions.ts'
+import { WatchSessions, type WatchSession } from './watch-sessions.ts'
 
 /** Whether the client may read a key. */
 export type Visibility = (key: string) => boolean

@@ -1,8 +1,7 @@
 /** Collects the events for a client's watches in one bounded pass over the history. Pure. */
 import { PrefixIndex } from '../../../base/prefix-index.ts'
 import { CHANGE_BYTES_MAX } from '../../../protocol/key-limits.ts'
-import { eventBytes } from './key-history.ts'
-import type { KeyEvent, KeyHistory } from './key-history.ts'
+import { eventBytes, type KeyEvent, type KeyHistory } from './key-history.ts'
 
 /** The most lookups and matches in one pass, which takes a few ms. The client polls again from where the pass ended. */
 const STEPS_MAX = 50_000

@@ -13,8 +13,8 @@ import {
   liveVersions,
   schemaOf,
   sourceOf,
+  type AssumedVersion,
 } from './registry-queries.ts'
-import type { AssumedVersion } from './registry-queries.ts'
 import type { RegistryState, SubjectVersion } from './registry-state.ts'
 import type { StoredSchema } from './schema-record.ts'
 

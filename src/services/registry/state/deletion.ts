@@ -5,10 +5,14 @@
  */
 import { RegistryError } from '../../../schemas/core/registry-error.ts'
 import { quote } from '../../../schemas/core/schema-fault.ts'
-import { checkWritable, getVersion, getVersions, liveVersions } from './registry-queries.ts'
-import type { VersionSelector } from './registry-queries.ts'
-import { keyOf } from './registry-state.ts'
-import type { RegistryState, SubjectVersion } from './registry-state.ts'
+import {
+  checkWritable,
+  getVersion,
+  getVersions,
+  liveVersions,
+  type VersionSelector,
+} from './registry-queries.ts'
+import { keyOf, type RegistryState, type SubjectVersion } from './registry-state.ts'
 import type { SchemaKey, SchemaRecord } from './schema-record.ts'
 import type { Decision } from './schema-shard.ts'
 

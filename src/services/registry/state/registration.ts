@@ -11,8 +11,14 @@ import { quote } from '../../../schemas/core/schema-fault.ts'
 import { SCHEMA_ID_MAX } from '../../../schemas/core/schema-types.ts'
 import { contextOf } from '../../../schemas/core/subject-contexts.ts'
 import type { CompareJob } from '../../../schemas/schema-job.ts'
-import { findSame, isSame, parseCandidate } from './candidate.ts'
-import type { Candidate, RunJob, SchemaInput } from './candidate.ts'
+import {
+  findSame,
+  isSame,
+  parseCandidate,
+  type Candidate,
+  type RunJob,
+  type SchemaInput,
+} from './candidate.ts'
 import {
   checkWritable,
   effectiveConfig,
@@ -22,13 +28,10 @@ import {
   schemaOf,
   sourceOf,
 } from './registry-queries.ts'
-import { keyOf } from './registry-state.ts'
-import type { RegistryState, SubjectVersion } from './registry-state.ts'
-import { schemaKey } from './schema-record.ts'
-import type { SchemaRecord, StoredSchema } from './schema-record.ts'
+import { keyOf, type RegistryState, type SubjectVersion } from './registry-state.ts'
+import { schemaKey, type SchemaRecord, type StoredSchema } from './schema-record.ts'
 import type { Decision } from './schema-shard.ts'
-import { findNumbering, numberingOf } from './subject-numbering.ts'
-import type { Numbering } from './subject-numbering.ts'
+import { findNumbering, numberingOf, type Numbering } from './subject-numbering.ts'
 
 export interface Registration extends SchemaInput {
   readonly id: number | null

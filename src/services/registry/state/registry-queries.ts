@@ -9,8 +9,7 @@ import type {
   SchemaSource,
 } from '../../../schemas/core/schema-types.ts'
 import { contextOf, inContext } from '../../../schemas/core/subject-contexts.ts'
-import { keyOf } from './registry-state.ts'
-import type { RegistryState, SubjectVersion } from './registry-state.ts'
+import { keyOf, type RegistryState, type SubjectVersion } from './registry-state.ts'
 import type { RegistryConfig, SchemaKey, StoredSchema } from './schema-record.ts'
 
 export type VersionSelector = number | 'latest'

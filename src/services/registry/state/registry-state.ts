@@ -7,15 +7,16 @@
 import { assertNever } from '../../../base/assert.ts'
 import { SCHEMA_ID_MAX } from '../../../schemas/core/schema-types.ts'
 import { contextOf, inContext } from '../../../schemas/core/subject-contexts.ts'
-import { schemaKey, splitKey } from './schema-record.ts'
-import type {
-  Owned,
-  SchemaKey,
-  SchemaRecord,
-  StoredConfig,
-  StoredMode,
-  StoredSchema,
-  StoredVersion,
+import {
+  schemaKey,
+  splitKey,
+  type Owned,
+  type SchemaKey,
+  type SchemaRecord,
+  type StoredConfig,
+  type StoredMode,
+  type StoredSchema,
+  type StoredVersion,
 } from './schema-record.ts'
 
 export interface SubjectVersion extends StoredVersion {

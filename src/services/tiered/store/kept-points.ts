@@ -4,8 +4,13 @@ import type { ObjectStore } from '../../../env/object-store.ts'
 import type { RemoteLogImage } from '../../../metadata/remote-logs.ts'
 import type { RestorePointName } from './layout.ts'
 import { unlessLost } from './object-format.ts'
-import { copiesOf, listRestorePoints, readRestorePoint } from './restore-points.ts'
-import type { PointListing, RestorePoint } from './restore-points.ts'
+import {
+  copiesOf,
+  listRestorePoints,
+  readRestorePoint,
+  type PointListing,
+  type RestorePoint,
+} from './restore-points.ts'
 
 /**
  * How restore points are thinned: the spacing between kept points is about their age divided by this. A day with one point per

@@ -14,8 +14,7 @@
  * was written, and `<suffix>` is the leader epoch and a random number, so no object is ever overwritten. The marks of
  * lineage.ts may follow it.
  */
-import { writerEpochOf } from '../../../metadata/remote-logs.ts'
-import type { RemoteLogImage } from '../../../metadata/remote-logs.ts'
+import { writerEpochOf, type RemoteLogImage } from '../../../metadata/remote-logs.ts'
 
 export const OWNERS = 'owners/'
 export const HEARTBEAT = 'heartbeat'

@@ -11,8 +11,7 @@
  * Earlier releases read the marks as part of the suffix.
  */
 import { writerEpochOf } from '../../../metadata/remote-logs.ts'
-import { parseVersion } from './layout.ts'
-import type { NameMarks } from './layout.ts'
+import { parseVersion, type NameMarks } from './layout.ts'
 
 /**
  * The most earlier eras recorded in a name, which keeps it well below the 255-byte limit of a file name. Objects of older eras

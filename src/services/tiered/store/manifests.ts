@@ -4,10 +4,19 @@
  */
 import type { ObjectStore } from '../../../env/object-store.ts'
 import { OWN_TAG_FIRST } from '../../../protocol/schema/check.ts'
-import { array, bool, int32, int64, message, string, struct } from '../../../protocol/schema/fields.ts'
-import type { Infer, Message, Shape } from '../../../protocol/schema/fields.ts'
-import { logKey } from './layout.ts'
-import type { ObjectNames } from './layout.ts'
+import {
+  array,
+  bool,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  type Infer,
+  type Message,
+  type Shape,
+} from '../../../protocol/schema/fields.ts'
+import { logKey, type ObjectNames } from './layout.ts'
 import { decodeObject, encodeObject, FORMAT } from './object-format.ts'
 import type { Expiry } from '../../../base/expiry.ts'
 

@@ -6,12 +6,10 @@
  * writer's history. A cluster whose metadata lacks that position knows that another cluster has used the bucket since the two
  * diverged.
  */
-import { ObjectStoreError } from '../../../env/object-store.ts'
-import type { ObjectStore } from '../../../env/object-store.ts'
+import { ObjectStoreError, type ObjectStore } from '../../../env/object-store.ts'
 import type { BucketClaim } from '../../../metadata/remote-logs.ts'
 import { OWN_TAG_FIRST } from '../../../protocol/schema/check.ts'
-import { int32, int64, message, string, struct, uuid } from '../../../protocol/schema/fields.ts'
-import type { Infer } from '../../../protocol/schema/fields.ts'
+import { int32, int64, message, string, struct, uuid, type Infer } from '../../../protocol/schema/fields.ts'
 import { CONFLICT, HEARTBEAT, OWNERS, padded } from './layout.ts'
 import { encodeObject, FORMAT, readObject, unlessLost } from './object-format.ts'
 

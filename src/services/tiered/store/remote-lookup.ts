@@ -1,10 +1,8 @@
 /** Finds records in a copy by timestamp. Manifests and indexes lead to one block, so a lookup downloads little. Control plane. */
-import { findInBatch } from '../../../log/read/timestamp-lookup.ts'
-import type { TimestampedOffset } from '../../../log/read/timestamp-lookup.ts'
+import { findInBatch, type TimestampedOffset } from '../../../log/read/timestamp-lookup.ts'
 import { batchSizeAt, lastOffsetAt, maxTimestampAt } from '../../../records/batch-header.ts'
 import type { Manifests, Part } from './manifests.ts'
-import { locateBlocks } from './segment-object.ts'
-import type { BlockLocation } from './segment-object.ts'
+import { locateBlocks, type BlockLocation } from './segment-object.ts'
 
 export interface CopyRange {
   readonly directory: string

@@ -2,16 +2,13 @@
 import { sleep } from '../../../base/wait.ts'
 import type { Clock } from '../../../env/index.ts'
 import { ObjectStoreError } from '../../../env/object-store.ts'
-import { emptySlice } from '../../../log/log-slice.ts'
-import type { LogSlice } from '../../../log/log-slice.ts'
+import { emptySlice, type LogSlice } from '../../../log/log-slice.ts'
 import { fillerBatch } from '../../../records/batch-filter.ts'
 import { baseOffsetAt, batchSizeAt, lastOffsetAt } from '../../../records/batch-header.ts'
-import { BlockCache } from './block-cache.ts'
-import type { CachedBlock } from './block-cache.ts'
+import { BlockCache, type CachedBlock } from './block-cache.ts'
 import type { Manifests } from './manifests.ts'
 import { Pacer } from './pacer.ts'
-import { BLOCK_BYTES, locateBlocks } from './segment-object.ts'
-import type { Block, BlockLocation } from './segment-object.ts'
+import { BLOCK_BYTES, locateBlocks, type Block, type BlockLocation } from './segment-object.ts'
 
 const READ_AHEAD_BYTES = 3 * BLOCK_BYTES
 const READ_AHEAD_BLOCKS_MAX = 16

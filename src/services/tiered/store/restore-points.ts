@@ -15,10 +15,16 @@ import {
   string,
   struct,
   uuid,
+  type Infer,
 } from '../../../protocol/schema/fields.ts'
-import type { Infer } from '../../../protocol/schema/fields.ts'
-import { BRANCH, padded, parseRestorePointName, PIN, RESTORE_POINTS } from './layout.ts'
-import type { RestorePointName } from './layout.ts'
+import {
+  BRANCH,
+  padded,
+  parseRestorePointName,
+  PIN,
+  RESTORE_POINTS,
+  type RestorePointName,
+} from './layout.ts'
 import { corruptObject, encodeObject, FORMAT, readObject } from './object-format.ts'
 import { historyShape, writeMarker } from './ownership.ts'
 

@@ -11,8 +11,7 @@ import { maxOf } from '../../../base/arrays.ts'
 import { crc32c } from '../../../bytes/crc32c.ts'
 import type { ListedObject, ObjectStore } from '../../../env/object-store.ts'
 import type { AbortedTransaction } from '../../../log/transactions/aborted-transactions.ts'
-import { array, int32, int64, message, struct, uint32 } from '../../../protocol/schema/fields.ts'
-import type { Infer } from '../../../protocol/schema/fields.ts'
+import { array, int32, int64, message, struct, uint32, type Infer } from '../../../protocol/schema/fields.ts'
 import {
   baseOffsetAt,
   batchSizeAt,

@@ -15,8 +15,15 @@ import { forEachInParallel } from '../../../log/fs/parallel.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { VERSIONS_PER_WRITER_EPOCH, WRITER_EPOCHS_PER_GENERATION } from '../../../metadata/remote-logs.ts'
 import { DirectoryUsers } from './directory-users.ts'
-import { findKept, PointCatalog, rootOf, summarize } from './kept-points.ts'
-import type { KeepRules, ListedPoint, Root } from './kept-points.ts'
+import {
+  findKept,
+  PointCatalog,
+  rootOf,
+  summarize,
+  type KeepRules,
+  type ListedPoint,
+  type Root,
+} from './kept-points.ts'
 import { INDEX, logKey, LOGS, parseDirectory } from './layout.ts'
 import type { Manifests } from './manifests.ts'
 import { corruptObject } from './object-format.ts'

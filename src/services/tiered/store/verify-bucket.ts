@@ -4,15 +4,18 @@ import { groupBy } from '../../../base/group-by.ts'
 import { forEachInParallel } from '../../../log/fs/parallel.ts'
 import { findBatchFault } from '../../../records/batch-validator.ts'
 import { isGap } from './find-segments.ts'
-import { logKey } from './layout.ts'
-import type { RestorePointName } from './layout.ts'
-import { Manifests } from './manifests.ts'
-import type { Part } from './manifests.ts'
+import { logKey, type RestorePointName } from './layout.ts'
+import { Manifests, type Part } from './manifests.ts'
 import { corruptObject, isObjectLost } from './object-format.ts'
 import { readOwner } from './ownership.ts'
 import { batchesIn } from './remote-lookup.ts'
-import { imageOf, listRestorePoints, readRestorePoint } from './restore-points.ts'
-import type { PartitionCopy, RestorePoint } from './restore-points.ts'
+import {
+  imageOf,
+  listRestorePoints,
+  readRestorePoint,
+  type PartitionCopy,
+  type RestorePoint,
+} from './restore-points.ts'
 import { locateBlocks } from './segment-object.ts'
 
 const PARALLEL_MAX = 8

@@ -4,8 +4,17 @@
  */
 import { ByteReader } from '../../../bytes/byte-reader.ts'
 import { OWN_TAG_FIRST } from '../../../protocol/schema/check.ts'
-import { array, int16, int32, int64, int8, message, string, struct } from '../../../protocol/schema/fields.ts'
-import type { Infer } from '../../../protocol/schema/fields.ts'
+import {
+  array,
+  int16,
+  int32,
+  int64,
+  int8,
+  message,
+  string,
+  struct,
+  type Infer,
+} from '../../../protocol/schema/fields.ts'
 import { hasVersion } from '../../../protocol/schema/versions.ts'
 import type { RecordCodec } from '../../../coordinator/record-codec.ts'
 import { decodeWhole, encodePrefixed } from '../../../coordinator/prefixed-message.ts'

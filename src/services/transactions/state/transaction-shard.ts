@@ -14,10 +14,8 @@ import type { Cancel } from '../../../env/index.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
 import { RetentionClock } from '../../../coordinator/retention-clock.ts'
-import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
-import type { ShardContext } from '../../../coordinator/shard-context.ts'
-import { CommitHolds, findHeldTopic } from './commit-holds.ts'
-import type { HeldTopics } from './commit-holds.ts'
+import { CoordinatorFailure, type ShardContext } from '../../../coordinator/shard-context.ts'
+import { CommitHolds, findHeldTopic, type HeldTopics } from './commit-holds.ts'
 import type {
   ProducerIdentity,
   TopicPartitions,
@@ -38,8 +36,10 @@ import {
   isPrepared,
   NEEDS_PRODUCER_ID,
   nextIdentity,
+  type Decision,
+  type DecisionInputs,
+  type EndRequest,
 } from './transitions.ts'
-import type { Decision, DecisionInputs, EndRequest } from './transitions.ts'
 import type { ConfirmExpiry } from '../../../base/expiry.ts'
 import { scheduleExpiryCheck } from '../../../coordinator/expiry-check.ts'
 

@@ -5,12 +5,13 @@
  */
 import { isIssuedBefore } from '../../../metadata/producer-id-base.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import { NO_TOPICS, NONE } from './transaction-record.ts'
-import type {
-  ProducerIdentity,
-  TopicPartitions,
-  Transaction,
-  TransactionState,
+import {
+  NO_TOPICS,
+  NONE,
+  type ProducerIdentity,
+  type TopicPartitions,
+  type Transaction,
+  type TransactionState,
 } from './transaction-record.ts'
 
 /** The highest epoch that a producer gets. The one above is reserved for the marker that fences it. */

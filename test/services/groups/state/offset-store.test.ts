@@ -2,15 +2,17 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ZERO_UUID } from '../../../../src/bytes/uuid.ts'
-import { OffsetStore } from '../../../../src/services/groups/state/offset-store.ts'
-import type { CommitTopic, FetchTopic } from '../../../../src/services/groups/state/offset-store.ts'
+import {
+  OffsetStore,
+  type CommitTopic,
+  type FetchTopic,
+} from '../../../../src/services/groups/state/offset-store.ts'
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
+  type CoordinatorRecordOf,
 } from '../../../../src/services/groups/state/records/coordinator-record.ts'
-import type { CoordinatorRecordOf } from '../../../../src/services/groups/state/records/coordinator-record.ts'
-import { errorCode } from '../../../../src/protocol/errors.ts'
-import type { ErrorName } from '../../../../src/protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../../src/protocol/errors.ts'
 import { seedFromEnv } from '../../../support/seed.ts'
 import { idOf, imageWith } from './topics-image.ts'
 

@@ -4,23 +4,20 @@
  */
 import { ZERO_UUID } from '../../../../src/bytes/uuid.ts'
 import { batchBytesOf } from '../../../../src/services/groups/state/group-codec.ts'
-import { DEFAULT_GROUP_CONFIG } from '../../../../src/coordinator/group-config.ts'
-import type { GroupConfig } from '../../../../src/coordinator/group-config.ts'
+import { DEFAULT_GROUP_CONFIG, type GroupConfig } from '../../../../src/coordinator/group-config.ts'
 import { GroupShard } from '../../../../src/services/groups/state/group-shard.ts'
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
+  type CoordinatorRecord,
 } from '../../../../src/services/groups/state/records/coordinator-record.ts'
-import type { CoordinatorRecord } from '../../../../src/services/groups/state/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../../src/coordinator/shard-context.ts'
-import { silentLogger } from '../../../../src/env/index.ts'
-import type { Clock } from '../../../../src/env/index.ts'
+import { silentLogger, type Clock } from '../../../../src/env/index.ts'
 import { Simulation } from '../../../../src/env/sim/simulation.ts'
 import type { ClusterImage } from '../../../../src/metadata/cluster-image.ts'
 import type { ImageDelta } from '../../../../src/metadata/image-delta.ts'
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../../src/protocol/apis.ts'
-import { errorByCode } from '../../../../src/protocol/errors.ts'
-import type { ErrorName } from '../../../../src/protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../../../../src/protocol/errors.ts'
 import { imageWith } from './topics-image.ts'
 
 export class TestShard {

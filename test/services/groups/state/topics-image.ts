@@ -1,9 +1,11 @@
 /** Images of clusters that have some topics, for tests that care for nothing else of a cluster. */
-import { EMPTY_IMAGE } from '../../../../src/metadata/cluster-image.ts'
-import type { ClusterImage } from '../../../../src/metadata/cluster-image.ts'
+import { EMPTY_IMAGE, type ClusterImage } from '../../../../src/metadata/cluster-image.ts'
 import { ImageBuilder } from '../../../../src/metadata/image-builder.ts'
-import { decodeMetadataRecord, encodeMetadataRecord } from '../../../../src/metadata/records.ts'
-import type { MetadataRecordInput } from '../../../../src/metadata/records.ts'
+import {
+  decodeMetadataRecord,
+  encodeMetadataRecord,
+  type MetadataRecordInput,
+} from '../../../../src/metadata/records.ts'
 
 /** An id that is easy to tell, of 22 characters. */
 export const idOf = (name: string): string => name.replaceAll(/[^a-zA-Z0-9]/g, '-').padEnd(22, 'A')

@@ -9,8 +9,7 @@ import type { PowerCutModes } from '../../../../src/env/sim/disk-image.ts'
 import { SimBroker, startOn } from '../../../broker/support/sim-broker.ts'
 import { firstOperation, seedFromEnv } from '../../../support/seed.ts'
 import { RawClient } from '../../../support/raw-client.ts'
-import type { Call } from './broker-model.ts'
-import { BrokerModel } from './broker-model.ts'
+import { BrokerModel, type Call } from './broker-model.ts'
 
 const SEED = seedFromEnv('broker crash points')
 const STRIDE = Number(process.env['SIM_STRIDE'] ?? '27')

@@ -6,8 +6,7 @@ import { fetchRequest, makeBatch, produceRequest, valuesOf } from '../../../brok
 import { nameOf, SimBroker } from '../../../broker/support/sim-broker.ts'
 import type { RawClient } from '../../../support/raw-client.ts'
 import { seedFromEnv } from '../../../support/seed.ts'
-import type { Call } from './broker-model.ts'
-import { BrokerModel } from './broker-model.ts'
+import { BrokerModel, type Call } from './broker-model.ts'
 
 const SEED = seedFromEnv('broker disk faults')
 /** A log that was refused space lets this pass before it tries again. */

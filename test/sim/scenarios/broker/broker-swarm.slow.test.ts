@@ -11,8 +11,7 @@ import type { Prng } from '../../../../src/env/sim/prng.ts'
 import { SimBroker, startOn } from '../../../broker/support/sim-broker.ts'
 import { RawClient } from '../../../support/raw-client.ts'
 import { seedFromEnv } from '../../../support/seed.ts'
-import { BrokerModel } from './broker-model.ts'
-import type { Call, Producer } from './broker-model.ts'
+import { BrokerModel, type Call, type Producer } from './broker-model.ts'
 
 const FIRST_SEED = seedFromEnv('broker swarm')
 const SEED_COUNT = Number(process.env['SIM_SEEDS'] ?? '10')

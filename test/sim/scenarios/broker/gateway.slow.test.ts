@@ -6,8 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { seedFromEnv } from '../../../support/seed.ts'
 import { ClusterLoad } from '../../support/cluster-load.ts'
 import { GatewayCluster } from '../../support/gateway.ts'
-import { SESSION_MS } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { SESSION_MS, type Host } from '../../support/sim-cluster.ts'
 
 const TOPIC = 'orders'
 const PLACES = [

@@ -4,8 +4,7 @@ import { findKeptData } from '../../../../src/health/disk-findings.ts'
 import { namesIn } from '../../generator/damage-policy.ts'
 import { restoreOldLogs } from '../../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
-import { DIRECTORY, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { DIRECTORY, SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const SENT = numbered('a', 10)
 const SEGMENT = `${DIRECTORY}/orders-0/${'0'.repeat(20)}.log`

@@ -4,8 +4,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { logName } from '../../support/cluster-clients.ts'
-import { GROUP, GROUP_SESSION_MS } from '../../support/group-members.ts'
-import type { GroupMember } from '../../support/group-members.ts'
+import { GROUP, GROUP_SESSION_MS, type GroupMember } from '../../support/group-members.ts'
 import { GroupWorld } from '../../support/group-world.ts'
 
 const owned = ({ consumer }: GroupMember): string[] => consumer.assignment.map(logName).sort()

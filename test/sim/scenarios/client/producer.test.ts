@@ -6,8 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { HEDGE_PATIENCE_MS } from '../../../../src/client/client-options.ts'
 import { seedFromEnv } from '../../../support/seed.ts'
 import { readAll } from '../../support/cluster-clients.ts'
-import type { Host } from '../../support/sim-cluster.ts'
-import { SimCluster } from '../../support/sim-cluster.ts'
+import { SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const SEED = seedFromEnv('producer')
 const APP = 'app'

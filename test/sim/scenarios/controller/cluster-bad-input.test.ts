@@ -5,8 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import type { BrokerError } from '../../../../src/broker/broker-error.ts'
 import type { SimNode } from '../../../../src/env/sim/sim-node.ts'
-import { formatSaid, SimCluster, startBroker } from '../../support/sim-cluster.ts'
-import type { Host, Settings } from '../../support/sim-cluster.ts'
+import { formatSaid, SimCluster, startBroker, type Host, type Settings } from '../../support/sim-cluster.ts'
 
 const OTHER_CLUSTER = { 'cluster.id': 'another-cluster-000001' }
 const OTHER_VOTERS = { 'controller.quorum.voters': '1@b1:9092,3@b3:9092,4@b4:9092' }

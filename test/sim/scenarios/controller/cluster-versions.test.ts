@@ -8,8 +8,13 @@ import type { BrokerError } from '../../../../src/broker/broker-error.ts'
 import type { Connection, Env } from '../../../../src/env/index.ts'
 import { encodeRequest } from '../../../../src/protocol/frame.ts'
 import { DiallerHandshake } from '../../../../src/rpc/peer-handshake.ts'
-import { decodePeerMessage, encodePeerMessage, rejectionMessage } from '../../../../src/rpc/peer-messages.ts'
-import type { PeerHello, PeerMessage } from '../../../../src/rpc/peer-messages.ts'
+import {
+  decodePeerMessage,
+  encodePeerMessage,
+  rejectionMessage,
+  type PeerHello,
+  type PeerMessage,
+} from '../../../../src/rpc/peer-messages.ts'
 import { proofKey } from '../../../../src/rpc/peer-proof.ts'
 import { ClusterLoad } from '../../support/cluster-load.ts'
 import { CLUSTER_ID, formatSaid, PORT, SimCluster, startBroker } from '../../support/sim-cluster.ts'

@@ -2,8 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { namesIn } from '../../generator/damage-policy.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
-import { DIRECTORY, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { DIRECTORY, SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const SEGMENT = `${DIRECTORY}/orders-0/${'0'.repeat(20)}.log`
 const SENT = numbered('a', 20)

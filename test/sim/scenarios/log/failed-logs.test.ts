@@ -6,8 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { FileError } from '../../../../src/env/index.ts'
 import type { DirectoryInode } from '../../../../src/env/sim/disk-image.ts'
 import { ClusterLoad } from '../../support/cluster-load.ts'
-import { DIRECTORY, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { DIRECTORY, SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const TOPIC = 'orders'
 const PLACES = [{ topic: TOPIC, partition: 0 }]

@@ -4,8 +4,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { ClusterLoad } from '../../support/cluster-load.ts'
-import { SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const TOPIC = 'orders'
 const PLACES = [{ topic: TOPIC, partition: 0 }]

@@ -6,8 +6,7 @@ import { verifyDirectory } from '../../../../src/log/inspect/verify.ts'
 import { formatPartitionMetadata } from '../../../../src/log/manager/meta-properties.ts'
 import { remove as removeByHand } from '../../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
-import { DIRECTORY, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { DIRECTORY, SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 import { fileOf, setEntry } from '../../support/stopped-cluster.ts'
 
 const SENT = numbered('a', 10)

@@ -2,8 +2,7 @@
 import { expect, it } from 'vitest'
 import { USUAL_LATENCY } from '../../../../src/env/sim/sim-disk.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
-import { SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const DEFAULT_TIMEOUTS = {
   'broker.session.timeout.ms': '9000',

@@ -1,10 +1,8 @@
 /** A cluster in which one node alone can vote on the metadata, and loses its disk: the others have copies (docs/operations/operations.md). */
 import { expect, it } from 'vitest'
-import { copyDurable } from '../../../../src/env/sim/disk-image.ts'
-import type { DirectoryInode } from '../../../../src/env/sim/disk-image.ts'
+import { copyDurable, type DirectoryInode } from '../../../../src/env/sim/disk-image.ts'
 import { USUAL_LATENCY } from '../../../../src/env/sim/sim-disk.ts'
-import { DIRECTORY, PORT, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { DIRECTORY, PORT, SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const METADATA = '__cluster_metadata-0'
 

@@ -2,8 +2,7 @@
 import { expect, it } from 'vitest'
 import { recoverQuorum } from '../../../../src/broker/cluster/quorum-recovery.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
-import { DIRECTORY, PORT, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { DIRECTORY, PORT, SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const SENT = numbered('a', 10)
 const METADATA_SEGMENT = `${DIRECTORY}/__cluster_metadata-0/${'0'.repeat(20)}.log`

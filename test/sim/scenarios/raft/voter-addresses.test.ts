@@ -2,8 +2,7 @@
  * How the nodes of a cluster find its voters when their settings do not say where those are (KIP-853): the metadata log does.
  */
 import { describe, expect, it } from 'vitest'
-import type { Host } from '../../support/sim-cluster.ts'
-import { PORT, SimCluster } from '../../support/sim-cluster.ts'
+import { PORT, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 /** A cluster whose settings name the nodes 1, 2 and 3, and in which none but 4 and 5 have a vote. */
 async function start(seed: string): Promise<{ cluster: SimCluster; voters: readonly Host[] }> {

@@ -5,8 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../../../src/client/client.ts'
 import { ClusterLoad } from '../../support/cluster-load.ts'
-import type { Host } from '../../support/sim-cluster.ts'
-import { PORT, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
+import { PORT, SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const TOPIC = 'orders'
 const PLACES = [{ topic: TOPIC, partition: 0 }]

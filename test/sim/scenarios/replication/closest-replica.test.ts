@@ -6,8 +6,7 @@ import { describe, expect, it } from 'vitest'
 import type { RequestInputOf, ResponseOf } from '../../../../src/protocol/apis.ts'
 import { errorByCode } from '../../../../src/protocol/errors.ts'
 import { makeBatch, produceRequest } from '../../../broker/support/batches.ts'
-import { SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const TOPIC = 'orders'
 const NOBODY = -1

@@ -7,8 +7,7 @@ import { describe, expect, it } from 'vitest'
 import type { ClientError } from '../../../../src/client/client-error.ts'
 import type { PartitionImage } from '../../../../src/metadata/cluster-image.ts'
 import { readAll } from '../../support/cluster-clients.ts'
-import { SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host } from '../../support/sim-cluster.ts'
+import { SESSION_MS, SimCluster, type Host } from '../../support/sim-cluster.ts'
 
 const TOPIC = 'orders'
 const PLACE = { topic: TOPIC, partition: 0 }

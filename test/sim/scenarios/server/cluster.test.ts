@@ -8,8 +8,13 @@ import { liveBrokers } from '../../../../src/metadata/cluster-image.ts'
 import { errorByCode } from '../../../../src/protocol/errors.ts'
 import { makeBatch, produceRequest } from '../../../broker/support/batches.ts'
 import { ClusterLoad } from '../../support/cluster-load.ts'
-import { formatSaid, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
-import type { Host, SimClusterOptions } from '../../support/sim-cluster.ts'
+import {
+  formatSaid,
+  SESSION_MS,
+  SimCluster,
+  type Host,
+  type SimClusterOptions,
+} from '../../support/sim-cluster.ts'
 
 const TOPIC = 'orders'
 const PLACES = [

@@ -1,7 +1,6 @@
 /** `simulate()` of `millrace/testing`, as its users meet it. */
 import { describe, expect, it } from 'vitest'
-import { simulate, WorldError } from '../../../../src/testing.ts'
-import type { SimulateOptions, World } from '../../../../src/testing.ts'
+import { simulate, WorldError, type SimulateOptions, type World } from '../../../../src/testing.ts'
 import type { RealPorts } from '../../../../src/sim/virtual-time.ts'
 import { World as InternalWorld } from '../../../../src/sim/world.ts'
 

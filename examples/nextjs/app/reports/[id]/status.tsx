@@ -1,6 +1,5 @@
 'use client'
-import { follow } from 'millrace/events'
-import type { JobOutcome } from 'millrace/events'
+import { follow, type JobOutcome } from 'millrace/events'
 import { useEffect, useState } from 'react'
 import type { Report } from '../../../lib/reports.ts'
 

@@ -1,12 +1,10 @@
 /** Builds the responses of the classic group protocol. */
-import { errorCode } from '../../../../protocol/errors.ts'
-import type { ErrorName } from '../../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../../protocol/errors.ts'
 import type { HeartbeatResponse } from '../../../../protocol/messages/heartbeat.ts'
 import type { JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
 import type { LeaveGroupResponse } from '../../../../protocol/messages/leave-group.ts'
 import type { SyncGroupResponse } from '../../../../protocol/messages/sync-group.ts'
-import { NOTHING_ASSIGNED } from './classic-member.ts'
-import type { ClassicMember } from './classic-member.ts'
+import { NOTHING_ASSIGNED, type ClassicMember } from './classic-member.ts'
 import type { ReadonlyMemberTable } from './member-table.ts'
 
 /** The generation ID that means "no generation". */

@@ -17,13 +17,12 @@
  *
  * @see KIP-62, KIP-134, KIP-345 (static members), KIP-394 (ids before joining, from v4 on), KIP-559, KIP-814.
  */
-import type { ErrorName } from '../../../../protocol/errors.ts'
 import type { DescribeGroupsResponse } from '../../../../protocol/messages/describe-groups.ts'
 import type { HeartbeatRequest, HeartbeatResponse } from '../../../../protocol/messages/heartbeat.ts'
 import type { JoinGroupRequest, JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
 import type { LeaveGroupRequest, LeaveGroupResponse } from '../../../../protocol/messages/leave-group.ts'
 import type { SyncGroupRequest, SyncGroupResponse } from '../../../../protocol/messages/sync-group.ts'
-import { errorCode } from '../../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../../protocol/errors.ts'
 import type { CoordinatorRecord, CoordinatorRecordOf } from '../records/coordinator-record.ts'
 import type { GroupContext } from '../group-context.ts'
 import type { CommittingMember, Group } from '../group.ts'
@@ -35,13 +34,11 @@ import {
   leaveAnswer,
   syncFault,
 } from './answers.ts'
-import { NOTHING_ASSIGNED } from './classic-member.ts'
-import type { ClassicGroupState, ReadonlyMember } from './classic-member.ts'
+import { NOTHING_ASSIGNED, type ClassicGroupState, type ReadonlyMember } from './classic-member.ts'
 import { waitFor, whenCommitted } from './deferred-response.ts'
 import { GroupLifecycle } from './group-lifecycle.ts'
 import { groupRecord } from './group-record.ts'
-import { JoinHandler } from './join-handler.ts'
-import type { ClassicClient } from './join-handler.ts'
+import { JoinHandler, type ClassicClient } from './join-handler.ts'
 import { leaveReasons } from './join-request.ts'
 import { TopicsOfMembers } from './subscribed-topics.ts'
 

@@ -10,8 +10,7 @@
  */
 import type { CoordinatorRecord, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import { utf8Size } from '../../../../bytes/utf8.ts'
-import { ClassicMember } from './classic-member.ts'
-import type { MemberClaim } from './classic-member.ts'
+import { ClassicMember, type MemberClaim } from './classic-member.ts'
 
 export type GroupRecordValue = CoordinatorValueOf<'GroupMetadata'>
 

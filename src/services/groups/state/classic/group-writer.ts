@@ -2,8 +2,7 @@
 import type { ErrorName } from '../../../../protocol/errors.ts'
 import { CoordinatorFailure } from '../../../../coordinator/shard-context.ts'
 import type { GroupContext } from '../group-context.ts'
-import { groupRecord, groupRecordValue } from './group-record.ts'
-import type { GroupSnapshot } from './group-record.ts'
+import { groupRecord, groupRecordValue, type GroupSnapshot } from './group-record.ts'
 
 /**
  * Writes the group with its current state.

@@ -3,10 +3,12 @@
  * stores.
  */
 import { maxOf } from '../../../../base/arrays.ts'
-import { hasSameProtocols } from '../classic/classic-member.ts'
-import type { MemberClaim } from '../classic/classic-member.ts'
-import { readSubscription } from '../classic/consumer-protocol.ts'
-import type { ConsumerSubscription, NamedPartitions } from '../classic/consumer-protocol.ts'
+import { hasSameProtocols, type MemberClaim } from '../classic/classic-member.ts'
+import {
+  readSubscription,
+  type ConsumerSubscription,
+  type NamedPartitions,
+} from '../classic/consumer-protocol.ts'
 import type { ConsumerMember } from './consumer-member.ts'
 import { isSameMetadata } from './group-step.ts'
 import { isSubscriptionWithinBounds } from './heartbeat-checks.ts'

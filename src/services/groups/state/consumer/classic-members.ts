@@ -14,8 +14,7 @@
  *   rebalance timeout.
  * - No request waits for other members.
  */
-import type { ErrorName } from '../../../../protocol/errors.ts'
-import { errorCode } from '../../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../../protocol/errors.ts'
 import type { HeartbeatRequest, HeartbeatResponse } from '../../../../protocol/messages/heartbeat.ts'
 import type { JoinGroupRequest, JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
 import type { LeaveGroupRequest, LeaveGroupResponse } from '../../../../protocol/messages/leave-group.ts'
@@ -41,16 +40,18 @@ import {
   newMemberId,
 } from '../classic/join-request.ts'
 import { listPartitions } from './assignment-sets.ts'
-import { CONSUMER_PROTOCOL_TYPE, readClaim, speaksClassic, withClaim } from './classic-claim.ts'
-import type { ClassicSpeakingMember } from './classic-claim.ts'
-import { newMember } from './consumer-member.ts'
-import type { ConsumerMember } from './consumer-member.ts'
+import {
+  CONSUMER_PROTOCOL_TYPE,
+  readClaim,
+  speaksClassic,
+  withClaim,
+  type ClassicSpeakingMember,
+} from './classic-claim.ts'
+import { newMember, type ConsumerMember } from './consumer-member.ts'
 import type { LeaveReason } from './group-events.ts'
-import { decideStep } from './group-step.ts'
-import type { StepDecision, StepEnvironment } from './group-step.ts'
+import { decideStep, type StepDecision, type StepEnvironment } from './group-step.ts'
 import type { GroupState } from './group-state.ts'
-import { asRejoining } from './heartbeat-decision.ts'
-import type { HeartbeatClient } from './heartbeat-decision.ts'
+import { asRejoining, type HeartbeatClient } from './heartbeat-decision.ts'
 import type { MemberDeadlines } from './member-deadlines.ts'
 import { toAssignment, toNamed } from './named-partitions.ts'
 

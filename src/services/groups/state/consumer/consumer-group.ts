@@ -11,8 +11,7 @@
  * the request.
  */
 import { assert } from '../../../../base/assert.ts'
-import { errorCode } from '../../../../protocol/errors.ts'
-import type { ErrorName } from '../../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../../protocol/errors.ts'
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponseInput,
@@ -22,32 +21,28 @@ import { mayDowngrade } from '../../../../coordinator/group-config.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../../coordinator/shard-context.ts'
 import type { GroupContext } from '../group-context.ts'
-import { groupRecord } from '../classic/group-record.ts'
-import type { GroupRecordValue } from '../classic/group-record.ts'
+import { groupRecord, type GroupRecordValue } from '../classic/group-record.ts'
 import type { CommittedPartition, CommittingMember, Group } from '../group.ts'
 import { isWithin, listPartitions } from './assignment-sets.ts'
-import { speaksClassic } from './classic-claim.ts'
-import type { ClassicSpeakingMember } from './classic-claim.ts'
-import { ClassicMembers } from './classic-members.ts'
-import type { Written } from './classic-members.ts'
+import { speaksClassic, type ClassicSpeakingMember } from './classic-claim.ts'
+import { ClassicMembers, type Written } from './classic-members.ts'
 import { downgradedGroup } from './conversion.ts'
-import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH, currentRecord } from './consumer-member.ts'
-import type { ConsumerMember } from './consumer-member.ts'
-import { describeGroup } from './describe-group.ts'
-import type { DescribedConsumerGroup } from './describe-group.ts'
-import { GroupEvents } from './group-events.ts'
-import type { LeaveReason } from './group-events.ts'
+import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH, currentRecord, type ConsumerMember } from './consumer-member.ts'
+import { describeGroup, type DescribedConsumerGroup } from './describe-group.ts'
+import { GroupEvents, type LeaveReason } from './group-events.ts'
 import { groupTombstones, planRemoval } from './group-removal.ts'
 import type { StepDecision, StepEnvironment } from './group-step.ts'
-import { GroupState, isConsumerGroupRecord } from './group-state.ts'
-import type { ConsumerGroupRecord } from './group-state.ts'
+import { GroupState, isConsumerGroupRecord, type ConsumerGroupRecord } from './group-state.ts'
 import { GroupTiming } from './group-timing.ts'
-import { findRequestFault } from './heartbeat-checks.ts'
-import type { Refusal } from './heartbeat-checks.ts'
-import { decideHeartbeat, fencedInstance, mustTellAssignment, unknownMember } from './heartbeat-decision.ts'
-import type { HeartbeatClient } from './heartbeat-decision.ts'
-import { MemberDeadlines } from './member-deadlines.ts'
-import type { DeadlineKind } from './member-deadlines.ts'
+import { findRequestFault, type Refusal } from './heartbeat-checks.ts'
+import {
+  decideHeartbeat,
+  fencedInstance,
+  mustTellAssignment,
+  unknownMember,
+  type HeartbeatClient,
+} from './heartbeat-decision.ts'
+import { MemberDeadlines, type DeadlineKind } from './member-deadlines.ts'
 import { findCommitFault, findFetchFault } from './offset-fencing.ts'
 import type { PatternResolver } from './pattern-resolver.ts'
 import { chooseAssignor } from './target-assignment.ts'

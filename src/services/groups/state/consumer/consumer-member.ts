@@ -5,8 +5,7 @@
  * Invariant: a partition is never in both `assigned` and `revoking`.
  */
 import type { CoordinatorRecord, CoordinatorValueOf } from '../records/coordinator-record.ts'
-import { EMPTY_ASSIGNMENT } from '../assignors/assignor.ts'
-import type { Assignment } from '../assignors/assignor.ts'
+import { EMPTY_ASSIGNMENT, type Assignment } from '../assignors/assignor.ts'
 import { gatherPartitions, listPartitions } from './assignment-sets.ts'
 
 export const JOIN_EPOCH = 0

@@ -17,18 +17,26 @@
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import type { Assignment } from '../assignors/assignor.ts'
-import { ClassicMember } from '../classic/classic-member.ts'
-import type { ClassicGroupState } from '../classic/classic-member.ts'
+import { ClassicMember, type ClassicGroupState } from '../classic/classic-member.ts'
 import { isStickyState, readAssignment, readUserData, writeAssignment } from '../classic/consumer-protocol.ts'
-import { groupRecord, groupRecordValue } from '../classic/group-record.ts'
-import type { GroupRecordValue } from '../classic/group-record.ts'
+import { groupRecord, groupRecordValue, type GroupRecordValue } from '../classic/group-record.ts'
 import { MemberTable } from '../classic/member-table.ts'
-import { gatherPartitions, unite } from './assignment-sets.ts'
-import type { TopicPartitions } from './assignment-sets.ts'
-import { CONSUMER_PROTOCOL_TYPE, claimOfMember, readClaim, withClaim } from './classic-claim.ts'
-import type { ClassicSpeakingMember, ReadClaim } from './classic-claim.ts'
-import { currentRecord, metadataRecord, newMember, targetRecord } from './consumer-member.ts'
-import type { ConsumerMember } from './consumer-member.ts'
+import { gatherPartitions, unite, type TopicPartitions } from './assignment-sets.ts'
+import {
+  CONSUMER_PROTOCOL_TYPE,
+  claimOfMember,
+  readClaim,
+  withClaim,
+  type ClassicSpeakingMember,
+  type ReadClaim,
+} from './classic-claim.ts'
+import {
+  currentRecord,
+  metadataRecord,
+  newMember,
+  targetRecord,
+  type ConsumerMember,
+} from './consumer-member.ts'
 import { targetMetadataRecord } from './group-step.ts'
 import { toAssignment, toNamed } from './named-partitions.ts'
 

@@ -1,8 +1,7 @@
 /** Builds the ConsumerGroupDescribe description of a consumer-protocol group. */
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { ConsumerGroupDescribeResponseInput } from '../../../../protocol/messages/consumer-group-describe.ts'
-import { EMPTY_ASSIGNMENT } from '../assignors/assignor.ts'
-import type { Assignment } from '../assignors/assignor.ts'
+import { EMPTY_ASSIGNMENT, type Assignment } from '../assignors/assignor.ts'
 import { listPartitions, unite } from './assignment-sets.ts'
 import type { GroupState } from './group-state.ts'
 

@@ -2,10 +2,8 @@
 import { pushAll } from '../../../../base/arrays.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import type { GroupContext } from '../group-context.ts'
-import { memberTombstones } from './consumer-member.ts'
-import type { ConsumerMember } from './consumer-member.ts'
-import { namesRead } from './group-state.ts'
-import type { GroupState } from './group-state.ts'
+import { memberTombstones, type ConsumerMember } from './consumer-member.ts'
+import { namesRead, type GroupState } from './group-state.ts'
 import { epochRecords, patternTombstones, targetMetadataRecord } from './group-step.ts'
 import { hashTopics } from './target-assignment.ts'
 

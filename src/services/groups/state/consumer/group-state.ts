@@ -14,8 +14,13 @@ import { assertNever } from '../../../../base/assert.ts'
 import type { CoordinatorRecord, CoordinatorRecordOf } from '../records/coordinator-record.ts'
 import type { Assignment } from '../assignors/assignor.ts'
 import { gatherPartitions } from './assignment-sets.ts'
-import { newMember, withCurrent, withMetadata, withoutCurrent } from './consumer-member.ts'
-import type { ConsumerMember } from './consumer-member.ts'
+import {
+  newMember,
+  withCurrent,
+  withMetadata,
+  withoutCurrent,
+  type ConsumerMember,
+} from './consumer-member.ts'
 
 export type ConsumerGroupRecord = CoordinatorRecordOf<
   | 'ConsumerGroupMetadata'

@@ -13,12 +13,15 @@ import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import type { GroupContext } from '../group-context.ts'
 import { EMPTY_ASSIGNMENT } from '../assignors/assignor.ts'
-import { isSameAssignment } from './assignment-sets.ts'
-import type { TopicPartitions } from './assignment-sets.ts'
-import { currentRecord, memberTombstones, metadataRecord, targetRecord } from './consumer-member.ts'
-import type { ConsumerMember } from './consumer-member.ts'
-import type { GroupState, ResolvedPatterns } from './group-state.ts'
-import { namesRead } from './group-state.ts'
+import { isSameAssignment, type TopicPartitions } from './assignment-sets.ts'
+import {
+  currentRecord,
+  memberTombstones,
+  metadataRecord,
+  targetRecord,
+  type ConsumerMember,
+} from './consumer-member.ts'
+import { namesRead, type GroupState, type ResolvedPatterns } from './group-state.ts'
 import type { PatternResolver } from './pattern-resolver.ts'
 import { reconcile } from './reconciler.ts'
 import { chooseAssignor, computeTargets, hashTopics, namesOf, subscribesAlike } from './target-assignment.ts'

@@ -6,8 +6,7 @@ import type { ErrorName } from '../../../../protocol/errors.ts'
 import type { ConsumerGroupHeartbeatRequest } from '../../../../protocol/messages/consumer-group-heartbeat.ts'
 import type { GroupConfig } from '../../../../coordinator/group-config.ts'
 import { namesOnly } from './assignment-sets.ts'
-import { JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH } from './consumer-member.ts'
-import type { ConsumerMember } from './consumer-member.ts'
+import { JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH, type ConsumerMember } from './consumer-member.ts'
 
 /** Why a request is refused. */
 export interface Refusal {

@@ -6,13 +6,10 @@
 import type { ConsumerGroupHeartbeatRequest } from '../../../../protocol/messages/consumer-group-heartbeat.ts'
 import { SubscriptionPattern } from '../subscription-pattern.ts'
 import { isSameAssignment } from './assignment-sets.ts'
-import { JOIN_EPOCH, STATIC_LEAVE_EPOCH, newMember } from './consumer-member.ts'
-import type { ConsumerMember } from './consumer-member.ts'
-import { decideStep, isSameMetadata } from './group-step.ts'
-import type { StepDecision, StepEnvironment } from './group-step.ts'
+import { JOIN_EPOCH, STATIC_LEAVE_EPOCH, newMember, type ConsumerMember } from './consumer-member.ts'
+import { decideStep, isSameMetadata, type StepDecision, type StepEnvironment } from './group-step.ts'
 import type { GroupState } from './group-state.ts'
-import { findEpochFault } from './heartbeat-checks.ts'
-import type { Refusal } from './heartbeat-checks.ts'
+import { findEpochFault, type Refusal } from './heartbeat-checks.ts'
 import type { VisibleTopics } from './pattern-visibility.ts'
 
 /** The most distinct regular expressions in one group. Each costs a scan of all topic names, and a record. */

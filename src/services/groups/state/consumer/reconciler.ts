@@ -16,10 +16,8 @@
  *   of them. Until then no other member gets them (faults.md G1, CG-7).
  * - A member gets only partitions that no other member has in `assigned` or `revoking`.
  */
-import type { Assignment } from '../assignors/assignor.ts'
-import { EMPTY_ASSIGNMENT } from '../assignors/assignor.ts'
-import { namesAnyOf, unite } from './assignment-sets.ts'
-import type { TopicPartitions } from './assignment-sets.ts'
+import { EMPTY_ASSIGNMENT, type Assignment } from '../assignors/assignor.ts'
+import { namesAnyOf, unite, type TopicPartitions } from './assignment-sets.ts'
 import type { ConsumerMember } from './consumer-member.ts'
 
 export interface ReconcileInput {

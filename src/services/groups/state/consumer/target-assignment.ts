@@ -4,8 +4,7 @@
  */
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../../../metadata/image-delta.ts'
-import { EMPTY_ASSIGNMENT, assignors } from '../assignors/assignor.ts'
-import type { Assignment, AssignorMember } from '../assignors/assignor.ts'
+import { EMPTY_ASSIGNMENT, assignors, type Assignment, type AssignorMember } from '../assignors/assignor.ts'
 import type { ConsumerMember } from './consumer-member.ts'
 import type { ResolvedPatterns } from './group-state.ts'
 

@@ -10,10 +10,8 @@
  * - A cut never moves back, and passes a waiting record only when that record enters the window.
  * - A record of a span is either waiting in it or known to the window, never both.
  */
-import { byDueTime, DUE_TIME_BYTES, DueTimes } from './due-times.ts'
-import type { DelayedRecord } from './due-times.ts'
-import { findSpan, sizeOf } from './record-ranges.ts'
-import type { OffsetSpan } from './record-ranges.ts'
+import { byDueTime, DUE_TIME_BYTES, DueTimes, type DelayedRecord } from './due-times.ts'
+import { findSpan, sizeOf, type OffsetSpan } from './record-ranges.ts'
 
 /** A delay span, in its stored form. */
 export interface DelaySpan {

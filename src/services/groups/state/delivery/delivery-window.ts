@@ -19,10 +19,14 @@ import type { OffsetRuns } from '../../../../bytes/offset-runs.ts'
 import type { Clock, Random } from '../../../../env/index.ts'
 import type { ShareConfig } from '../../../../metadata/config-share.ts'
 import { ACKNOWLEDGE_TYPES } from '../../../../protocol/messages/share-acknowledge.ts'
-import { cannotAcknowledge, runsOf } from './acknowledgements.ts'
-import type { Acknowledgement, AcknowledgementBatch, ShareFailure } from './acknowledgements.ts'
-import { DelaySpans, isWaitingIn } from './delay-spans.ts'
-import type { DelaySpan, SpanPorts } from './delay-spans.ts'
+import {
+  cannotAcknowledge,
+  runsOf,
+  type Acknowledgement,
+  type AcknowledgementBatch,
+  type ShareFailure,
+} from './acknowledgements.ts'
+import { DelaySpans, isWaitingIn, type DelaySpan, type SpanPorts } from './delay-spans.ts'
 import {
   CANCELLED_RECORDS_MAX,
   findSpan,
@@ -37,11 +41,11 @@ import {
   spanOf,
   SUSPECT,
   withStorableReasons,
+  type OffsetSpan,
+  type RecordRange,
 } from './record-ranges.ts'
-import type { OffsetSpan, RecordRange } from './record-ranges.ts'
 import type { DelayedRecord } from './due-times.ts'
-import { NO_COUNTS } from './job-counts.ts'
-import type { JobCounts } from './job-counts.ts'
+import { NO_COUNTS, type JobCounts } from './job-counts.ts'
 import { KeyOrder } from './key-order.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState

@@ -7,8 +7,16 @@
  * - Nothing is delivered while the key of a record is unknown, unless `KEYS_MAX` are known.
  */
 import { crc32c } from '../../../../bytes/crc32c.ts'
-import { isBackoff, plainRange, RecordRanges, RecordState, sizeOf, spanOf } from './record-ranges.ts'
-import type { OffsetSpan, RecordRange } from './record-ranges.ts'
+import {
+  isBackoff,
+  plainRange,
+  RecordRanges,
+  RecordState,
+  sizeOf,
+  spanOf,
+  type OffsetSpan,
+  type RecordRange,
+} from './record-ranges.ts'
 
 const { AVAILABLE, ACQUIRED, FINISHED } = RecordState
 

@@ -8,8 +8,7 @@
  * Data plane: a change costs a binary search and one splice.
  */
 import { replaceRange } from '../../../../base/arrays.ts'
-import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
-import type { OffsetSpan } from '../../../../bytes/offset-runs.ts'
+import { OffsetRuns, type OffsetSpan } from '../../../../bytes/offset-runs.ts'
 import { CANCELLED_STATE, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
 
 /** The delivery states of a record. The numbers are part of the stored format. */

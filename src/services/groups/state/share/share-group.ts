@@ -12,8 +12,7 @@ import type {
   CoordinatorRecordOf,
   CoordinatorValueOf,
 } from '../records/coordinator-record.ts'
-import { assignShares } from './share-assignor.ts'
-import type { AssignedTopic } from './share-assignor.ts'
+import { assignShares, type AssignedTopic } from './share-assignor.ts'
 import { NO_OFFSET, StoredState } from './stored-state.ts'
 
 export type ShareRecord = CoordinatorRecordOf<'ShareGroup' | 'ShareMember' | 'ShareState'>

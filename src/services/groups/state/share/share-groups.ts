@@ -10,14 +10,12 @@
  */
 import { groupOverridesOf } from '../../../../metadata/config-groups.ts'
 import type { RequestOf, ResponseInputOf } from '../../../../protocol/apis.ts'
-import { errorCode } from '../../../../protocol/errors.ts'
-import type { ErrorName } from '../../../../protocol/errors.ts'
+import { errorCode, type ErrorName } from '../../../../protocol/errors.ts'
 import { DeadlineQueue } from '../../../../coordinator/deadline-queue.ts'
 import type { GroupContext } from '../group-context.ts'
 import { CoordinatorFailure, errorOf } from '../../../../coordinator/shard-context.ts'
 import { SHARE_ASSIGNOR_NAME } from './share-assignor.ts'
-import { ShareGroup } from './share-group.ts'
-import type { ShareRecord } from './share-group.ts'
+import { ShareGroup, type ShareRecord } from './share-group.ts'
 
 type Heartbeat = RequestOf<'ShareGroupHeartbeat'>
 export type DescribedShareGroup = ResponseInputOf<'ShareGroupDescribe'>['groups'][number]

@@ -8,13 +8,16 @@
 import { minOf } from '../../../../base/arrays.ts'
 import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
-import { moveBounds, moveSpans, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
-import type { QueueDelivery } from '../../../../protocol/messages/queue-delivery.ts'
+import {
+  moveBounds,
+  moveSpans,
+  NO_MARKS,
+  type QueueDelivery,
+} from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import type { DelaySpan } from '../delivery/delay-spans.ts'
 import { isReplaced, RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
-import { NO_COUNTS } from '../delivery/job-counts.ts'
-import type { JobCounts } from '../delivery/job-counts.ts'
+import { NO_COUNTS, type JobCounts } from '../delivery/job-counts.ts'
 import { NOTHING_BLOCKED } from '../delivery/key-order.ts'
 
 type StateRecord = CoordinatorRecordOf<'ShareState'>

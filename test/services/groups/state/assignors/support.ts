@@ -1,11 +1,11 @@
 /** Assignments to try assignors on, and what must hold of any result (faults.md G2). */
 import { expect } from 'vitest'
-import type {
-  Assignment,
-  AssignorInput,
-  AssignorMember,
+import {
+  EMPTY_ASSIGNMENT,
+  type Assignment,
+  type AssignorInput,
+  type AssignorMember,
 } from '../../../../../src/services/groups/state/assignors/assignor.ts'
-import { EMPTY_ASSIGNMENT } from '../../../../../src/services/groups/state/assignors/assignor.ts'
 
 export function member(
   memberId: string,

@@ -5,19 +5,17 @@
 import { Simulation } from '../../../../../src/env/sim/simulation.ts'
 import { silentLogger } from '../../../../../src/env/index.ts'
 import { EMPTY_IMAGE } from '../../../../../src/metadata/cluster-image.ts'
-import type { ErrorName } from '../../../../../src/protocol/errors.ts'
-import { errorByCode } from '../../../../../src/protocol/errors.ts'
+import { errorByCode, type ErrorName } from '../../../../../src/protocol/errors.ts'
 import type { JoinGroupRequest, JoinGroupResponse } from '../../../../../src/protocol/messages/join-group.ts'
 import type { SyncGroupResponse } from '../../../../../src/protocol/messages/sync-group.ts'
-import { DEFAULT_GROUP_CONFIG } from '../../../../../src/coordinator/group-config.ts'
-import type { GroupConfig } from '../../../../../src/coordinator/group-config.ts'
+import { DEFAULT_GROUP_CONFIG, type GroupConfig } from '../../../../../src/coordinator/group-config.ts'
 import { ClassicGroup } from '../../../../../src/services/groups/state/classic/classic-group.ts'
 import type { GroupRecordValue } from '../../../../../src/services/groups/state/classic/group-record.ts'
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
+  type CoordinatorRecord,
 } from '../../../../../src/services/groups/state/records/coordinator-record.ts'
-import type { CoordinatorRecord } from '../../../../../src/services/groups/state/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../../../src/coordinator/shard-context.ts'
 import type { GroupContext } from '../../../../../src/services/groups/state/group-context.ts'
 

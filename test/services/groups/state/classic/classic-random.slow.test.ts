@@ -8,8 +8,7 @@ import { Prng } from '../../../../../src/env/sim/prng.ts'
 import { errorByCode } from '../../../../../src/protocol/errors.ts'
 import type { JoinGroupResponse } from '../../../../../src/protocol/messages/join-group.ts'
 import { seedFromEnv } from '../../../../support/seed.ts'
-import { ClassicBench, subscription } from './classic-bench.ts'
-import type { Asked } from './classic-bench.ts'
+import { ClassicBench, subscription, type Asked } from './classic-bench.ts'
 
 const RUNS = 40
 const CLIENTS = 7

@@ -3,10 +3,11 @@
  * while, and that can be read anew by a successor. And requests as members send them.
  */
 import { Simulation } from '../../../../../src/env/sim/simulation.ts'
-import { DEFAULT_GROUP_CONFIG } from '../../../../../src/coordinator/group-config.ts'
-import type { GroupConfig } from '../../../../../src/coordinator/group-config.ts'
-import { ConsumerGroup } from '../../../../../src/services/groups/state/consumer/consumer-group.ts'
-import type { Successor } from '../../../../../src/services/groups/state/consumer/consumer-group.ts'
+import { DEFAULT_GROUP_CONFIG, type GroupConfig } from '../../../../../src/coordinator/group-config.ts'
+import {
+  ConsumerGroup,
+  type Successor,
+} from '../../../../../src/services/groups/state/consumer/consumer-group.ts'
 import type {
   ConsumerGroupRecord,
   GroupState,
@@ -15,12 +16,11 @@ import { PatternResolver } from '../../../../../src/services/groups/state/consum
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
+  type CoordinatorRecord,
 } from '../../../../../src/services/groups/state/records/coordinator-record.ts'
-import type { CoordinatorRecord } from '../../../../../src/services/groups/state/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../../../src/coordinator/shard-context.ts'
 import type { GroupContext } from '../../../../../src/services/groups/state/group-context.ts'
-import { silentLogger } from '../../../../../src/env/index.ts'
-import type { Clock } from '../../../../../src/env/index.ts'
+import { silentLogger, type Clock } from '../../../../../src/env/index.ts'
 import { errorByCode } from '../../../../../src/protocol/errors.ts'
 import type {
   ConsumerGroupHeartbeatRequest,

@@ -12,15 +12,12 @@ import {
   coordinatorRecordKinds,
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
-} from '../../../../../src/services/groups/state/records/coordinator-record.ts'
-import type {
-  CoordinatorRecord,
-  CoordinatorRecordKind,
+  type CoordinatorRecord,
+  type CoordinatorRecordKind,
 } from '../../../../../src/services/groups/state/records/coordinator-record.ts'
 import { encodeMessage } from '../../../../../src/protocol/schema/codec.ts'
 import type { Message } from '../../../../../src/protocol/schema/fields.ts'
-import { arbitraryValue, fixedValue, STYLES } from '../../../../support/protocol-values.ts'
-import type { Style } from '../../../../support/protocol-values.ts'
+import { arbitraryValue, fixedValue, STYLES, type Style } from '../../../../support/protocol-values.ts'
 import { join as joinPieces } from '../../../../support/protocol-messages.ts'
 import { seedFromEnv } from '../../../../support/seed.ts'
 

@@ -9,8 +9,7 @@ import type { RequestInputOf } from '../../../../../src/protocol/apis.ts'
 import { errorByCode } from '../../../../../src/protocol/errors.ts'
 import type { RawClient } from '../../../../support/raw-client.ts'
 import { GATEWAY, GatewayCluster } from '../../../support/gateway.ts'
-import { SESSION_MS, SimCluster } from '../../../support/sim-cluster.ts'
-import type { Death, Host } from '../../../support/sim-cluster.ts'
+import { SESSION_MS, SimCluster, type Death, type Host } from '../../../support/sim-cluster.ts'
 
 const OFFSETS_TOPIC = '__consumer_offsets'
 const SETTINGS = { 'offsets.topic.num.partitions': '3', 'group.initial.rebalance.delay.ms': '0' }

@@ -5,11 +5,9 @@
  */
 import { describe, expect, it } from 'vitest'
 import { logName } from '../../../support/cluster-clients.ts'
-import { GROUP_SESSION_MS } from '../../../support/group-members.ts'
-import type { GroupMember } from '../../../support/group-members.ts'
+import { GROUP_SESSION_MS, type GroupMember } from '../../../support/group-members.ts'
 import { GroupWorld } from '../../../support/group-world.ts'
-import { SESSION_MS } from '../../../support/sim-cluster.ts'
-import type { Death } from '../../../support/sim-cluster.ts'
+import { SESSION_MS, type Death } from '../../../support/sim-cluster.ts'
 
 const owned = ({ consumer }: GroupMember): string[] => consumer.assignment.map(logName).sort()
 const countOf = ({ history }: GroupWorld, what: string): number => history.counts.get(what) ?? 0
