@@ -1,7 +1,7 @@
 /**
  * Charges the memory of state that outlives a request, such as a group, to the users who created it.
  *
- * The components that hold the state only report its size. The ledger measures an item after a request has changed it, and all
+ * The components that hold the state only report its size. `StateAccounts` measures an item after a request has changed it, and all
  * items periodically. So state that expires, moves to another broker or is loaded from a log needs no hook, and no charge can
  * leak. Growth is charged to the user who last wrote the item, and earlier growth stays charged to its own writer. State loaded
  * from a log counts towards the total, and is charged to the first restricted user who writes it.
