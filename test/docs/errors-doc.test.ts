@@ -34,7 +34,7 @@ const ADVICE: Partial<Record<ErrorName, string>> = {
   NON_EMPTY_GROUP: "Stop the group's members, and repeat the call.",
   NOT_ENOUGH_REPLICAS: 'Start the brokers that `millrace topic describe` shows out of sync.',
   OFFSET_OUT_OF_RANGE:
-    "Usually retention has deleted unread records. Call `seek`, or set the consumer's `onOutOfRange`. Raise the topic's retention if consumers fall that far behind.",
+    "Usually retention has deleted unread records. Call `seek`, run `millrace group seek`, or set the consumer's `onOutOfRange`. Raise the topic's retention if consumers fall that far behind.",
   POLICY_VIOLATION:
     'Split the request, or raise the [limit](limits.md) that the message names. From a schema registry, the code means a conflict such as an [incompatible schema](../applications/schemas.md#compatibility).',
   PRODUCER_FENCED: 'Close this producer. Give each running instance its own `transactionalId`.',

@@ -91,7 +91,7 @@ it('[no-leader] [Loss of all replicas] any two brokers are enough after a planne
 })
 
 it.each(['returns', 'is lost'])(
-  '[no-leader] [Loss of all replicas] [LEADER_NOT_AVAILABLE persists] a partition gets a leader when the awaited broker %s',
+  '[no-leader] [Loss of all replicas] [LEADER_NOT_AVAILABLE] a partition gets a leader when the awaited broker %s',
   async (fate) => {
     const cluster = await OperatedCluster.start([1, 2], {}, { 'min.insync.replicas': 1 })
     await cluster.stop(2)

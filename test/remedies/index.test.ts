@@ -1,6 +1,6 @@
 /**
  * Every finding of `cluster health`, every section of recovery.md and every row of troubleshooting.md has a test that brings its
- * state about, follows its remedy and sees it work.
+ * state about, follows its remedy and sees it work. So have the codes in `ERROR_CODES`.
  *
  * A test in this folder names them in brackets at the start of its title: `[no-leader] [Loss of all replicas] …`. A row is named by its
  * symptom, without backticks or the events in parentheses. Other tests are listed in `ELSEWHERE`.
@@ -57,6 +57,17 @@ const UNTESTED: Readonly<Record<string, string>> = {
     "The remedy is a container's memory limit, which needs root and cgroups. test/limits/small-heap.slow.test.ts checks the formula.",
 }
 
+/** The errors whose remedy in errors.md is for an operator. */
+const ERROR_CODES = [
+  'KAFKA_STORAGE_ERROR',
+  'LEADER_NOT_AVAILABLE',
+  'MESSAGE_TOO_LARGE',
+  'NOT_ENOUGH_REPLICAS',
+  'OFFSET_OUT_OF_RANGE',
+  'POLICY_VIOLATION',
+  'TOPIC_AUTHORIZATION_FAILED',
+]
+
 const read = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8')
 
 function listRemedies(): string[] {
@@ -67,7 +78,8 @@ function listRemedies(): string[] {
     // A row may have the same remedy for several events.
     .flatMap((cell) => cell.split(/(?<=`), (?=`[^()]*$)/))
     .map((cell) => cell.replace(/\(.*\)|`/g, '').trim())
-  return [...union.match(/(?<=')[\w-]+(?=')/g), ...sections, ...symptoms]
+  const codes = ERROR_CODES.filter((code) => read('docs/reference/errors.md').includes(`### \`${code}\``))
+  return [...union.match(/(?<=')[\w-]+(?=')/g), ...sections, ...symptoms, ...codes]
 }
 
 /** The titles of a file's tests, without those that are skipped. */
