@@ -1,4 +1,4 @@
-/** The intended differences between earlier releases and this checkout. Each quotes its line in docs/operations/upgrade.md or CHANGELOG.md. */
+/** The intended differences between earlier releases and this checkout. Each quotes its line in docs/operations/upgrade.md, older-releases.md or CHANGELOG.md. */
 import { RELEASE_LEVELS } from '../../support/previous-release.ts'
 import type { Correction } from './differences.ts'
 

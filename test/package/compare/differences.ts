@@ -25,7 +25,7 @@ export function expectOnlyCorrections(
   differences: readonly string[],
   corrections: readonly Correction[],
 ): void {
-  const manual = ['docs/operations/upgrade.md', 'CHANGELOG.md']
+  const manual = ['docs/operations/upgrade.md', 'docs/operations/older-releases.md', 'CHANGELOG.md']
     .map((path) => readFileSync(join(REPOSITORY, path), 'utf8').replace(/\s+/g, ' '))
     .join('\n')
   const listed = corrections.filter(({ levels }) => levels.includes(level))
