@@ -36,7 +36,7 @@ export const isComparison = ({ cases }: Report): boolean =>
 
 /**
  * Replaces what stands between the markers of the document, and writes its pictures beside it. A baseline is left out: the
- * manual describes one release.
+ * manual describes one release. So are the warm-up curves, which only check the harness.
  *
  * @param note - What a reader must know of this run; stands above the figures.
  * @returns The paths that were written.
@@ -48,7 +48,7 @@ export function writeDocument(whole: Report, path: string, note?: string): strin
   const report = {
     ...whole,
     cases: whole.cases.filter(({ name }) => !isBaseline(splitName(name).system)),
-    warmUps: (whole.warmUps ?? []).filter(({ system }) => !isBaseline(system)),
+    warmUps: [],
   }
   const pictures = drawPictures(report).map(({ name, svg }) => ({
     name: `${basename(path, '.md')}-${name}.svg`,

@@ -3,7 +3,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { BEGIN_MARKER, END_MARKER, replaceBlock, writeDocument } from '../../bench/markdown.ts'
+import {
+  BEGIN_MARKER,
+  END_MARKER,
+  replaceBlock,
+  formatMarkdown,
+  writeDocument,
+} from '../../bench/markdown.ts'
 import { type Report } from '../../bench/report.ts'
 import { NO_CONDITIONS } from '../../bench/workload.ts'
 
@@ -88,7 +94,9 @@ describe('writeDocument()', () => {
 
     writeDocument({ ...report, cases, warmUps }, path)
 
-    expect(readFileSync(path, 'utf8')).toMatch(/Kafka, no fsync +\| mixed/)
+    expect(readFileSync(path, 'utf8')).toContain('Kafka, no fsync')
+    expect(readFileSync(path, 'utf8')).not.toMatch(/mixed|warm/)
+    expect(formatMarkdown({ ...report, cases, warmUps }, [])).toMatch(/Kafka, no fsync +\| mixed/)
     expect(readFileSync(path, 'utf8')).not.toContain('Baseline')
   })
 
