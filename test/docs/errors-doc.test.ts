@@ -50,6 +50,11 @@ const ADVICE: Partial<Record<ErrorName, string>> = {
   UNKNOWN_TOPIC_OR_PARTITION: 'Check the name and the partition number, or create the topic.',
 }
 
+/** Codes that only nodes exchange, or that belong to APIs which Millrace and its client lack. docs/development/protocol.md has them. */
+const NOT_FOR_USERS = new RegExp(
+  `^(${['DELEGATION_TOKEN_(AUTHORIZATION_FAILED|EXPIRED|NOT_FOUND|OWNER_MISMATCH)', 'FENCED_STATE_EPOCH', 'INCONSISTENT_VOTER_SET', 'INELIGIBLE_REPLICA', 'INVALID_VOTER_KEY', 'NEW_LEADER_ELECTED', 'OFFSET_MOVED_TO_TIERED_STORAGE', 'POSITION_OUT_OF_RANGE', 'PRINCIPAL_DESERIALIZATION_FAILURE', 'SNAPSHOT_NOT_FOUND', 'STALE_(BROKER|CONTROLLER)_EPOCH', 'STREAMS_.*', 'TELEMETRY_TOO_LARGE', 'TRANSACTION_COORDINATOR_FENCED', 'UNKNOWN_(CONTROLLER|SUBSCRIPTION)_ID'].join('|')})$`,
+)
+
 /** A section for each member of a union of codes, from its comment: the meaning, and then a paragraph "What to do: …". */
 function sectionsOf(path: string, typeName: string): string[] {
   const text = readFileSync(join(REPOSITORY, path), 'utf8')
@@ -77,7 +82,7 @@ function section(code: string, meaning: string, advice: string): string {
 it('docs/reference/errors.md gives the meaning of every code, and what to do', async () => {
   const ofBroker = errors.filter(({ name }) => name !== 'NONE').sort((a, b) => (a.name < b.name ? -1 : 1))
   const rows = ofBroker
-    .filter(({ name }) => !(name in ADVICE))
+    .filter(({ name }) => !(name in ADVICE) && !NOT_FOR_USERS.test(name))
     .map(
       ({ name, code, retriable, description }) =>
         `| \`${name}\` | ${code} | ${retriable ? 'Yes' : 'No'} | ${description}. |`,
@@ -91,7 +96,7 @@ it('docs/reference/errors.md gives the meaning of every code, and what to do', a
     '## Codes of a broker',
     "A broker's error becomes a `ClientError` whose `code` is Kafka's name for it. The message has the broker's explanation.\n" +
       'Producers and consumers retry most retriable errors by themselves, so you may meet one only as the `cause` of a timeout, or in the log.\n' +
-      'The errors that applications commonly meet come first, and [a table](#other-codes-of-a-broker) has the rest.',
+      'The errors that applications commonly meet come first, and [a table](#other-codes-of-a-broker) has the others that a client can get.',
     ...ofBroker
       .filter(({ name }) => name in ADVICE)
       .map(({ name, code, retriable, description }) =>

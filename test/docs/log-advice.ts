@@ -424,11 +424,3 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'transaction.marker_delayed':
     "The transaction's outcome is decided, and no record is at risk. Run `millrace cluster health`, and restore the leader and the in-sync replicas of the named partition.",
 }
-
-/** Fields that a call passes as an untyped object, so that the type checker cannot name them. */
-export const COMPUTED_FIELDS: Readonly<Record<string, readonly string[]>> = {
-  'audit.denied': ['principal', 'host', 'clientId', 'api', 'operation', 'resourceType', 'resourceName'],
-  'audit.login_failed': ['principal', 'host', 'mechanism', 'reason'],
-  'audit.suppressed': ['suppressed', 'principal', 'host'],
-  'broker.not_a_voter': ['nodeId', 'given', 'voters'],
-}

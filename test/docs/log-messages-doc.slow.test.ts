@@ -1,7 +1,7 @@
 /** docs/reference/log-messages.md is generated from the log calls and log-advice.ts. `npm run generate` rewrites it. */
 import { beforeAll, expect, it } from 'vitest'
 import { expectPageToEndWith } from '../support/generated-page.ts'
-import { ADVICE, COMPUTED_FIELDS } from './log-advice.ts'
+import { ADVICE } from './log-advice.ts'
 import { findLogLines } from './log-calls.ts'
 import type { LogLine } from './log-calls.ts'
 
@@ -31,13 +31,7 @@ beforeAll(() => {
 function sectionOf(event: string): string {
   const own = lines.filter((line) => line.event === event)
   const messages = distinct(own.map(({ level, message }) => `${level.toUpperCase().padEnd(5)} ${message}`))
-  const fields = distinct([...own.flatMap((line) => line.fields), ...(COMPUTED_FIELDS[event] ?? [])])
-  return [
-    `### \`${event}\``,
-    ['```text', ...messages, '```'].join('\n'),
-    ADVICE[event],
-    ...(fields.length > 0 ? [`Fields: ${fields.map((name) => `\`${name}\``).join(', ')}.`] : []),
-  ].join('\n\n')
+  return [`### \`${event}\``, ['```text', ...messages, '```'].join('\n'), ADVICE[event]].join('\n\n')
 }
 
 it('every warning and error has advice and an area, and all advice has an event', () => {
@@ -45,7 +39,7 @@ it('every warning and error has advice and an area, and all advice has an event'
     events.filter((event) => !ADVICE[event]),
     'events without advice in log-advice.ts',
   ).toEqual([])
-  const described = Object.keys({ ...ADVICE, ...COMPUTED_FIELDS })
+  const described = Object.keys(ADVICE)
   expect(
     described.filter((event) => !events.includes(event)),
     'advice without an event',

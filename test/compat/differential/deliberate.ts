@@ -1,5 +1,6 @@
 /**
- * The rows of the table in docs/reference/kafka-differences.md, by ID, as patterns for the lines that comparison.ts reports. Keep a
+ * The rows of the tables in docs/reference/kafka-differences.md and docs/development/kafka-comparison.md,
+ * by ID, as patterns for the lines that comparison.ts reports. Keep a
  * pattern narrow: name the step and both values. The suite fails if a pattern matches nothing.
  */
 export const DELIBERATE = {

@@ -27,9 +27,11 @@ it('has a scenario for every Kafka API that Millrace serves', () => {
   expect(KAFKA_APIS.filter((api) => !declared.includes(api))).toEqual([])
 })
 
-it('allows exactly the differences that docs/reference/kafka-differences.md lists', () => {
-  const page = readFileSync(new URL('../../../docs/reference/kafka-differences.md', import.meta.url), 'utf8')
-  const rows = findTable(page, ['ID', 'Kafka', 'Millrace', 'Reason'])
+it('allows exactly the differences that the manual and the design notes list', () => {
+  const rows = ['reference/kafka-differences.md', 'development/kafka-comparison.md'].flatMap((path) => {
+    const page = readFileSync(new URL(`../../../docs/${path}`, import.meta.url), 'utf8')
+    return findTable(page, ['ID', 'Kafka', 'Millrace', 'Reason'])
+  })
   expect(rows.map(([id]) => id.replaceAll('`', '')).sort()).toEqual(Object.keys(DELIBERATE).sort())
   expect(rows.filter((cells) => cells.includes(''))).toEqual([])
 })
