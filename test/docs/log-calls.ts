@@ -1,5 +1,5 @@
 /**
- * Finds the warnings and errors that src/ and cli/ can log. The type checker supplies computed levels and spread fields.
+ * Finds the warnings and errors that src/ and cli/ can log. The type checker supplies computed levels.
  *
  * Invariant: every call of a method `warn` or `error` is returned, is listed in `NOT_SOURCES`, or makes the search throw.
  */
@@ -13,7 +13,6 @@ export interface LogLine {
   readonly level: string
   /** A variable part is its name in angle brackets. */
   readonly message: string
-  readonly fields: readonly string[]
 }
 
 const LEVELS = ['warn', 'error']
@@ -102,18 +101,14 @@ class CallReader {
       const event = `audit.${(object.parent as ts.PropertyAssignment).name.getText()}`
       return this.#textsOf(level, new Map())
         .filter((each) => LEVELS.includes(each))
-        .map((each) => ({ event, level: each, message: this.#textsOf(message, new Map())[0], fields: [] }))
+        .map((each) => ({ event, level: each, message: this.#textsOf(message, new Map())[0] }))
     })
   }
 
   #lines(level: string, message: ts.Expression, object: ts.Expression, given: Arguments): LogLine[] {
     const event = propertyOf(this.#valueOf(object), 'event')
-    const type = this.#checker.getTypeAtLocation(object)
-    const fields = (type.isUnion() ? type.types : [type])
-      .flatMap((each) => each.getProperties().map(({ name }) => name))
-      .filter((name) => name !== 'event')
     return (event === undefined ? [''] : this.#textsOf(event, given)).flatMap((code) =>
-      this.#textsOf(message, given).map((text) => ({ event: code, level, message: text, fields })),
+      this.#textsOf(message, given).map((text) => ({ event: code, level, message: text })),
     )
   }
 
