@@ -367,6 +367,5 @@ function findFailure(
       ? decodeResponse(api.name, context.apiVersion, frame).body
       : null
   }
-  const body = response as LocalResponse
-  return body !== null && hasFailed(body) ? body : null
+  return response !== null && hasFailed(response) ? response : null
 }

@@ -38,7 +38,7 @@ export function reject(
   services.limits.report(api.name, context, failure.message)
   const response = errorResponse(api.name, context.apiVersion, request, failure)
   if (response === null) context.connection.close(failure.message)
-  return response && ({ ...response, ...api.rejectionFields?.(services, context) } as typeof response)
+  return response && { ...response, ...api.rejectionFields?.(services, context) }
 }
 
 /**
