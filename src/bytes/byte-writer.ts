@@ -38,7 +38,10 @@ const TWO_32 = 0x1_0000_0000
 const TWO_63 = 2 ** 63
 const float = new DataView(new ArrayBuffer(8))
 
-/** The slab that the last finished writer used, for the next writer to continue in. Null while a writer is using it. */
+/**
+ * The shared buffer that the last finished writer used, for the next writer to continue in. Null if there is none to reuse: at
+ * the start, while a writer is using it, or if the last writer was abandoned or its buffer was not worth reusing.
+ */
 let slab: Uint8Array | null = null
 let slabView = new DataView<ArrayBufferLike>(new ArrayBuffer(0))
 let slabStart = 0
@@ -230,7 +233,8 @@ export class ByteWriter {
   finish(): Uint8Array[] {
     if (this.size > this.sizeMax) throw new SizeLimitError(this.sizeMax)
     this.#closePiece()
-    // Reuse only a small buffer as the slab: a larger one would stay in memory for as long as any small message in it.
+    // Reuse only a small buffer as the slab (the buffer that successive writers share). A larger one would stay in memory for as
+    // long as any small message in it.
     if (
       slab === null &&
       this.#bytes.length <= PIECE_BYTES &&
@@ -263,7 +267,10 @@ export class ByteWriter {
     this.#position = used
   }
 
-  /** Continues in a new piece. Growing the open one would copy a message of many small chunks again and again. */
+  /**
+   * Closes the open piece (output buffer) and continues in a new one. Growing the open piece instead would copy a message of many
+   * small chunks again and again.
+   */
   #startPiece(): void {
     if (this.size > this.sizeMax) throw new SizeLimitError(this.sizeMax)
     this.#closePiece()

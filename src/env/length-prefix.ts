@@ -78,7 +78,7 @@ export class LengthPrefixDecoder {
     this.#message.drop()
   }
 
-  /** See `MessageAssembler.room`. */
+  /** Returns a buffer into which a socket can read the rest of the current message, or null. See `MessageAssembler.room`. */
   room(spareBytes: number): Uint8Array | null {
     return this.#message.room(spareBytes)
   }

@@ -6,7 +6,7 @@
  *   More is allocated only if the owner permits it (`spareBytes`).
  * - A message that lies whole in one piece is handed over as a view of it, without a copy; one that spans pieces is copied
  *   once into a buffer of its own, and partly copied again whenever that buffer grows.
- * - A message in a pooled buffer is handed over with one hold on that buffer (`base/buffer-pool.ts`).
+ * - A message in a pooled buffer is handed over with one counted reference to that buffer (`base/buffer-pool.ts`).
  *
  * Data plane. Pure, so that the simulation runs the same code over its byte streams.
  */

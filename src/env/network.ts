@@ -43,8 +43,8 @@ export interface Connection {
   whenSent?(callback: () => void): void
 
   /**
-   * From now on, a message may arrive in a buffer of the node's pool, with one hold on it (`base/buffer-pool.ts`). The buffer is
-   * reused only if the owner releases it. For a broker only.
+   * From now on, a message may arrive in a buffer of the node's pool, with one counted reference to that buffer
+   * (`base/buffer-pool.ts`). The buffer is reused only if the owner releases it. For a broker only.
    *
    * @internal
    */

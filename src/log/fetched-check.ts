@@ -42,10 +42,10 @@ export function findFetchedFault(
 }
 
 /**
- * Trims the first batch if it is a filler that spans the log end offset. That happens when the leader has compacted a range
- * of which this replica had fetched a part.
+ * Trims the first batch if it is a filler (a batch without records that covers offsets removed by compaction) and spans the log
+ * end offset. That happens when the leader has compacted a range of which this replica had fetched only a part.
  *
- * @returns `batches` itself in every other case.
+ * @returns The trimmed batches, or `batches` itself if there is nothing to trim.
  */
 export function continuedFrom(batches: Uint8Array, logEndOffset: number): Uint8Array {
   if (batches.length === 0 || baseOffsetAt(batches, 0) >= logEndOffset) return batches

@@ -27,7 +27,7 @@ export interface LogConfig {
   readonly retentionMs: number
   /** Size in bytes above which the oldest segments are deleted; -1: unlimited. */
   readonly retentionBytes: number
-  /** Retention deletes only segments below `LogExport.copiedEndOffset`. */
+  /** Whether retention must keep the segments that tiered storage has not copied yet: those from `LogExport.copiedEndOffset` on. */
   readonly keepsUncopied?: boolean
   /** Bytes of log between two index entries. */
   readonly indexIntervalBytes: number

@@ -315,8 +315,8 @@ export class LogCore {
     const { baseOffset, sizeBytes } = this.segments.active
     const { start, end } = this.offsets
     if (start <= baseOffset && this.leaderStartOffset <= baseOffset) return false
-    // Exclude the metadata log, which has neither cleanup policy. Include compact-only topics: a replica that was down may learn
-    // of a trim after `delete` was removed from the policy.
+    // Never roll an empty segment, or the metadata log, which has neither cleanup policy. Compact-only topics do roll: a replica
+    // that was down may learn of a DeleteRecords request after `delete` was removed from the policy.
     if (sizeBytes === 0 || !(this.#config.deletesOldSegments || this.#config.isCompacted)) return false
     if (start === end || this.leaderStartOffset === end)
       return sizeBytes >= TRIMMED_ROLL_BYTES_MIN || (this.space?.admitsSmallRoll(baseOffset) ?? true)

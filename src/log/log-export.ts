@@ -13,7 +13,10 @@ export class LogExport {
     this.#core = core
   }
 
-  /** The committed end of the log's copy in the bucket. With `keepsUncopied`, retention stops there. */
+  /**
+   * The offset up to which the log's copy in the tiered storage bucket is committed. If `keepsUncopied` is set, retention deletes
+   * nothing from this offset on.
+   */
   set copiedEndOffset(offset: number) {
     this.#copiedEndOffset = offset
     this.#core.copiedEndOffset = this.#isCopyConfirmed ? offset : 0

@@ -7,7 +7,7 @@
  * - Checkpointed offsets are lowered before bytes are removed, and the removal is durable before new bytes are written
  *   (docs/development/faults.md D2, D6).
  * - Journal entries are revoked first, or a replay would restore the truncated batches.
- * - Every change that removes bytes raises `generation`, so that reads in flight retry (RP-20).
+ * - Every change that removes bytes raises `generation` (the segment list's change counter), so that reads in flight retry (RP-20).
  */
 import { pushAll } from '../base/arrays.ts'
 import type { FileError } from '../env/index.ts'
@@ -78,7 +78,7 @@ export class LogTruncation {
    * a new one, whose start offset makes the followers truncate.
    *
    * Races: a truncation that waits for the writer to drain continues with the written records; this rollback then removes
-   * nothing but is still reported. A checkpoint in progress sees the new generation and aborts.
+   * nothing but is still reported. A checkpoint in progress sees that the segment list's `generation` counter has changed, and aborts.
    */
   rollBack(error: FileError): void {
     const fromOffset = this.#core.writer.writtenEndOffset
@@ -261,8 +261,8 @@ export class LogTruncation {
     this.#core.segments.beginTruncation()
     this.#core.offsets.lowerRecoveryPoint(Math.min(this.#core.segments.first.baseOffset, offset))
     await this.#core.checkpoints.saveRecoveryPoint()
-    // Remove the snapshots before the log start offset moves: recovery trusts snapshots below that offset, and these may describe
-    // truncated batches.
+    // Remove the producer snapshots before the log start offset moves. Recovery trusts any snapshot below that offset, but the
+    // existing snapshots may describe truncated batches.
     const { segments, snapshots } = this.#pendingRemoval
     pushAll(
       snapshots,

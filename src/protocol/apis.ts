@@ -422,7 +422,7 @@ export const publicApis = {
 
 /** APIs that brokers and our own client use, and that `millrace/protocol` reports as not served. */
 const extensionApis = {
-  // Kafka's APIs that a broker declines.
+  // Kafka's APIs that a broker decodes but always responds to with an error.
   AlterReplicaLogDirs: api(
     'AlterReplicaLogDirs',
     34,

@@ -19,8 +19,8 @@ import type { SnapshotId } from './snapshot-file.ts'
 import type { Endpoint, Voter, VoterHistory } from './voter-set.ts'
 
 /**
- * A quorum recovery raises the epoch by this much. A jump of at least half this size identifies a recovery, because elections
- * cannot add nearly that much without writing a record.
+ * A quorum recovery (an operator's forced restart of a quorum that has lost its majority) raises the epoch by this much. A jump
+ * of at least half this size identifies a recovery, because elections cannot add nearly that much without writing a record.
  */
 export const RECOVERY_EPOCH_STEP = 2 ** 24
 
@@ -130,7 +130,7 @@ export type RaftEffect =
       readonly voters: readonly Voter[]
       readonly foundingId: string
     }
-  /** Reads the batch that ends at `endOffset`. Result: `anchorRead`. */
+  /** Reads the batch that ends at `endOffset`, with which a follower verifies its leader (see `Anchor`). Result: `anchorRead`. */
   | { readonly kind: 'readAnchor'; readonly endOffset: number }
   /** Reports that this node refuses to follow the node `nodeId`. */
   | {
@@ -217,7 +217,10 @@ export class CoreState {
    * respond.
    */
   diskDelayMs = 0
-  /** The quorum identity in this log, committed or not. */
+  /**
+   * The random ID that identifies the quorum (founding.ts), as recorded in this log, whether or not that record is committed.
+   * Null if the log has none.
+   */
   founding: Founding | null
   readonly cluster: ClusterFacts
   /** The nodes that this node refuses to follow, with the reason for each. */
@@ -275,8 +278,8 @@ export class CoreState {
   }
 
   /**
-   * Whether this node may vote. It may not if its log predates a quorum recovery, because such a log lists former voters
-   * (docs/development/faults.md M13).
+   * Whether this node may vote. It may not if its log predates a quorum recovery (a forced restart with new voters), because such
+   * a log lists former voters (docs/development/faults.md M13).
    */
   get isVoter(): boolean {
     return (
@@ -481,7 +484,10 @@ export class CoreState {
   }
 }
 
-/** Whether a quorum recovery lies between two epochs. */
+/**
+ * Whether a quorum recovery (a forced restart with new voters) lies between two epochs. A recovery shows as a very large jump in
+ * the epoch.
+ */
 export function isBeforeRecovery(earlierEpoch: number, epoch: number): boolean {
   return epoch - earlierEpoch >= RECOVERY_EPOCH_STEP / 2
 }

@@ -15,7 +15,8 @@
  * any node that fetches from them holds metadata.
  *
  * A node that has just started also needs every pre-vote, until it has seen a leader. When all voters start together, the newest
- * log then wins, even if one that was rolled back and one that had stopped early would be a majority.
+ * log then wins, even if the voters with older logs (for example one restored from an old copy and one that had stopped early)
+ * would form a majority.
  */
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'

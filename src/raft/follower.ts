@@ -16,9 +16,9 @@
  * A sole voter commits whatever it sends, so its observers never truncate for it. They report the loss instead
  * (stale-voter.ts).
  *
- * No leader makes this node drop a record that it knows to be committed, except with the snapshot of a recovery. If the log has
- * no quorum identity (founding.ts), a leader that is not a voter known here must first show the last committed batch, or a
- * snapshot that lists a known voter.
+ * No leader makes this node drop a record that it knows to be committed, except by sending the snapshot that a quorum recovery
+ * wrote. If the log has no quorum identity (founding.ts), a leader that is not a voter known here must first show the last
+ * committed batch, or a snapshot that lists a known voter.
  *
  * A request is resent until it gets a response. The first response to any of its attempts counts, because a round trip can take
  * longer than the interval between them. Responses to other requests or from other epochs are dropped.
@@ -287,8 +287,9 @@ export class Follower extends BaseRole {
       return
     }
     const isOwn = voterId === this.#state.self.id
-    // An observer may simply have been offline for long, so it accepts a snapshot. Any leader of the same quorum has
-    // all of the sole voter's records.
+    // The log was written by a sole voter. An observer may simply have been offline for long, so it accepts a snapshot instead of
+    // that voter's last batch. Otherwise the leader must send the batch, because any leader of the same quorum has all of the
+    // sole voter's records.
     const isBehind = snapshotEpoch >= 0 && !isOwn
     const hasEnd = startsWith(records, batch)
     if (!isBehind && !hasEnd) {

@@ -153,7 +153,8 @@ export class Leader extends BaseRole {
   ): VoterChangeError | null {
     const state = this.#state
     const { latest, latestOffset } = state.voters
-    // An earlier leader's uncommitted voter set can still be truncated until a record of this epoch is committed.
+    // Wait until a record of this epoch is committed. Until then, a voter change by an earlier leader may be uncommitted and
+    // could still be truncated.
     if (this.#epochStartOffset === null || state.highWatermark <= this.#epochStartOffset) return 'not-ready'
     if (this.#isChangingVoters || latestOffset >= state.highWatermark) return 'change-pending'
     const voters = requested.map((voter) => this.#withReportedState(voter))
@@ -163,7 +164,7 @@ export class Leader extends BaseRole {
       latest.voters.length === voters.length &&
       voters.every((voter) => isSameEntry(latest.find(voter.id), voter))
     if (isSame) return 'no-change'
-    // A different directory ID makes a different voter, unless the ID was unknown.
+    // Count the voters whose directory ID changes. Each counts as a different voter, unless its old directory ID was unknown.
     const moved = voters.filter((voter) => latest.find(voter.id) !== null && !latest.has(voter)).length
     const added = voters.filter(({ id }) => latest.find(id) === null).length
     const removed = latest.voters.filter(({ id }) => !voters.some((voter) => voter.id === id)).length
@@ -190,7 +191,10 @@ export class Leader extends BaseRole {
     this.#appendQuorumIdentity()
   }
 
-  /** Appends the quorum's identity if the log has none. It never overlaps a voter change, because both report their result as `appended`. */
+  /**
+   * Appends a record with the quorum's random ID (founding.ts) if the log has none. This never runs during a voter change,
+   * because both report their result with an `appended` event and could not be told apart.
+   */
   #appendQuorumIdentity(): void {
     const state = this.#state
     if (state.founding !== null || this.#isChangingVoters) return
@@ -347,8 +351,8 @@ export class Leader extends BaseRole {
     for (const id of [state.self.id, ...state.peers]) unawareIds.delete(id)
     for (const { id, lastFetchMs } of this.tracker.replicas())
       if (state.nowMs - lastFetchMs < fetchTimeoutMs / 2) unawareIds.delete(id)
-    // After a quorum recovery, announce more often: the lost voters return with empty logs, and must learn of this leader within
-    // their `foundingDelayMs`.
+    // After a quorum recovery, announce this leader more often. The lost voters return with empty logs, and bootstrap a new
+    // quorum unless they learn of this leader within their `foundingDelayMs`.
     if (isRecovered && state.peers.length === 0 && unawareIds.size > 0)
       this.#announceMs = state.nowMs + state.settings.retryMs
     for (const id of unawareIds)

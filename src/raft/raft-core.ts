@@ -65,7 +65,8 @@ export class RaftCore {
     // A node that has just started waits briefly for an existing leader, but not so long that it delays a new cluster.
     const firstMs =
       state.nowMs + state.random.below(Math.max(1, Math.floor(state.settings.electionTimeoutMs)))
-    // End the unanimous period at a random time, so that voters which started together do not split the vote.
+    // Randomize the end of the startup period in which a pre-vote needs all voters, so that voters which started together do not
+    // split the vote.
     state.unanimousUntilMs = firstMs + (state.settings.unanimousStartMs ?? -Infinity)
     this.#role = new Unattached(state, this.#to, null, firstMs)
     if (state.isVoter && state.peers.length === 0) this.#toCandidate()
@@ -216,9 +217,10 @@ export class RaftCore {
   }
 
   /**
-   * Whether this node abandons its new cluster for a recovered leader. Voters with empty logs bootstrap a cluster if that leader
-   * reaches them too late. While their cluster is unused, a node adopts the leader's identity and then its snapshot. Its former
-   * peers then ignore it, and each of them decides by its own log.
+   * Whether this node abandons its newly bootstrapped cluster and follows the leader from a quorum recovery. Voters with empty
+   * logs bootstrap a cluster of their own if that leader reaches them too late. As long as no client has used the new cluster,
+   * this node adopts the leader's quorum ID and then its snapshot. The other voters of the new cluster then ignore this node, and
+   * each makes the same decision from its own log.
    */
   #yieldsTo({ kind, epoch }: RaftMessage): boolean {
     const { state } = this
@@ -233,8 +235,9 @@ export class RaftCore {
   }
 
   /**
-   * Whether the sender belongs to another quorum. A current leader of an epoch after this log's last one has every committed
-   * record, so it must also have this log's committed identity.
+   * Whether the sender belongs to another quorum, judging by the quorum ID in its message (founding.ts). A leader whose epoch is
+   * later than this log's last epoch has every committed record. If it belongs to this quorum, it must therefore report the ID
+   * that is committed in this log.
    */
   #hasOtherQuorumIdentity(message: RaftMessage): boolean {
     const { state } = this

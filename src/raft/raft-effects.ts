@@ -198,8 +198,8 @@ export class RaftEffects {
   }
 
   #send(toId: number, message: RaftMessage, chunks: readonly Uint8Array[] | null = null): void {
-    // Send a recovered leader's announcement without a reconnect backoff: voters with empty logs listen only briefly before they
-    // bootstrap a new cluster.
+    // The leader after a quorum recovery sends BeginQuorumEpoch without a reconnect backoff, because voters with empty logs
+    // listen only briefly before they bootstrap a new cluster.
     const skipsBackoff = message.kind === 'BeginQuorumEpochRequest' && isBeforeRecovery(0, message.epoch)
     this.#transport?.send(toId, encodeRaftMessage(message, chunks), skipsBackoff)
   }

@@ -44,7 +44,10 @@ const envelope = {
   leaderId: int32(),
   /** Matches a response to its request: the response repeats the request's value. */
   correlationId: int32(),
-  /** These three fields are the sender's `HistoryClaim`. Earlier releases neither send nor read them. */
+  /**
+   * These three fields describe the sender's log: its quorum ID, the offset of that ID's record, and its committed offset (see
+   * `HistoryClaim`). Earlier releases neither send nor read them.
+   */
   foundingId: uuid({ tag: OWN_TAG_FIRST }),
   foundingOffset: int64({ tag: OWN_TAG_FIRST + 1 }),
   committedOffset: int64({ tag: OWN_TAG_FIRST + 2 }),

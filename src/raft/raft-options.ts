@@ -63,7 +63,7 @@ export interface QuorumDescription {
   readonly voters: readonly Voter[]
   /** This node's endpoints, which the log of a sole voter does not record. @internal */
   readonly ownEndpoints?: readonly Endpoint[]
-  /** See `VoterSet.renewal`. @internal */
+  /** The node that is about to be added again as a voter with a new directory. See `VoterSet.renewal`. @internal */
   readonly renewal?: Voter | null
   /** The voter set at the high watermark. It differs from `voters` while a change is uncommitted. */
   readonly committedVoters: readonly Voter[]

@@ -107,7 +107,8 @@ export class RaftQuorum implements MetadataQuorum {
       failed('its recovery point could not be written', error),
     )
     const isNewLog = log.logEndOffset === 0
-    // A stored record in Kafka's layout proves that the layout is allowed, even before a restart has replayed the feature level.
+    // If the log already has a voters record in Kafka's layout, the feature level must allow that layout. This is known even
+    // before a restart has replayed the feature level.
     const hasKafkaVoters = voters.latest.layout === 'kafka'
     const votersLayout = (): VotersLayout =>
       hasKafkaVoters || options.allowsKafkaVoters?.(isNewLog) === true ? 'kafka' : 'legacy'
@@ -341,7 +342,8 @@ export class RaftQuorum implements MetadataQuorum {
     this.#throwIfFailed()
     const error = this.#core.changeVoters(voters, this.#ports.clock.monotonicMs(), renewal)
     if (error !== null) return error
-    // Register before the append. If the log rejects it, this leader resigns, which fails all registered waiters.
+    // Register the waiter before the effects append the record. If the log rejects the record, this leader resigns, which fails
+    // all registered waiters.
     const committed = this.#feed.committed(this.#log.logEndOffset)
     this.#runEffects()
     await committed

@@ -96,7 +96,10 @@ export class SnapshotReceiver {
   }
 }
 
-/** The snapshot whose installation was interrupted after step 3, or null. Removes the remains of earlier steps. */
+/**
+ * The snapshot whose installation was interrupted after its file got the final name (step 3 above), or null. Removes the remains
+ * of earlier steps.
+ */
 export async function findInstall(files: FileSystem, directory: string): Promise<SnapshotId | null> {
   let found: SnapshotId | null = null
   for (const name of await files.list(directory)) {

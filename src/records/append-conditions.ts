@@ -96,7 +96,7 @@ export function isConditionHeader(name: string): boolean {
 }
 
 /**
- * Whether a header is a condition that applies only to the record's original append: its offset, its key being unchanged, its
+ * Whether a header is a condition that applies only to the record's original append: its expected offset, its key being unchanged, its
  * deduplication ID or its job name. The condition would fail for a later write, so every path that appends a copy of a record
  * omits the header.
  */
@@ -200,7 +200,10 @@ export function readConditions(
   return { expectedOffset, token, keys, ids, ...(named && { named }), ...(misplaced && { misplaced }) }
 }
 
-/** Reads a record's headers as `jobNameOf` and `notBeforeOf` do. @returns Null if its name is invalid. */
+/**
+ * Reads a record's job name and not-before time from its headers, by the same rules as `jobNameOf` and `notBeforeOf`. @returns
+ * Null if the name is invalid.
+ */
 function readNamed(cursor: VarintCursor, index: number, timestampDelta: number): NamedRecord | null {
   let name: Uint8Array = new Uint8Array()
   let [isReplacement, dueMs] = [false, 0]

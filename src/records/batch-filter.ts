@@ -46,7 +46,10 @@ export type FilteredBatch =
   /** No record is left. */
   | { readonly kind: 'empty' }
 
-/** The producer epoch of a filler that replaces a transaction marker. Readers ignore the epoch of a batch without a producer. */
+/**
+ * The producer epoch that marks a filler (an empty batch that covers removed offsets) as replacing a transaction marker. Readers
+ * ignore the epoch of a batch without a producer.
+ */
 const REPLACED_MARKER_EPOCH = 0
 
 /**
@@ -89,8 +92,8 @@ export function filterBatch(
       kind: 'rewritten',
       batch: rebuild(stored, spans.bytes, kept, codecs, REMOVED_TOMBSTONE_HORIZON_MS),
     }
-  // Drop a horizon beyond the safe integers. The first release wrote those for delete.retention.ms=2^63-1, and its clients cannot
-  // read timestamp deltas to them.
+  // Drop a delete horizon that is not a safe integer. The first release wrote such horizons for delete.retention.ms=2^63-1, and
+  // its clients cannot read the resulting timestamp deltas.
   const dropsHorizon = hasDeleteHorizon(stored.attributes) && !Number.isSafeInteger(stored.baseTimestamp)
   const header = dropsHorizon
     ? { ...stored, attributes: stored.attributes & ~withDeleteHorizon(0), baseTimestamp: kept[1]! }
@@ -207,8 +210,8 @@ export function isFiller({ attributes, producerId, recordCount }: BatchHeader): 
 }
 
 /**
- * Whether the batch is a filler whose offsets held a transaction marker. No transaction of the compacted log is open across such
- * a filler.
+ * Whether the batch is a filler (an empty batch that covers removed offsets) whose offsets held a transaction marker. No
+ * transaction of the compacted log is open across such a filler.
  */
 export function replacesMarker(header: BatchHeader): boolean {
   return isFiller(header) && header.producerEpoch === REPLACED_MARKER_EPOCH

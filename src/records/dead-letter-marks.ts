@@ -1,5 +1,6 @@
 /**
- * What brokers, clients and restores agree on about dead letters: their headers (KIP-1191), and the group that records redrives.
+ * What brokers, clients and restores agree on about dead letters: their headers (KIP-1191), and the consumer group that records
+ * redrives (resending dead letters to their queue).
  *
  * A dead letter may omit the key and value, and just refer to its original record by offset. After a restore, or in a recreated
  * topic, that offset can hold another record. Such a dead letter therefore has a checksum of the original, which a redrive
@@ -23,8 +24,8 @@ export const CHECKSUM_HEADER = `${DEAD_LETTER_HEADER_PREFIX}checksum`
  */
 export const NAME_HEADER = `${DEAD_LETTER_HEADER_PREFIX}name`
 /**
- * The values of the checksum header that are not checksums. `copy`: a redrive sends the dead letter itself. `unknown`: the
- * original cannot be identified.
+ * The values of the checksum header that are not checksums. `copy`: a redrive (a resend to the queue) sends the dead letter
+ * itself, without reading the original record. `unknown`: the original cannot be identified.
  */
 export const NO_CHECKSUM = { copy: 'copy', unknown: 'unknown' } as const
 /** A consumer group with the queue's ID and this suffix records which dead letters were handled. Its offsets do not expire. */

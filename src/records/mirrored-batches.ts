@@ -4,8 +4,9 @@
  *   base sequence   the source's leader epoch + 1, so that the copy records which source history it came from
  *   producer        none. In consistent mode, a transaction keeps its epoch, and its producer ID is raised by 2^52.
  *
- * The sequence field is free for this, because no producer writes with these IDs. Markers, and the fillers that replace aborted
- * records, carry the source epoch too, because a source may lose just those batches and give their offsets to other records.
+ * The sequence field is free for this, because no producer writes with these IDs. Markers, and the fillers (empty batches) that
+ * replace aborted records, carry the source epoch too, because a source may lose just those batches and give their offsets to
+ * other records.
  */
 import { crc32c } from '../bytes/crc32c.ts'
 import { sealCrc } from './batch-builder.ts'
@@ -75,7 +76,7 @@ function windowlessChecksumOf(batch: Uint8Array, baseTimestamp: number): number 
   try {
     measureZstd(frames, { onWindow: (position) => void (frames[position] = 0) })
   } catch (error) {
-    // No leader corrects malformed frames, so `checksum` is enough for them.
+    // A leader never corrects the window size of malformed zstd frames, so the plain `checksum` is enough for them.
     if (error instanceof RecordError) return 0
     throw error
   }

@@ -29,8 +29,8 @@ export const RECORD_BYTES_MIN = 7
 export const RECORD_HEADER_BYTES_MIN = 2
 
 /**
- * The smallest allowed timestamp, which is the earliest `Date`. Its delta to a delete horizon, which compaction stores, is still
- * a safe integer.
+ * The smallest allowed timestamp, which is the earliest `Date`. Compaction stores timestamps as deltas to a delete horizon, and
+ * with this minimum such a delta is still a safe integer.
  */
 const TIMESTAMP_MS_MIN = -8.64e15
 

@@ -51,7 +51,8 @@ export function detachedHeader(header: BatchHeader): BatchHeader {
 }
 
 /**
- * Checks the headers and CRCs of detached batches, but not their records.
+ * Checks the headers and CRCs of restored batches (see `detachBatch`), but not their records, and covers gaps in their offsets
+ * with fillers (empty batches).
  *
  * @param mirror - A mirror may send fillers, and a consistent one the transactions of mirrored producers.
  * @returns Views of the batches, with fillers, that cover `[startOffset, endOffset)` exactly; or what is wrong.

@@ -6,7 +6,7 @@
  * Invariants:
  * - Only the newest leader reports: while its ISR is below the minimum, or after it was fenced without a successor.
  * - The leader has stopped committing before the point is read.
- * - The leader's log is confirmed: in this process the replica has shared an ISR with another replica, and
+ * - The leader's log is known to be complete: since this process started, the replica has shared an ISR with another replica, and
  *   has been in the ISR or the ELR ever since. A leader that was elected alone after a restart may have lost
  *   records without a trace.
  */

@@ -1,5 +1,5 @@
 /**
- * The two fetch sessions with one leader, each on its own connection, so that small writes do not wait behind bulk data.
+ * The two fetch sessions ("lanes") with one leader, each on its own connection, so that small writes do not wait behind bulk data.
  *
  *   main lane ── a topic has `bulkBytes` in one response ──> bulk lane
  *             <── its responses stay below a quarter of that for `QUIET_MS`
@@ -24,11 +24,11 @@ import {
   type ReplicaFetcherPorts,
 } from './replica-fetcher.ts'
 
-/** The connection of the bulk lane. */
+/** The connection of the bulk lane: the second fetch session with a leader, which carries the topics with much data. */
 export interface BulkLink extends FetchLink {
   /** A topic with at least this many bytes in one response moves to the bulk lane. */
   readonly bulkBytes: number
-  /** Whether the leader serves a bulk lane. */
+  /** Whether the leader accepts a second fetch session for bulk data. */
   isSupported(): boolean
   /** Whether the connection is open. If not, it starts to open. */
   connect(): boolean
@@ -149,8 +149,8 @@ export class FetchLanes {
     if (bytes < link.bulkBytes || !link.isSupported()) return
     const topicIds = findLarge(response.responses, link.bulkBytes)
     if (topicIds.length === 0) return
-    // Grow the limit only linearly now. That is enough for topics that are about to move, and still helps if the bulk connection
-    // cannot be opened.
+    // A topic has bulk data, so grow the main session's response size limit linearly instead of doubling it. That is enough for
+    // topics that are about to move to the bulk session, and still helps if the bulk connection cannot be opened.
     this.#mainBytesMax = bytes + link.bulkBytes
     if (!link.connect()) return
     for (const id of topicIds) this.#busyIds.add(id)

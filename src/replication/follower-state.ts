@@ -160,7 +160,8 @@ export class FollowerState {
     const isNews = offset > this.#followedLogStart
     if (isNews) this.#followedLogStart = offset
     if (offset <= this.#log.logStartOffset) {
-      // This replica's own retention has already passed the offset. Call `saved` anyway, so that the leader learns of it.
+      // This replica's own retention has already moved its log start offset that far. Call `saved` anyway, so that the follower
+      // reports its log start offset to the leader.
       if (isNews) saved()
       return
     }
@@ -205,8 +206,8 @@ export class FollowerState {
    * That is below the high watermark only after an accepted loss or damage. A compacted log is then refetched in full:
    * compaction may have removed records in favour of newer ones that the truncation now drops.
    *
-   * Records from before the last unclean election or log comparison may have been acknowledged, whatever the local high
-   * watermark is, so they are preserved in a separate file.
+   * Records from before the last unclean election or log comparison (an election in which the controller compares the replicas'
+   * logs) may have been acknowledged, whatever the local high watermark is, so they are preserved in a separate file.
    * @param highWatermark - The local high watermark.
    * @param recoveryEpoch - The leader epoch that began with that election.
    * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
@@ -215,8 +216,8 @@ export class FollowerState {
     const offset = findTruncationOffset(this.#log, leaderEnd)
     const firstEpoch =
       this.#log.epochEntries().findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
-    // Also preserve the records if the last batch has a suspect epoch, because the high watermark excludes that batch even if it
-    // is committed.
+    // Also preserve the records if the last batch's leader epoch contradicts the epoch checkpoint, because the high watermark
+    // excludes that batch even if it is committed.
     const preserve = offset < highWatermark || firstEpoch < recoveryEpoch || this.#log.suspectEpoch !== null
     const { logStartOffset, logEndOffset, directory, compaction } = this.#log
     if (offset < highWatermark && compaction.mayHaveJudged) {

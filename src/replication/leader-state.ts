@@ -122,8 +122,8 @@ export class LeaderState {
    */
   #clearAtMs = 0
   /**
-   * The number of the newest leadership check sent to the controller, and of the newest that the controller
-   * has confirmed.
+   * The sequence numbers of the newest leadership check (`leadership-check.ts`) sent to the controller, and of the newest check
+   * that the controller has confirmed.
    */
   #askedCheck = 0
   #syncedCheck = 0
@@ -227,10 +227,10 @@ export class LeaderState {
   }
 
   /**
-   * Whether the maximal ISR can prove that no newer leader has committed anything.
+   * Whether fetches from the maximal ISR can prove that no newer leader has committed anything.
    *
-   * Below `min.insync.replicas`, a replica outside the maximal ISR can be elected. That leader commits only
-   * with `min.insync.replicas` replicas. If fewer than that are outside, it needs a replica that still
+   * Below `min.insync.replicas`, a replica outside the maximal ISR can be elected. Such a new leader can commit only
+   * with `min.insync.replicas` replicas. If fewer than that are outside the maximal ISR, it needs a replica that still
    * follows this leader. This argument assumes unchanged replicas and settings, so the controller must
    * confirm the check too (`askController`).
    *
@@ -245,7 +245,7 @@ export class LeaderState {
     )
   }
 
-  /** The newest leadership check that is confirmed; 0 unless `canConfirm`. */
+  /** The sequence number of the newest confirmed leadership check (`leadership-check.ts`); 0 unless `canConfirm`. */
   confirmedCheck(minInsyncReplicas: number): number {
     if (!this.canConfirm(minInsyncReplicas)) return 0
     const byIsr = this.check.confirmedBy(this.#isr.maximal, this.#options.nodeId)
@@ -437,7 +437,10 @@ export class LeaderState {
     })
   }
 
-  /** Whether the controller may elect a replica outside the maximal ISR. See `IsrState` for why an image must rule that out. */
+  /**
+   * Whether the controller may elect a replica outside the maximal ISR. Only a metadata image can rule that out, not an
+   * AlterPartition response: see `IsrState`.
+   */
   #mayHaveEligible(minInsyncReplicas: number): boolean {
     if (this.#hasCommitPoint || this.#reportedEpoch !== null) return true
     const count = Math.min(this.#isr.committed.length, this.#isr.appliedCount)

@@ -1,8 +1,8 @@
 /**
  * Tracks when a log that recovery found incomplete may lead again (docs/development/faults.md R21).
  *
- * Invariant: the log counts as complete only after the controller has seen the loss. Either the replica has left the ISR and the
- * ELR and was added again, or it was elected from outside both.
+ * Invariant: the log counts as complete only after the controller has learned of the lost records. That is certain if the replica
+ * has left the ISR and the ELR and was added again, or it was elected from outside both.
  */
 import type { Logger } from '../env/index.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
@@ -36,7 +36,8 @@ export class LogCompleteness {
   }
 
   /**
-   * Removes the log's incomplete marker once it is restored. Until then, a restart treats the log as incomplete again.
+   * Removes the log's incomplete marker file once the log counts as complete again. Until the marker is removed, a restart treats
+   * the log as incomplete.
    */
   save(): void {
     if (!this.#isRestored || this.#isSaving || !this.#log.isIncomplete) return

@@ -42,8 +42,8 @@ export class MissedTombstones {
     if (this.#isCopying || isEmpty(this.#log)) return false
     for (let at = 0; at + BATCH_HEADER_BYTES <= fetched.length;) {
       if (hadTombstone(fetched, at)) {
-        // A restore appends batches that were marked in another log. The mark of an uncommitted batch of this
-        // leader epoch is ignored, because no cleaner has processed that batch.
+        // Ignore the "tombstone removed" flag on an uncommitted batch of this leader epoch. No cleaner has processed such a
+        // batch, so the flag was set in another log, from which a restore copied the batch.
         const isNew =
           leaderEpochAt(fetched, at) === this.#leaderEpoch && baseOffsetAt(fetched, at) >= leaderHighWatermark
         return !isNew && findBatchFault(fetched, at, fetched.length - at) === null

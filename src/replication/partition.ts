@@ -104,8 +104,8 @@ export class Partition {
   #followedEpoch = NO_EPOCH
   #followedLeaderId: number | null = null
   /**
-   * While this broker leads: the ID of the previous leader that wrote the last inherited record. Null if
-   * unknown.
+   * While this broker leads: the broker ID of the previous leader, if that leader wrote the last record that this log held at the
+   * start of the epoch. Null if unknown.
    */
   #predecessorId: number | null = null
   /** Whether this replica has been in the ISR since the broker started. @internal */
@@ -173,7 +173,7 @@ export class Partition {
   }
 
   /**
-   * The high watermark as clients see it. A consistent mirror hides the records after the last consistent
+   * The high watermark as clients see it. A mirror in consistent mode hides the records after the last transactionally consistent
    * point that it has copied completely. @internal
    */
   get visibleEndOffset(): number {
@@ -347,7 +347,7 @@ export class Partition {
   }
 
   /**
-   * Finds the end offset of a leader epoch for a client. In a mirrored topic, the epochs of the source end
+   * Finds the end offset of a leader epoch for a client. In a mirrored topic, the leader epochs of the source cluster end
    * where the copied records end (MR9). @internal
    */
   findEpochEnd(epoch: number): EpochEnd | null {
@@ -397,7 +397,7 @@ export class Partition {
 
   /**
    * Whether a transaction marker is skipped because the topic is mirrored and the producer has no open
-   * transaction. The next offset of a mirrored topic belongs to its source or its successor, so a needless
+   * transaction. In a mirrored topic, the next offset is reserved for the record that the other cluster has there, so a needless
    * marker must not take that offset. @internal
    */
   omitsMarker(producerId: number): boolean {
@@ -480,7 +480,10 @@ export class Partition {
     return check
   }
 
-  /** The newest confirmed leadership check. Watchers are called when it may have risen. */
+  /**
+   * The sequence number of the newest confirmed leadership check (`leadership-check.ts`). The partition's watchers are called
+   * when it may have risen.
+   */
   get confirmedCheck(): number {
     return this.#role.kind === 'leader' ? this.#role.state.confirmedCheck(this.#minInsyncReplicas) : 0
   }
@@ -490,7 +493,10 @@ export class Partition {
     return this.#role.kind === 'leader' && this.#role.state.canConfirm(this.#minInsyncReplicas)
   }
 
-  /** @internal See `LeaderState.findStalledEnd`. */
+  /**
+   * @internal The effective end offset of a leader's log whose last records cannot commit because the ISR is too small, or null.
+   * See `LeaderState.findStalledEnd`.
+   */
   get stalledEndOffset(): number | null {
     if (this.#role.kind !== 'leader' || !this.isUnderMinIsr) return null
     return this.#role.state.findStalledEnd(this.#predecessorId)

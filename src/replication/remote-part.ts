@@ -1,5 +1,5 @@
 /**
- * Joins a replica's log with the part of the partition that is in the bucket.
+ * Joins a replica's log with the part of the partition that is in the tiered storage bucket.
  *
  *   remote.startOffset ─────── in the bucket ─────── remote.endOffset
  *                      log.logStartOffset ─────── on disk ─────────────── log.logEndOffset
@@ -52,8 +52,8 @@ type LocalRead = (offset: number) => LogSlice | Promise<LogSlice>
 /** The first offset that consumers can read. */
 export function startOffsetOf({ log, remoteLog: remote, isLeader }: TieredReplica): number {
   if (remote?.isTiered !== true) return log.logStartOffset
-  // Only the leader may conclude that the bucket is empty: a follower's metadata about the bucket may be older than its leader's
-  // local start offset.
+  // Only the leader may conclude that the bucket is empty. A follower's metadata may lag: the leader may already have uploaded
+  // records and deleted its local copies.
   const isEmpty = isLeader && remote.startOffset === remote.endOffset
   return isEmpty ? Math.max(remote.startOffset, log.logStartOffset) : remote.startOffset
 }

@@ -29,7 +29,10 @@ export interface ReplicaEntryHost {
   readonly from: ReplicaIdentity
   /** Queues an entry that has something to send. `isUrgent`: records or an error, not only new offsets. */
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void
-  /** Makes the follower confirm a leadership check of the entry's partition. */
+  /**
+   * Asks the follower to confirm, with a new fetch request, that this broker still leads the entry's partition. `check` is the
+   * sequence number of that leadership check (`leadership-check.ts`).
+   */
   probe(entry: ReplicaEntry, check: number): void
   cancelProbe(entry: ReplicaEntry): void
 }

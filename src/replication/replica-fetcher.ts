@@ -112,7 +112,7 @@ export class ReplicaFetcher {
   readonly #host: FetchedPartitionHost
   #sessionId = NO_SESSION
   #sessionEpoch = INITIAL_EPOCH
-  /** Incremented when a session fails; responses of earlier generations are ignored. */
+  /** A counter that is incremented when a session fails. A response is ignored if the counter has changed since its request was sent. */
   #generation = 0
   #requestNumber = 0
   #inFlight = 0

@@ -1,5 +1,5 @@
 /**
- * Assigns the partitions that this broker follows to the fetch lanes of their leaders. Control plane.
+ * Assigns the partitions that this broker follows to the fetch sessions with their leaders (fetch-lanes.ts). Control plane.
  *
  * Invariant: a partition is fetched from at most one leader, in the leader epoch of the current image.
  */
@@ -14,7 +14,10 @@ export interface ReplicaFetchersOptions {
   readonly brokerEpoch: () => number
   /** Called once per leader. The link connects, and reconnects, on use. */
   readonly linkTo: (leaderId: number) => FetchLink
-  /** Creates the bulk lane's link, once per leader. If absent, there is only the main lane. */
+  /**
+   * Creates the link for the second fetch session, which carries bulk data. Called once per leader. If absent, each leader has
+   * only one session.
+   */
   readonly bulkLinkTo?: ((leaderId: number) => BulkLink) | undefined
   /** The total fetch rate of replicas outside the ISR; Infinity for no limit. */
   readonly catchUpBytesPerSecond: number

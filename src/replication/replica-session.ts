@@ -120,8 +120,8 @@ export class ReplicaSession implements ReplicaEntryHost {
   #connection: ReplicaConnection | null = null
   #isWakeScheduled = false
   /**
-   * The state of an unsent offset update: 'waiting' to be sent together with records, 'due' to be sent alone, or 'new' if it
-   * arrived while the timer of an earlier update was running.
+   * The state of a new high watermark that has not been sent yet: 'waiting' to be sent together with records, 'due' to be sent
+   * alone, or 'new' if it arrived while the timer of an earlier update was running.
    */
   #offsetUpdate: 'none' | 'new' | 'waiting' | 'due' = 'none'
   #isLingerTimerSet = false
@@ -135,7 +135,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   #isEnded = false
   #servedAtMs = -Infinity
   #requestCount = 0
-  /** The pending leadership checks, each with the number of the first request whose response was sent after the check started. */
+  /** The pending leadership checks ("probes"), each with the number of the first request whose response was sent after the check started. */
   readonly #probes = new Map<ReplicaEntry, { check: number; readonly requestNumber: number }>()
 
   constructor(ports: ReplicaSessionPorts, from: ReplicaIdentity) {
@@ -194,8 +194,9 @@ export class ReplicaSession implements ReplicaEntryHost {
     const requestNumber = this.#requestCount - this.#delayed.count + 1
     const pending = this.#probes.get(entry)
     if (pending === undefined) this.#probes.set(entry, { check, requestNumber })
-    // A check joins the pending probe only if both need the same request. Otherwise it waits for the next
-    // round trip, so that a stream of checks cannot starve the first.
+    // If a leadership check is already pending for this partition, the new check replaces it only if the same request would
+    // confirm both. Otherwise the new check waits for the next round trip, so that a stream of checks cannot delay the first one
+    // forever.
     else if (pending.requestNumber === requestNumber) pending.check = check
     this.#wakeAtEndOfTurn()
   }
@@ -268,8 +269,8 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   #hasUpdates(bytesMax: number): boolean {
-    // A probe needs a response now, because an idle follower sends its next request only when none is in
-    // flight.
+    // Respond now if a leadership check is pending. The check needs a new request, and an idle follower sends one only when none
+    // is in flight.
     if (this.#probes.size > 0) return true
     return this.#queue.count > 0 && ((this.#urgentCount > 0 && bytesMax > 0) || this.#offsetUpdate === 'due')
   }
@@ -290,8 +291,8 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   /**
-   * Delays an offset update, using one timer at a time rather than one per record. An update that arrives while the timer runs
-   * restarts it once, and so waits at most twice as long.
+   * Delays sending a new high watermark, so that it can travel with records. One timer runs at a time rather than one per record.
+   * An update that arrives while the timer runs restarts it once, and so waits at most twice as long.
    */
   #linger(): void {
     this.#offsetUpdate = 'waiting'

@@ -1,5 +1,5 @@
 /**
- * The fetch sessions of this broker's followers: a main session per node, and one for its bulk lane (fetch-lanes.ts).
+ * The fetch sessions of this broker's followers: a main session per node, and a second one for topics with bulk data (fetch-lanes.ts).
  *
  * A follower's node ID comes from its authenticated connection (rpc/peers.ts), never from the request, so a client
  * cannot pose as a replica (docs/development/faults.md X4). Its broker epoch comes with each request (KIP-903).

@@ -44,8 +44,8 @@ export function findWriteRefusal(mirror: MirrorRules | null, writer: Writer): Wr
 }
 
 /**
- * Rejects a mirror whose generation differs from the partition's. Either side may have the stale metadata, so
- * the error is retriable.
+ * Rejects a write from a mirror process whose `generation` (the metadata version at which the topic entered its mirror state)
+ * differs from the partition's. Either side may have the stale metadata, so the error is retriable.
  */
 export function checkGeneration(mirror: MirrorRules | null, generation: number): WriteRefusal | null {
   return mirror?.generation === generation

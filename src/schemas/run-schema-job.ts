@@ -60,7 +60,8 @@ function parse(rules: FormatRules<unknown>, job: ParseJob): JobResults['parse'] 
     return { hash: normalizes ? normalHash : hashOf(job, identify(false)), normalHash }
   }
   const current = hashes((isNormal) => rules.identify(schema, isNormal))
-  // If the former rules reject the schema, use the current hashes, because it was never stored under the former rules.
+  // Compute the hashes under the rules from before feature level 4. If those rules reject the schema, it was never stored under
+  // them, so use the current hashes.
   const former = attempt(() => {
     const identify = rules.identifyFormerly(schema, source)
     return identify === null ? current : hashes(identify)

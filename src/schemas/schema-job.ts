@@ -51,7 +51,7 @@ export interface JobResults {
   readonly parse: ParsedSchema &
     SchemaTraits & {
       readonly objection: string | null
-      /** See `FormatRules.identifyFormerly`. */
+      /** The hashes under the rules from before feature level 4. See `FormatRules.identifyFormerly`. */
       readonly former: SchemaHashes
     }
   readonly digest: ParsedSchema

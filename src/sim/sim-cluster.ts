@@ -95,7 +95,7 @@ export class SimCluster {
       'default.replication.factor': String(replicas),
       'min.insync.replicas': String(Math.max(1, replicas - 1)),
       'controller.quorum.voters': voters.join(','),
-      // The default makes each broker write a reserve file of 4 MiB.
+      // Use a small disk reserve, because with the default each broker would write a reserve file of 4 MiB.
       'log.disk.reserve.bytes': '65536',
       ...options.settings,
     }

@@ -56,7 +56,10 @@ export class VirtualTime {
   #isMoving = false
   /** Whether a wait has ended and its caller has not resumed yet. */
   #hasEnded = false
-  /** The value of `asked` when the last wait ended. The code that waited may have scheduled more work since. */
+  /**
+   * The value of `asked` (the count of work that clients have scheduled) when the last wait ended. The code that waited may have
+   * scheduled more work since.
+   */
   #askedCount = 0
   #cancelWatch: Cancel = () => undefined
   #hasWarned = false
@@ -142,7 +145,7 @@ export class VirtualTime {
     this.#isMoving = true
     this.#cancelWatch()
     try {
-      // Each round first lets promises settle, so the code that waited resumes there.
+      // Each iteration first lets promises settle, so code whose wait has ended resumes before the next event runs.
       while (this.#waits.size > 0) await this.#simulation.runUntil(() => this.#testWaits())
     } catch (error) {
       for (const wait of [...this.#waits]) wait.fail(error as Error)

@@ -68,7 +68,7 @@ const STALL_MS = 1000
 const SETTINGS: Settings = {
   // With the default of 50, a short test would spend most of its time on the offsets topic's logs.
   'offsets.topic.num.partitions': '4',
-  // So that `fullDisk(freeBytes)` leaves exactly that much for records.
+  // No disk reserve, so that `fullDisk(freeBytes)` leaves exactly that much for records.
   'log.disk.reserve.bytes': '0',
 }
 

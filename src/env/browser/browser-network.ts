@@ -167,7 +167,7 @@ class BrowserConnection implements Connection {
     try {
       return this.#state === 'open' ? this.#socket.bufferedAmount : 0
     } catch {
-      return 0 // On workerd, the socket belongs to another request. `send` reports that.
+      return 0 // On Cloudflare's workerd, this fails if the socket belongs to another request. `send` reports that error.
     }
   }
 
@@ -271,7 +271,10 @@ class BrowserConnection implements Connection {
   }
 }
 
-/** Returns false if the socket belongs to another request on workerd. It then ends with that request. */
+/**
+ * Closes the socket. Returns false if that fails because, on Cloudflare's workerd, the socket belongs to another request. The
+ * socket then closes when that request ends.
+ */
 function closeSocket(socket: WebSocketLike, code = CLOSE_NORMAL, reason?: string): boolean {
   try {
     if (reason === undefined) socket.close(code)

@@ -62,8 +62,9 @@ interface ServerEvent {
 /**
  * Follows a stream until `signal` aborts, and then resolves.
  *
- * @throws An error with the HTTP `status` if the first request is rejected, a broker rejects a later one, or a new token is denied; or
- * what a handler throws.
+ * @throws An error with the HTTP `status` if the first request is rejected, a broker rejects a later one, or a new token is
+ * denied (statuses 5xx, 408 and 429 are retried instead). It also throws on a gap if there is no `onReset`, and rethrows any
+ * error with `retriable: false` and what a handler throws.
  */
 export async function follow(url: string | URL, options: FollowOptions): Promise<void> {
   const { onRecord, onReset, onReady, onRetry, signal } = options

@@ -9,7 +9,10 @@ import type { BrowserTimers } from './browser-clock.ts'
 /** The longest platform timer, in ms. Timers are never cleared, because their IDs belong to a request too. */
 const TIMER_MS_MAX = 1000
 
-/** An object that throws when another request uses it. */
+/**
+ * An object that belongs to one workerd request, and throws when another request uses it. The clock uses one to tell which
+ * request is running.
+ */
 interface RequestBound {
   readonly readyState: number
 }
@@ -56,8 +59,8 @@ export class WorkerdClock implements Clock {
   }
 
   /**
-   * Starts a timer in the current request if tasks are pending. A caller may depend on a task from an earlier request, although
-   * it only reads the time.
+   * Starts a timer in the current workerd request if tasks are pending and this request has no timer yet. Even a caller that only
+   * reads the time may be waiting for a task whose timer ended with an earlier request.
    */
   #resume(): void {
     if (this.#tasks.size > 0 && this.#findRequest() === null) this.#wakeAt(0)

@@ -200,7 +200,7 @@ class FaultyFile implements File {
   readonly #mode: OpenMode
   /** When the last operation that changes this file completes. */
   #endMs = 0
-  /** Set by a failed append, until `truncate` defines the file's length again. */
+  /** Set by a failed append. Later appends fail with this error until `truncate` defines the file's length again. */
   #failure: FileError | null = null
 
   constructor(file: File, injector: DiskFaultInjector, path: string, mode: OpenMode) {

@@ -90,7 +90,8 @@ export function readIntoBuffers(bytes: number): void {
 function limitYoungGeneration(): void {
   const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')
   if (space === undefined) return
-  // Restart the count if V8 has collected by itself: another collection soon afterwards would promote every request in progress.
+  // Restart the count of bytes read if V8 has collected the young generation by itself. Another collection soon afterwards would
+  // promote every request in progress to the old generation.
   if (space.space_used_size < youngBytesAtCheck) bytesSinceCollection = 0
   youngBytesAtCheck = space.space_used_size
   setGrowthFactor(2 * (space.space_used_size + space.space_available_size) <= SEMI_SPACE_BYTES_MAX ? 2 : 1)

@@ -30,7 +30,7 @@ export class Descriptors {
   fileCount = 0
   readonly #limit: () => number
   readonly #sockets = new Set<CountedSocket>()
-  /** Sockets that were accepted into the reserve, oldest first. */
+  /** Sockets that were accepted while file descriptors were short, oldest first. They may be closed to admit newer ones. */
   readonly #provisional = new Set<CountedSocket>()
 
   constructor(limit: () => number) {
@@ -44,7 +44,7 @@ export class Descriptors {
     )
   }
 
-  /** Whether one more client would use a reserve. */
+  /** Whether file descriptors are short: one more client connection would take a descriptor that is reserved for other uses. */
   get isShort(): boolean {
     const usedCount = RUNTIME_DESCRIPTORS + this.fileCount + this.#sockets.size - this.#provisional.size
     return this.#limit() - usedCount <= 3 * this.#reserve

@@ -63,7 +63,10 @@ export interface Reader {
 export class DirectReads {
   /** The socket, which behaves as an ordinary stream until `start`. */
   readonly socket: Socket
-  /** If set, long reads are copied into its buffers. The reader must then hold what it uses after `push`. */
+  /**
+   * If set, long reads are copied into buffers from this pool. The reader must then hold a counted reference to any buffer that
+   * it still uses after `push` returns.
+   */
   pool: BufferPool | null = null
   #reader: Reader | null = null
   /** Where the next bytes are put. */

@@ -119,8 +119,8 @@ async function takeSocketFile(directory: string): Promise<DirectoryLock> {
     } catch (error) {
       if (!(await hasNoSockets(error, ownPath))) throw error
       await fs.rm(ownPath, { force: true })
-      // Lock by a hash of the path instead: a file system without sockets may ignore case, and report a different inode for each
-      // spelling.
+      // The file system does not support socket files, so lock an abstract socket that is named after a hash of the path. A name
+      // based on the inode is not enough: such a file system may ignore case, and report a different inode for each spelling.
       const named = await listen(`\0millrace-lock-${await digestOf(directory)}`, directory)
       return once(() => closeServer(named))
     }

@@ -58,7 +58,8 @@ export class DiskGauge {
     if (this.#averageMs > SLOW_MS || elapsedMs >= STALL_MS) {
       this.#awayCount = this.#awayCountNext
       this.#awayCountNext = Math.min(POOLED_CALLS_MAX, this.#awayCountNext * 2)
-      // Put the average at the threshold, so that the next trial on the main thread decides by itself whether the disk is still slow.
+      // Set the average to the threshold, so that the next single call on the main thread is enough to decide whether the disk is
+      // still slow.
       this.#averageMs = SLOW_MS
     } else if (this.#averageMs < FAST_MS) this.#awayCountNext = POOLED_CALLS_MIN
   }

@@ -13,11 +13,14 @@ import { DiskGauge } from './disk-gauge.ts'
  */
 const TURN_MS_MAX = 25
 /**
- * The factor applied to a lookup's duration for the `DiskGauge`. The pool's four threads overlap their waits, so lookups move
- * there at a quarter of the usual threshold.
+ * A lookup's duration is multiplied by this factor before the `DiskGauge` records it. Lookups thus move to the thread pool at a
+ * quarter of the usual threshold, because the pool's four threads can wait for the disk in parallel.
  */
 const SLOWNESS = 4
-/** The factor applied to a first read's duration. It makes a read count as slow from 50 µs, which only the page cache can beat. */
+/**
+ * The duration of a file's first read is multiplied by this factor before its `DiskGauge` records it. A read thus counts as slow
+ * from 50 µs, which only a read from the page cache can beat.
+ */
 const FIRST_READ_SLOWNESS = 40
 
 export class InlineLookups {

@@ -29,7 +29,7 @@ export class NodeCallContext<T> implements CallContext<T> {
     return this.#storage.getStore()
   }
 
-  /** V8's stack trace of a resumed function lists the functions that await it. */
+  /** Detects the awaiting caller from a stack trace: after an `await`, V8's stack trace lists the async functions that await this one. */
   async isAwaited(functionName = this.awaitContextWork.name): Promise<boolean> {
     for (let turn = 0; turn < LINK_TURNS; turn++) await Promise.resolve()
     const { stackTraceLimit } = Error
@@ -40,7 +40,10 @@ export class NodeCallContext<T> implements CallContext<T> {
     return String(error.stack).includes(functionName)
   }
 
-  /** Marks the work in stack traces. It is public so that minifiers keep its name. */
+  /**
+   * Wraps the work, so that this method's name appears in async stack traces, where `isAwaited` looks for it. It is public so
+   * that minifiers keep its name.
+   */
   async awaitContextWork<R>(work: () => R | Promise<R>): Promise<R> {
     return await work()
   }

@@ -5,7 +5,10 @@ import { Deadlines } from './deadlines.ts'
 import { dial } from './dial.ts'
 import type { LogUnexpected } from './unexpected-error.ts'
 
-/** The timeout from which the sweep interval is derived. The only timeout of an outgoing connection is that for closing, a few seconds. */
+/**
+ * The timeout from which the interval of the periodic deadline check (`deadlines.ts`) is derived. The only timeout of an outgoing
+ * connection is that for closing, a few seconds.
+ */
 const SWEEP_FOR_MS = 2_000
 
 export function nodeDialer(clock: Clock, onUnexpected?: LogUnexpected): Network['connect'] {

@@ -255,7 +255,7 @@ export class NodeListener implements Listener {
       return
     }
     const tls = this.#tls
-    // TLS takes over the handle of the socket: see `#onSecure`.
+    // A TLS socket takes over this socket's handle, so direct reads for TLS are set up after the handshake: see `#onSecure`.
     const reads = tls === null ? DirectReads.adopt(accepted) : null
     const socket = reads?.socket ?? accepted
     if (ipv4LoopbackAliases.has(accepted)) ipv4LoopbackAliases.add(socket)

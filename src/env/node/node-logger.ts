@@ -49,7 +49,8 @@ function jsonLine(time: string, level: LineLevel, message: string, fields: LogFi
   const entry: Record<string, unknown> = { time, level, message }
   for (const [key, value] of Object.entries(fields))
     entry[RESERVED_KEYS.has(key) ? `field_${key}` : key] = fieldJson(value, level === 'error')
-  // JSON itself escapes only C0. The escapes of the rest are valid JSON and parse to the same text.
+  // Escape the remaining unprintable characters, because `JSON.stringify` escapes only the C0 controls. The added escapes are
+  // valid JSON and parse to the same text.
   return escape(JSON.stringify(entry))
 }
 

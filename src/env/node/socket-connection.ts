@@ -281,7 +281,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.startReading()
   }
 
-  /** Called by the sweep. */
+  /** Enforces the connection's timeouts. Called periodically by `Deadlines`. */
   checkDeadlines(nowMs: number): void {
     const { idleMs, messageMs, sendStallMs, firstMessageByMs, unused } = this.limits
     if (nowMs >= this.#goodbyeByMs) {
@@ -293,7 +293,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     if (this.writer.isStalled(nowMs, sendStallMs)) {
       this.close(`read no data for ${sendStallMs} ms`)
     } else if (this.#isStopped) {
-      // While reading is stopped, do not time the peer out. Send a keep-alive instead, because its pings are not read.
+      // While this side has stopped reading, do not time the peer out. Send a keep-alive instead, because the peer's pings get no
+      // response.
       this.#sendKeepAlive(nowMs)
     } else if (this.#isWaiting && this.#unfinished?.isBackpressured === true) {
       // The broker causes this delay, so the peer's deadlines start again.

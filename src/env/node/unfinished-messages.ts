@@ -4,7 +4,7 @@
  *
  *   the reservation fits   the connection is read
  *   it does not            the connection waits, in order of arrival, and TCP holds back the sender
- *   some message waits     messages that had `PATIENCE_MS` to arrive are dropped with their connections, the oldest first
+ *   some message waits     messages still incomplete after `PATIENCE_MS` are dropped with their connections, oldest first
  *
  * A reservation fits if all of them stay within `bytesMax` and, with the requests being processed, within `RequestMemory`.
  *
@@ -50,7 +50,7 @@ export class UnfinishedByLength {
     return announcedBytes <= USUAL_BYTES_MAX ? this.#usual : this.#huge
   }
 
-  /** Called by the sweep. */
+  /** Enforces the time limit on incomplete messages. Called periodically by `Deadlines`. */
   checkDeadlines(nowMs: number): void {
     this.#usual.checkDeadlines(nowMs)
     this.#huge.checkDeadlines(nowMs)
@@ -81,7 +81,10 @@ export class UnfinishedMessages {
     requests.onRelease(() => this.#admitWaiting())
   }
 
-  /** The memory that a message may allocate before its bytes have arrived. Half of the capacity is reserved for bytes that have arrived. */
+  /**
+   * The memory that a message may allocate in advance, before its bytes have arrived. Only half of the capacity may be used that
+   * way; the other half is kept for bytes that have arrived.
+   */
   get spareBytes(): number {
     return this.#capacityBytes / 2 - this.#reservedBytes
   }

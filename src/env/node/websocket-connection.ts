@@ -203,7 +203,7 @@ function takeOver(socket: Socket): (bytes: Uint8Array) => void {
 
 function headerWriterOf({ isClient, masksRandomly }: WebSocketSide): typeof writePlainHeader {
   if (masksRandomly !== true) return isClient ? writeMaskedHeader : writePlainHeader
-  // The message already starts with its key.
+  // The masked message already starts with its masking key, so the header omits the key and the payload length excludes it.
   return (target, position, bytes) => writeFrameHeader(target, position, bytes - MASK_KEY_BYTES, MASK_BIT)
 }
 

@@ -196,7 +196,7 @@ class SimFile implements File {
   readonly #path: string
   readonly #mode: OpenMode
   readonly #underWay = new Set<Promise<unknown>>()
-  /** Set by a failed append, until `truncate` defines the file's length again. */
+  /** Set by a failed append. Later appends fail with this error until `truncate` defines the file's length again. */
   #failure: FileError | null = null
   #isClosed = false
 

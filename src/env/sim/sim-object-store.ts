@@ -48,7 +48,7 @@ interface Request<T> {
   readonly action: string
   readonly sizeBytes: number
   readonly isConditional?: boolean
-  /** Runs at the bucket. */
+  /** Executes the request at the bucket. @param isCut - Whether the request is to fail partway (`BucketFaults.cutRate`). */
   serve(isCut: boolean): T | ObjectStoreError
 }
 
@@ -212,7 +212,7 @@ export class SimObjectStore implements ObjectStore {
   }
 }
 
-/** The sender's end of a request. All three do nothing once the call has settled. */
+/** The sender's end of a request. Each of these functions does nothing once the call has settled. */
 interface Caller<T> {
   readonly settle: (result: T | ObjectStoreError) => void
   readonly fail: (failure: Failure) => void

@@ -235,7 +235,7 @@ export class Simulation {
 
   /** Runs events one at a time, letting promises settle in between, until `isOver` holds or something throws. */
   async #drive(isOver: () => boolean): Promise<void> {
-    // Two loops over one heap would interleave by real time.
+    // Only one run may be active: two loops over the same event heap would interleave according to real time, which is not deterministic.
     assert(!this.#isRunning, 'One run of a simulation at a time')
     this.#isRunning = true
     try {

@@ -1,6 +1,6 @@
 /**
- * Writes a replacement segment to `<base offset>.log.cleaned`: the retained batches, and filler batches for removed
- * offsets. Its indexes are built in memory.
+ * Writes a replacement segment to `<base offset>.log.cleaned`: the retained batches, and fillers (batches without records) that
+ * cover removed offsets. Its indexes are built in memory.
  *
  * Invariants:
  * - Offsets are contiguous over the range of the replaced segments, so recovery, followers and `verify` can distinguish
@@ -69,7 +69,7 @@ export class CleanedSegmentWriter {
     this.#add(batch)
   }
 
-  /** Replaces the batch with a filler. */
+  /** Replaces the batch with a filler: a batch without records that covers the same offsets. */
   drop(batch: Uint8Array, hadMarker = false, removedTombstone = false): void {
     const baseOffset = baseOffsetAt(batch, 0)
     const endOffset = lastOffsetAt(batch, 0) + 1

@@ -30,7 +30,7 @@ export interface RetentionBounds {
 
 /** Bounds on the removal of tombstones and transaction markers, in wall time. */
 export interface TombstoneBounds {
-  /** The time that the cluster has confirmed. A delete horizon after this time counts as not yet reached. */
+  /** The current time as confirmed by the cluster. A delete horizon after this time counts as not yet reached. */
   readonly confirmedNowMs: number
   /** The earliest delete horizon that may be set. Infinity: none. */
   readonly horizonMsMin: number

@@ -417,8 +417,9 @@ export class CompactionPass {
   }
 
   /**
-   * Retains or removes a transaction marker. An expired marker is still retained if it carries the epoch of a live producer, or
-   * if it lies inside another transaction, where a follower could not detect its removal (rule P3, `missed-markers.ts`).
+   * Retains or removes a transaction marker. An expired marker is still retained in two cases: it carries the current epoch of an
+   * active producer, or another transaction is open at its offset. In the second case a follower could not detect that the marker
+   * was removed (rule P3, `missed-markers.ts`).
    */
   #cleanMarker(batch: Uint8Array, writer: CleanedSegmentWriter): void {
     const { producerId, baseOffset } = readBatchHeader(batch)
@@ -524,7 +525,7 @@ export class CompactionPass {
 
   /**
    * Checks a batch's base offset and leader epoch, which the CRC does not cover. A corrupt offset would supersede newer records,
-   * or end up in a filler with a valid CRC.
+   * or end up in a filler (the empty batch that replaces removed ones), where it would have a valid CRC.
    */
   #findChainFault(bytes: Uint8Array, at: number, expectedOffset: number): string | null {
     const baseOffset = baseOffsetAt(bytes, at)
@@ -556,8 +557,8 @@ export class CompactionPass {
 }
 
 /**
- * The time span within which segments may be merged, so that they expire about when those of an uncompacted log would. Infinity
- * if time-based retention is off.
+ * The length of a merge period: segments are merged only if their largest timestamps fall into the same period, so that merging
+ * barely delays their expiry. Infinity if time-based retention is off.
  */
 function expiryPeriodMs({ deletesOldSegments, retentionMs, segmentMs }: LogConfig): number {
   return deletesOldSegments && retentionMs >= 0 ? Math.max(1, Math.min(segmentMs, retentionMs)) : Infinity

@@ -101,7 +101,7 @@ export interface GroupLimits {
 /**
  * Groups adjacent segments that are merged into one.
  *
- * @param segments - Must be loaded if `periodMs` is finite.
+ * @param segments - Their `maxTimestampMs` must be known if `periodMs` is finite.
  * @param endOffset - The end offset of the last segment.
  */
 export function groupSegments(

@@ -25,7 +25,7 @@ export interface LogCleanerOptions {
   readonly mapBytesMax: () => number
   /** `log.cleaner.io.max.bytes.per.second`, applied to reads. May be Infinity. */
   readonly bytesPerSecond: () => number
-  /** The time of the `RetentionClock`. */
+  /** Returns the current time according to the `RetentionClock`. */
   readonly nowMs: () => number
   /** See `CleanupGuard`. */
   readonly allowCompaction: (log: PartitionLog) => Promise<TombstoneBounds | null>

@@ -106,7 +106,7 @@ export class LogTrim {
     try {
       await (this.#lastSave = checkpoints.saveLogStart())
     } catch (error) {
-      // As in retention, a full disk must not prevent the deletion that frees it.
+      // Continue even if the disk is too full to save the start offset, because deleting the segments frees space.
       if (!isResourceExhausted(error)) throw error
       isSaved = false
       this.#core.space?.diskWasFull()
@@ -143,7 +143,8 @@ export class LogTrim {
 
   async #closeTrimmedSegments(): Promise<void> {
     const core = this.#core
-    // If a batch arrives meanwhile, its append rolls instead: see `LogCore.isActiveSegmentTrimmed`.
+    // Roll the active segment if needed. If a batch arrives meanwhile, its append does the roll instead: see
+    // `LogCore.isActiveSegmentTrimmed`.
     if (this.#needsRoll() && (await rollSegment(core, core.offsets.start))) return
     const kept = core.segments.all.findLast(({ baseOffset }) => baseOffset <= core.offsets.start)
     if (!core.isOpen() || kept === undefined || kept === core.segments.first) return

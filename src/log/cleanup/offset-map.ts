@@ -26,7 +26,10 @@ const TWO_TO_32 = 0x1_0000_0000
 /** The minimum size of the map. With less, a pass would make no useful progress. */
 const OFFSET_MAP_BYTES_MIN = 4096
 
-/** Whether a later record has the same key. If a record is `latest`, all earlier records of its key are `superseded`. */
+/**
+ * What the map knows about a record. `superseded`: a later record has the same key. `latest`: the record is the newest of its
+ * key. `unknown`: the map cannot tell.
+ */
 export type KeyVerdict = 'superseded' | 'latest' | 'unknown'
 
 export class OffsetMap {

@@ -1,6 +1,6 @@
 /**
  * Selects the segments that exceed time-based or size-based retention. It never passes the high watermark
- * (docs/development/faults.md R12), nor, in a tiered log, the end of the committed copy (O1).
+ * (docs/development/faults.md R12), nor, in a tiered log, the end offset of the data committed to object storage (O1).
  *
  * A segment's age is that of its largest timestamp. The file's modification time is used instead if that timestamp is
  * missing or in the future, which would keep the segment forever (ST-15), or if the segment is corrupt or unreadable

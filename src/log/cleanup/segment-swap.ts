@@ -58,7 +58,7 @@ export async function replaceSegments(
       await pool.retire(path)
     }
     await retryWhileFull(core, () => files.syncDirectory(directory))
-    // Pin the handle, so that no reader opens the swap name just after the rename.
+    // Keep the file's handle open during the rename, so that no reader tries to open the `.swap` name after it is gone.
     await retryWhileFull(core, () =>
       pool.withFile(swapPath, async () => {
         if (cleaned.path === swapPath) await files.rename(swapPath, logPath)

@@ -24,7 +24,7 @@ export async function classifyEntry(files: Pick<FileSystem, 'list'>, path: strin
     throw error
   }
   if (names.length === 0) return 'empty'
-  // The data directory of another broker.
+  // A `meta.properties` file without partition metadata means that this is another broker's data directory.
   if (names.includes(META_PROPERTIES) && !names.includes(PARTITION_METADATA)) return 'foreign'
   if (names.some(isOwnFileName)) return 'log'
   return names.every(isLeftoverName) ? 'unfinished' : 'foreign'

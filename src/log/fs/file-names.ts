@@ -44,7 +44,10 @@ export const TIMESTAMP_CHECKPOINT = 'timestamp-offset-checkpoint'
 export const META_PROPERTIES = 'meta.properties'
 export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 export const NO_FAILURE = '.millrace_no_failure'
-/** Stores the default retention size that this broker and a witness last agreed on (services/retention/confirmed-size.ts). */
+/**
+ * The file that stores the default retention size that this broker last confirmed with another node
+ * (services/retention/confirmed-size.ts).
+ */
 export const CONFIRMED_RETENTION = '.millrace_confirmed_retention'
 export const RESERVE_FILE = '.millrace_reserve'
 export const INCOMPLETE_MARKER = '.millrace_incomplete'
@@ -163,7 +166,7 @@ export function strayDirectoryName(topic: string, partition: number, unique: str
   return topic.slice(0, NAME_LENGTH_MAX - tail.length) + tail
 }
 
-/** The topic and partition of a stray's directory, or null for any other name. A very long topic name is cut short. */
+/** The topic and partition in the directory name of a stray log, or null for any other name. A very long topic name is truncated. */
 export function parseStrayDirectoryName(name: string): ReturnType<typeof parseLogDirectoryName> {
   return parseLogDirectoryName(STRAY_DIRECTORY_NAME.exec(name)?.[1] ?? '')
 }

@@ -113,7 +113,8 @@ class OpenTransactions {
     const { producerId, producerEpoch, baseOffset, attributes } = found.header
     const open = this.#open.get(producerId)
     if (!isControl(attributes)) {
-      // Only a new producer epoch shows that a transaction has ended within damaged bytes.
+      // A batch continues the producer's open transaction unless its producer epoch differs. If the marker was lost in damaged
+      // bytes, a new epoch is the only sign that the earlier transaction ended.
       const firstOffset = open?.producerEpoch === producerEpoch ? open.firstOffset : baseOffset
       if (open !== undefined && open.firstOffset !== firstOffset)
         this.#uncommitted.set(open.firstOffset, 'open')

@@ -8,8 +8,8 @@
  *   recovery point. Startup truncates such a tail at its first fault; the journal restores any of its records that were
  *   acknowledged with `disk` durability.
  *
- * Offsets must be contiguous, because compaction leaves fillers. An interrupted segment swap is checked as startup will
- * complete it. Control plane; memory is bounded by one batch and a few buffers.
+ * Offsets must be contiguous, because compaction covers removed offsets with empty batches. An interrupted segment swap is
+ * checked as startup will complete it. Control plane; memory is bounded by one batch and a few buffers.
  */
 import { pushAll } from '../../base/arrays.ts'
 import type { FileSystem } from '../../env/index.ts'
@@ -150,7 +150,7 @@ class LogVerifier {
   readonly #directory: string
   readonly #expected: Expectations
   readonly #faults: VerifyFault[] = []
-  /** Names of the swap files, by base offset. */
+  /** The names of the `.swap` files (replacement segments that a crash left before their final rename), by base offset. */
   readonly #swaps = new Map<number, string>()
   readonly #transactions = new TransactionIndexChecker()
   #epochs: LeaderEpochCache | null = null

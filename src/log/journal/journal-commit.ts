@@ -14,7 +14,7 @@ import type { JournalMember } from './journal-member.ts'
 const ENTRY_WEIGHT_MIN = 512
 
 export class JournalCommit {
-  /** The frames of this commit, in order. They are not sealed yet. */
+  /** The frames of this commit, in order. Their headers and CRCs are not written yet. */
   readonly frames: FrameBuilder[] = []
   readonly #spareFrames: FrameBuilder[]
   // The log of each entry. This array and the next two are parallel, with one element per entry.
@@ -50,7 +50,7 @@ export class JournalCommit {
     this.#weight += weightOf(entry)
   }
 
-  /** Visits the entries in order. An entry of size 0 revokes the earlier entries of its log. */
+  /** Visits the entries in order. An entry of size 0 is a revocation: it excludes the earlier entries of its log from replay. */
   forEach(visit: (member: JournalMember, endOffset: number, size: number) => void): void {
     for (let index = 0; index < this.#members.length; index++)
       visit(this.#members[index]!, this.#endOffsets[index]!, this.#sizes[index]!)

@@ -3,7 +3,8 @@
  *
  * Invariants:
  * - A file is removed only after every log in it has synced its segment past its entries.
- * - Files are removed oldest first, each durably before the next: a revocation must outlive the entries that it revokes.
+ * - Files are removed oldest first, each durably before the next: a revocation (an entry that cancels a log's earlier entries)
+ *   must outlive the entries that it cancels.
  * - Nothing is appended to a file after a failed append.
  *
  * Data plane.

@@ -3,7 +3,8 @@
  *
  *   ──── synced in the segment ────┤ run start ├── committed ──┤── queued ──┤ end
  *
- * The run is the latest stretch of writes that went to the journal without a gap. A write that bypasses the journal ends it.
+ * The run is the log's latest sequence of consecutive writes that all went to the journal. A write that bypasses the journal ends
+ * the run.
  * Committed entries count as durable only once the segment is synced up to the start of the run, because replay cannot
  * bridge a gap. Data plane.
  */

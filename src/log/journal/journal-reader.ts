@@ -27,8 +27,8 @@ export interface StoredEntry {
   readonly baseOffset: number
   readonly endOffset: number
   /**
-   * The number of damaged ranges that precede this entry in the journal. Each such range may have held a revocation of the log's
-   * earlier entries.
+   * The number of damaged ranges that precede this entry in the journal. Such a range may have held a revocation (an entry that
+   * cancels the log's earlier entries), so replay does not continue across one.
    */
   readonly stretch: number
 }
@@ -233,8 +233,8 @@ function indexEntry(
     return
   }
   let writes = logs.get(log)
-  // Drop the log's earlier entries if the offsets go back or the topic ID changes. That happens only if corruption has destroyed
-  // a revocation.
+  // Drop the log's earlier entries if the offsets go back or the topic ID changes. A truncation or deletion first writes a
+  // revocation (an entry that cancels the earlier ones), so this happens only if corruption has destroyed that revocation.
   if (writes?.topicId !== topicId || baseOffset < writes.entries.at(-1)!.endOffset) {
     writes = { topicId, entries: [] }
     logs.set(log, writes)

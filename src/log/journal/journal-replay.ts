@@ -43,7 +43,7 @@ export function entriesAfter({ entries }: JournaledWrites, endOffset: number): S
   for (const entry of entries) {
     if (entry.endOffset <= nextOffset) continue
     if (entry.baseOffset > nextOffset) break
-    // A damaged range between two entries may have held a revocation of the earlier ones.
+    // Stop at a damaged range between two entries, because the lost bytes may have revoked the earlier entries.
     if (found.length > 0 && entry.stretch !== found[0]!.stretch) break
     found.push(entry)
     nextOffset = entry.endOffset
@@ -129,8 +129,8 @@ export async function readSavedWrites({
 }
 
 /**
- * Removes journal files oldest first, each durably, so that no entry outlives its revocation. Damaged files and torn ends are set
- * aside.
+ * Removes journal files oldest first, each durably, so that a crash cannot bring back an entry without the later entry that
+ * revoked it. Damaged files and torn ends are set aside.
  *
  * @param damagedPaths - The files to keep whole.
  */

@@ -56,7 +56,10 @@ const NO_SPACE_PAUSE_MS = 5000
 export interface JournalOptions {
   /** Whether the feature level allows the journal. Once true, it stays true. */
   readonly isAllowed: () => boolean
-  /** Whether the feature level allows frames that record how much was synced before them, and padding. Default: no. */
+  /**
+   * Whether the feature level allows two format extensions: frames that record how much of the file was synced before them, and
+   * zero padding at the end of a file. Default: no.
+   */
   readonly allowsSyncProof?: () => boolean
   /** The limit on the total size of the journal's files. 0 disables the journal. */
   readonly bytesMax: number
@@ -89,10 +92,10 @@ export class Journal {
   #committing: JournalCommit | null = null
   /** How many bytes the entries that are not yet in a file count towards the size limit. */
   #queuedWeight = 0
-  /** Resolves when the commit loop ends; null while none runs. */
+  /** Resolves when the running commit ends; null while none runs. */
   #running: Promise<void> | null = null
   #isScheduled = false
-  /** Callers of `drain` that wait for the loop to retire the current file. */
+  /** Callbacks of the `drain` calls that wait for a commit to end and retire the current file. */
   #drains: ((removed: Promise<void>) => void)[] = []
   /** Callbacks of logs that wait for the current commit to end before they revoke entries or write. */
   #waiting: (() => void)[] = []

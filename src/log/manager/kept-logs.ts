@@ -1,6 +1,7 @@
 /**
- * Describes the log directories that a broker keeps without serving them: strays, and quarantined logs that still have their name.
- * Reads only the ends of a log, and trusts nothing that it reads there. Control plane.
+ * Describes the log directories that a broker keeps without serving them: stray logs (which belong to no known topic), and
+ * quarantined logs (which could not be opened) that have not been renamed. It reads only the start and end of each log, and
+ * expects invalid data there. Control plane.
  */
 import { FileError, type FileSystem } from '../../env/index.ts'
 import { lastOffsetAt } from '../../records/batch-header.ts'
@@ -38,7 +39,7 @@ export interface KeptLog {
   readonly bytes: number
   /** When a segment last changed, in ms since the epoch. */
   readonly timeMs: number
-  /** The `millrace.version` at which it became a stray, or 0 if that is unknown. */
+  /** The `millrace.version` feature level at the time when the log became a stray (a log of no known topic), or 0 if that is unknown. */
   readonly featureLevel: number
   /** Whether the log has set-aside files, not counting those of torn tails. */
   readonly hasSetAsideFiles: boolean

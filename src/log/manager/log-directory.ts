@@ -7,7 +7,8 @@
  *   the directory is unused: a misconfigured first startup must not claim it permanently.
  * - The clean shutdown marker is durably removed before the first write to any log (ST-13). If it exists, the
  *   checkpoints were therefore the last files written.
- * - The no-failure marker exists only while every write and sync since its creation has succeeded. Its removal starts in the same
+ * - The no-failure marker, a file that tells the next startup to trust the page cache, exists only while every write and sync
+ *   since its creation has succeeded. Its removal starts in the same
  *   event loop turn as a failure and needs no sync: a power cut also clears the page cache that the marker describes.
  * - An unreadable checkpoint counts as missing, and logs are then checked from their start (D5).
  *

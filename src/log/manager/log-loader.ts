@@ -72,7 +72,8 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
   const listings = new Map<string, readonly string[]>()
   const list = async (directory: string): Promise<readonly string[]> => {
     const listing = await files.list(directory)
-    // Cache the listing only if no log tail will be rewritten, because that changes the directory.
+    // Cache the listing only if the page cache is trusted. Otherwise startup rewrites the ends of the logs (`tail-rewrite.ts`),
+    // which changes their directories.
     if (host.dataDirectory.trustsPageCache) listings.set(directory, listing)
     return listing
   }

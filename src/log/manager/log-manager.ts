@@ -289,8 +289,8 @@ export class LogManager {
   /** The log's high watermark as checkpointed at startup, or 0. It is a lower bound (D6). */
   checkpointedHighWatermark(topic: string, partition: number): number {
     const saved = this.#highWatermarks.get(partitionKey(topic, partition)) ?? 0
-    // Stop before a batch with a suspect leader epoch. If that epoch is wrong, this replica would claim a committed record that
-    // no other replica has, and block the election.
+    // Cap the result before a batch whose leader epoch contradicts the epoch checkpoint. If the batch's epoch is wrong, this
+    // replica would claim a committed record that no other replica has, and block the election.
     return Math.min(saved, this.get(topic, partition)?.suspectEpoch?.offset ?? saved)
   }
 
@@ -431,7 +431,8 @@ export class LogManager {
   }
 
   /**
-   * @internal Closes a log with a suspect epoch, gives its last batch the checkpoint's epoch, and opens it again.
+   * @internal Closes a log whose last batch contradicts the leader epoch checkpoint, writes the checkpoint's epoch into that
+   * batch, and reopens the log.
    * @throws {LogError | FileError} The log is then quarantined until `retryOpen` or `salvage` succeeds.
    */
   async repairEpoch(log: PartitionLog): Promise<void> {
@@ -499,8 +500,8 @@ export class LogManager {
       // Keep the directory marked as using a journal while a log is quarantined, because that log may hold a copy of journal entries.
       if (faults.length === 0 && this.quarantined.size === 0)
         await attempt(() => this.dataDirectory.markJournal(false))
-      // Keep the previous checksum if this process never registered with the controller: it has reported no damage, so it must
-      // not certify the logs that it found.
+      // Keep the previous checksum of the logs if this process never registered with the controller. The process then could not
+      // report any damage, and a new checksum would make the next startup treat damaged logs as intact.
       const hasRegistered = brokerEpoch !== this.cleanBrokerEpoch
       const checksum = hasRegistered
         ? logsChecksum(this.logs(), brokerEpoch)

@@ -1,9 +1,9 @@
 /**
  * Replaces a filler batch at the end of a log with a synthetic transaction marker in fetch responses (docs/development/faults.md MR10).
  *
- * A mirror or a restore stores a filler where its source has a marker. If a log ends with a filler, librdkafka's position stays
- * below the end offset and kafkajs refetches the filler forever. Storing real markers instead would not fix existing copies and
- * backups.
+ * A filler is a batch without records that only covers offsets. A mirror or a restore stores one where its source has a marker.
+ * If a log ends with a filler, librdkafka's position stays below the end offset and kafkajs refetches the filler forever. Storing
+ * real markers instead would not fix existing copies and backups.
  *
  * Data plane: a read that does not end with a filler costs one header field.
  */
@@ -36,7 +36,8 @@ export function withFinalMarker(slice: LogSlice, lastStableOffset: number): read
   // Walk the batches to find the real last one: the bytes tested above may be part of a record.
   const last = [...splitBatches(chunk)].at(-1)!
   const header = readBatchHeader(last)
-  // Leave fillers from compaction unchanged. Compaction flags every filler that it leaves at the end of a log.
+  // Leave the last batch unchanged unless it is a filler (an empty batch) that a mirror or a restore wrote. When compaction
+  // leaves a filler at the end of a log, it flags the filler as replacing a marker or a tombstone.
   if (!isFiller(header) || replacesMarker(header) || hadTombstone(last, 0)) return chunks
   const marker = buildEndTransactionMarker(MARKER)
   assignOffsets(marker, 0, header.baseOffset + header.lastOffsetDelta, header.leaderEpoch)

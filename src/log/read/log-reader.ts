@@ -149,7 +149,8 @@ export class LogReader {
           nextOffset = step.endOffset
         }
         if (step.excludedSize === 0) continue
-        // Cache the location only if the excluded batch begins at `nextOffset`. It does not if `startOffset` lies inside that batch.
+        // Cache the location of the batch that was left out of the result, but only if that batch begins at `nextOffset`. It
+        // begins earlier if `startOffset` lies inside it.
         const next = baseOffset === nextOffset ? { segment, position, size: step.excludedSize } : null
         return finish(chunks, bytes, firstOffset, nextOffset, next)
       }
@@ -166,7 +167,10 @@ export class LogReader {
     return finish(chunks, bytes, firstOffset, nextOffset, null)
   }
 
-  /** Call only if the generation did not change during the read, because later reads trust the location. */
+  /**
+   * Caches the location of the batch that starts at `endOffset`. Later reads trust the location, so call this only if no segment
+   * was truncated, replaced or deleted during the read.
+   */
   #cacheLocation(endOffset: number, location: BatchLocation): void {
     this.#locations.delete(endOffset)
     this.#locations.set(endOffset, location)

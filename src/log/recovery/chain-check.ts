@@ -34,8 +34,9 @@ export class ChainCheck {
   /** Whether a batch below the start offset has been seen. */
   #isBeforeStart = false
   /**
-   * The end offset of the batches below the start offset, computed by counting from a confirmed base offset; null until there is
-   * one. A corrupt base offset among those batches is left for the scrub to repair, so that a sole replica stays online.
+   * The end offset of the batches seen below the start offset. It is computed by adding up their offset counts from a base offset
+   * that is known to be right, and is null until such a base offset is found. A corrupt base offset among these batches is left
+   * for the background corruption check (the scrub) to repair, so that a sole replica stays online.
    */
   #countedOffset: number | null = null
   #suspect: { readonly epoch: number; readonly fault: string } | null = null
@@ -60,7 +61,8 @@ export class ChainCheck {
     const epoch = leaderEpochAt(bytes, at)
     const endPosition = position + batchSizeAt(bytes, at)
     if (this.#nextOffset === this.#startOffset) {
-      // Place the batch by its counted offset too, because a corrupt base offset could put it on the wrong side of the start offset.
+      // Use the offset computed from the preceding batches as well as the batch's own base offset. The base offset may be
+      // corrupt, which could put the batch on the wrong side of the start offset.
       const isAdjacent = this.#isBeforeStart && baseOffset === this.#valid.offset
       const counted = position === 0 || isAdjacent ? this.#valid.offset : this.#countedOffset
       const countedEnd = counted === null ? null : counted + (lastOffset - baseOffset) + 1
@@ -76,7 +78,7 @@ export class ChainCheck {
         this.fault = `Base offset is ${baseOffset}: expected ${expected}`
         return false
       }
-      // A compaction filler may span the start offset.
+      // A filler (an empty batch that covers offsets removed by compaction) may begin below the start offset and end above it.
       if (baseOffset < this.#startOffset && isFiller(readBatchHeader(bytes, at)))
         this.#nextOffset = baseOffset
     }

@@ -170,7 +170,7 @@ async function recover(
       )
     }
   }
-  // Except for completing swaps, the steps above only read. The steps below change files.
+  // The steps above only read files, apart from completing interrupted segment swaps. The steps below change files.
   const own = journaled?.topicId === ports.topicId ? journaled : undefined
   const entries = isReplayed || end === null || own === undefined ? [] : entriesAfter(own, end.offset)
   const hasLoss = await handleSyncedLoss(ports, segments, end, {

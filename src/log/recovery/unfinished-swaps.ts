@@ -13,7 +13,7 @@ import {
 } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
 
-/** An interrupted swap whose new segment has already been renamed to `.swap` (step 2). */
+/** An interrupted segment swap whose new segment has already been renamed to `.swap` (step 2 in `cleanup/segment-swap.ts`). */
 export interface UnfinishedSwap {
   readonly baseOffset: number
   /** The end offset of the new segment. Old segments that begin below this offset must be removed. */
@@ -55,7 +55,8 @@ export async function findUnfinishedSwaps(files: FileSystem, directory: string):
 }
 
 /**
- * Runs steps 3 and 4 of each interrupted swap. Call it before listing the segments. @throws As `findUnfinishedSwaps`.
+ * Completes each interrupted segment swap (steps 3 and 4 in `cleanup/segment-swap.ts`). Call it before listing the segments.
+ * @throws As `findUnfinishedSwaps`.
  */
 export async function finishSwaps(files: FileSystem, directory: string): Promise<void> {
   const swaps = await findUnfinishedSwaps(files, directory)

@@ -1,5 +1,6 @@
 /**
- * The scrub operations of one log: verify a segment, repair it, and serve batches to a replica that is repairing its own.
+ * The operations of the scrub (the background check for corruption) on one log: verify a segment, repair it, and serve batches to
+ * a replica that is repairing its own.
  * `services/scrub/` schedules them. Control plane.
  *
  * Invariant (docs/development/faults.md D11): finding corruption here does not set `PartitionLog.damage`. Setting it would cause
@@ -27,7 +28,7 @@ export interface ValidBatches {
   readonly endOffset: number
 }
 
-/** The parts of its log, other than segments, that the scrub changes. */
+/** The parts of the log, other than its segments, that the scrub (the background check for corruption) uses. */
 export interface ScrubHost {
   readonly compaction: LogCompaction
   markDamaged(error: LogError): void

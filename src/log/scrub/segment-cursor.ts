@@ -43,7 +43,7 @@ export class SegmentCursor {
   readonly #endPosition: number
   #buffer: Uint8Array = new Uint8Array(0)
   #bufferPosition = 0
-  /** Below this position there is no read-ahead, because it would hit the same bad sector again. */
+  /** Reads below this file position do not read ahead, because an earlier read-ahead failed and would hit the same bad sector again. */
   #exactEndPosition = 0
 
   /** @throws {ScrubInterrupted} */

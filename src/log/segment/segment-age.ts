@@ -16,7 +16,10 @@ import {
 import { offsetFileName, PARTITION_METADATA, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 import type { Segment, SegmentPorts } from './segment.ts'
 
-/** @param segments - All segments of a log, the last one loaded. @param nowMs - Wall clock. */
+/**
+ * Estimates the age of the active segment. @param segments - All segments of a log. `load` must have been called on the last one.
+ * @param nowMs - Wall clock.
+ */
 export async function activeSegmentAgeMs(
   { files, directory }: SegmentPorts,
   segments: readonly Segment[],

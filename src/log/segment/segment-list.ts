@@ -3,7 +3,8 @@
  *
  * Invariants:
  * - There is at least one segment, base offsets never decrease, and the last segment is the active one.
- * - Every transition that removes a segment raises `generation`, so that reads in flight retry (docs/development/faults.md RP-20).
+ * - Every transition that removes a segment raises the `generation` counter, so that reads in flight retry
+ *   (docs/development/faults.md RP-20).
  */
 import { assert } from '../../base/assert.ts'
 import type { Segment } from './segment.ts'

@@ -23,7 +23,7 @@ import type { ScanResult } from './batch-scan.ts'
 /** Bytes read in one step, and bytes decoded between two turns of the event loop; at least one batch. */
 const STEP_BYTES = 2 ** 20
 
-/** One understated batch, or the span from the first to the last such batch of a step. */
+/** A batch whose header understates its largest record timestamp, or the range from the first to the last such batch in one read. */
 export interface Understated {
   readonly position: number
   readonly size: number
@@ -81,7 +81,7 @@ export class TimestampAudit {
     return this.#spans
   }
 
-  /** The understated batches of a span, read again. */
+  /** Reads a range of the segment again, and returns each batch in it whose header understates its largest record timestamp. */
   async batchesOf({ position, size }: Understated): Promise<readonly Understated[]> {
     return (await this.#step(position, position + size)).found
   }

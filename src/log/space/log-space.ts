@@ -51,7 +51,10 @@ export class LogSpace {
     return isDue
   }
 
-  /** Whether a small segment that a trim has emptied may be rolled now. Once true for a segment, it stays true. @internal */
+  /**
+   * Whether a small segment whose records were all deleted by DeleteRecords may be rolled now. Once true for a segment, it stays
+   * true. @internal
+   */
   admitsSmallRoll(baseOffset: number): boolean {
     if (this.#smallRollOffset === baseOffset) return true
     if (this.#reserve.state === 'ok' && !this.#reserve.smallRolls.take()) return false

@@ -20,7 +20,7 @@ export class ReserveFile {
   readonly #path: string
   /** Serializes changes of the file. It needs no limit, because each writer has at most one request waiting. */
   readonly #queue = new SerialQueue(Infinity)
-  /** Null until the file's size has been read. */
+  /** The file's size in bytes, or null while the size is unknown. */
   #size: number | null = null
   /** Its size before any release. */
   #fullSize = 0

@@ -1,7 +1,7 @@
 /**
- * Limits how often the logs of one directory roll a small segment that a trim has emptied. Such a roll costs several syncs and
- * frees little, and Kafka Streams trims every partition to its end twice a minute. The limit allows a burst of `BURST_COUNT`
- * rolls, which covers an operator's occasional trim.
+ * Limits how often the logs of one directory roll a small segment that a trim (DeleteRecords) has emptied. Such a roll costs
+ * several syncs and frees little, and Kafka Streams trims every partition to its end twice a minute. The limit allows a burst of
+ * `BURST_COUNT` rolls, which covers an operator's occasional trim.
  */
 import type { Clock } from '../../env/index.ts'
 

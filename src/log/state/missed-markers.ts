@@ -2,8 +2,9 @@
  * Detects a follower that holds records of a transaction whose marker the leader has compacted away. Such a transaction would
  * stay open forever, or take the outcome of the producer's next one.
  *
- * Compaction removes a marker only where the cleaned log has no open transaction, and flags the filler in its place. A
- * replica that reaches a flagged filler with an open transaction therefore holds batches that the leader has removed.
+ * Compaction removes a marker only where the cleaned log has no open transaction, and sets a flag on the filler (the empty batch)
+ * that replaces the marker. A replica that reaches a flagged filler with an open transaction therefore holds batches that the
+ * leader has removed.
  */
 import { replacesMarker } from '../../records/batch-filter.ts'
 import {

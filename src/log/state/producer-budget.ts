@@ -21,8 +21,8 @@ export const PRODUCER_BYTES = 300
 /** The default limits. A broker replaces `sharedCountMax` with the number that fits into `memory.producers.max.bytes`. */
 const LIMITS: ProducerLimits = { baseCount: 8, logCountMax: 200_000, sharedCountMax: 4_000_000 }
 /**
- * The fraction of the budget that is divided evenly among the logs as a guarantee on top of the budget, so that a flood of
- * producers blocks only the logs that it writes to.
+ * Each log is guaranteed an even share of this fraction of the budget, even when the budget is used up. A flood of producers
+ * therefore blocks only the logs that it writes to.
  */
 const ASSURED_SHARE = 0.1
 /**
@@ -33,7 +33,7 @@ export const RETRY_WINDOW_MS = 300_000
 /** Eviction of idle producers starts at this fraction of a limit, so that the limit itself is rarely reached. */
 const TRIM_SHARE = 0.9
 /**
- * The fraction of the budget that is kept free for new producers after startup. Loaded producers cannot be evicted for
+ * The fraction of the budget that is kept free for new producers after startup. Producers restored from disk cannot be evicted for
  * `RETRY_WINDOW_MS`, because their idle time is unknown. The total is capped at `STARTUP_FACTOR_MAX` times the budget, even after
  * repeated restarts.
  */
@@ -61,7 +61,7 @@ export class ProducerBudget {
   }
 
   /**
-   * @internal Sets the memory budget. Call it at startup, with the state of every log.
+   * @internal Sets the memory budget. Call it at startup, with the producer state of every log.
    * @param overdraftBytes - What active producers may take beyond the budget before new ones are rejected.
    */
   limitTo(bytes: number, loaded: readonly ProducerState[], overdraftBytes = 0): void {
@@ -74,7 +74,7 @@ export class ProducerBudget {
     this.#startupExtraCount = Math.max(0, Math.floor(neededCount - countMax))
   }
 
-  /** @internal How many extra producers the budget allows after startup, while the loaded producers cannot be evicted. */
+  /** @internal How many extra producers the budget allows after startup, while the producers restored from disk cannot be evicted yet. */
   get startupExtraCount(): number {
     return this.#startupExtraCount
   }

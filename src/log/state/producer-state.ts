@@ -77,7 +77,7 @@ export class ProducerEntry {
   lastTimestampMs = -1
   /** The monotonic time of its last append, or of startup. It is not replicated or stored. */
   lastSeenMs: number
-  /** @internal The restricted user whose limit this producer counts against on this broker. Not replicated or stored. */
+  /** @internal The user whose per-user producer limit this producer counts against on this broker, or null. Not replicated or stored. */
   owner: string | null = null
   count = 0
   /** The ring of batches, four numbers each. It grows on demand, because in a log with very many producers most write only once. */
@@ -144,7 +144,7 @@ export class ProducerEntry {
 export class ProducerState {
   readonly transactions = new OpenTransactions()
   readonly #entries = new Map<number, ProducerEntry>()
-  /** The number of producers charged to each restricted user. Users without any have no entry. */
+  /** The number of producers that count against each user's per-user limit. Users without any have no entry. */
   #countsByOwner: Map<string, number> | null = null
   #countMax: number
 
@@ -169,12 +169,12 @@ export class ProducerState {
     return this.#entries.get(producerId)
   }
 
-  /** @internal How many of the producers each restricted user is charged for. */
+  /** @internal The number of this log's producers that count against each user's per-user limit. */
   countsByOwner(): Iterable<readonly [owner: string, count: number]> {
     return this.#countsByOwner ?? []
   }
 
-  /** @internal Charges a producer to a user. Returns false if it is unknown or has an owner already. */
+  /** @internal Counts a producer against a user's per-user limit. Returns false if the producer is unknown or already counts for a user. */
   claim(producerId: number, owner: string): boolean {
     const entry = this.#entries.get(producerId)
     if (entry?.owner !== null) return false

@@ -14,7 +14,7 @@ export const HoldCommitsRequest = message('HoldCommitsRequest', V0, {
   uploads: bool(),
   shards: array(int32()),
   topics: array(string(), { nullable: '0+' }), // null: all
-  // The requesting principal, unless it is a cluster operator. Holds for such tenants have their own limits.
+  // The requesting principal (a tenant), unless it is a cluster operator. A tenant's pauses of commits have their own limits.
   tenant: string({ tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
 })
 
@@ -39,7 +39,8 @@ export const MarkPartitionsRequest = message('MarkPartitionsRequest', V0, {
 
 export const MarkPartitionsResponse = message('MarkPartitionsResponse', V0, {
   transactionShardCount: int32(), // according to the receiver's metadata image
-  // The cut's offsets in each partition. After a renewal, only the partitions that are still pinned, without `dropped`.
+  // The cut's offsets in each partition. In the response to RENEW, it lists only the partitions whose offsets are still pinned
+  // (kept readable), and omits their `dropped` transactions.
   marks: array(
     struct({
       topicId: uuid(),
@@ -57,7 +58,10 @@ export const MarkPartitionsResponse = message('MarkPartitionsResponse', V0, {
 
 export const CutStep = { HOLD: 0, FINISH: 1, RENEW: 2, RELEASE: 3 } as const
 
-/** TakeCut (API key 1032): asks any broker to run one step of a cut. The client reads group offsets between HOLD and FINISH. */
+/**
+ * TakeCut (API key 1032): asks any broker to run one step of taking a cut (a transactionally consistent set of offsets across
+ * partitions). The client reads group offsets between HOLD and FINISH.
+ */
 export const TakeCutRequest = message('TakeCutRequest', V0, {
   step: int8(),
   cutId: uuid(), // from the response to HOLD
@@ -85,6 +89,7 @@ export const TakeCutResponse = message('TakeCutResponse', V0, {
       dropped: array(struct({ producerId: int64(), firstOffset: int64(), lastOffset: int64() })),
     }),
   ),
-  // The partitions that have stayed pinned throughout. Set in the response to RENEW.
+  // The partitions whose offsets have been pinned (kept readable) without interruption since the cut was taken. Set in the
+  // response to RENEW.
   pinned: array(struct({ topicId: uuid(), partition: int32() })),
 })

@@ -79,7 +79,7 @@ export const ChangeKeysResponse = message('ChangeKeysResponse', CHANGE_VERSIONS,
   ...OUTCOME,
   revision: int64(),
   deletedCount: int32(),
-  isHolder: bool(), // whether the request's claim is first in line for its lock
+  isHolder: bool(), // whether the request's claim (its key in a lock's queue) is first in line, and so holds the lock
   conflictIndex: int32(), // the first false condition; -1 if the changes were applied
   conflict: struct(ENTRY, { nullable: '0+' }), // the current entry of the failed condition's key
 })

@@ -23,7 +23,7 @@ export const ListOffsetsRequest = message(
             partitionIndex: int32(),
             currentLeaderEpoch: int32({ versions: '4+', ignorable: true, fallback: -1 }), // -1 skips fencing
             timestamp: int64(), // ms since the Unix epoch, or -1 latest, -2 earliest
-            partitionCount: int32({ versions: '6+', tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: see Produce
+            partitionCount: int32({ versions: '6+', tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: the partition count that the client used to map keys to partitions
           }),
         ),
       }),

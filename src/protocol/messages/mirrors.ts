@@ -23,11 +23,11 @@ export const MirrorState = {
   NONE: 0,
   /** The topic follows its source. Only the mirror can write to it. */
   FOLLOWING: 1,
-  /** Only the command that sealed the topic can write to it, for example a switch that completes the copy. */
+  /** Only the command that put the topic into this state can write to it, for example a switchover that is completing the copy. */
   SEALED: 2,
   /** The first step of a failover: each replica truncates to the last complete cut (a transactionally consistent set of offsets). */
   REWINDING: 3,
-  /** The second step of a failover: the transactions that were open at the cut are aborted. */
+  /** The second step of a failover: aborts the transactions that were open at the offsets to which the first step truncated. */
   ABORTING: 4,
   /** The topic is writable, and remembers where its copy ended. */
   SWITCHED: 5,
@@ -40,9 +40,12 @@ export const MirrorState = {
 export const mirrorShape = {
   topicId: uuid(),
   state: int8(),
-  /** The metadata offset of the last change. In a change: the version that it replaces, or -1 for an ordinary topic. */
+  /**
+   * The metadata offset of the last change to this mirror state. In a request for a change: the version that the change replaces,
+   * or -1 for an ordinary topic.
+   */
   version: int64(),
-  /** The version at which the topic entered its state. Ignored in a change. */
+  /** The `version` at which the topic entered its current state. Ignored in a request for a change. */
   generation: int64(),
   /** When the topic entered its state, by the sender's clock. */
   enteredMs: int64(),
@@ -60,7 +63,10 @@ export const mirrorShape = {
   sourceTopicId: uuid(),
   /** For READ_ONLY: the ID of the topic that takes over. */
   successorTopicId: uuid(),
-  /** Transactions are copied with their markers, and readers see only complete cuts. */
+  /**
+   * Whether transactions are copied with their markers, and readers see only up to a completely copied cut (a transactionally
+   * consistent set of offsets).
+   */
   isConsistent: bool(),
   cutMs: int64(), // -1 before the first cut
   partitions: array(
@@ -74,7 +80,7 @@ export const mirrorShape = {
       /** The source deleted `expiredCount` offsets below this offset before they were copied. */
       expiredEndOffset: int64(),
       expiredCount: int64(),
-      /** The copy was behind for so long that the source may have removed a tombstone first. */
+      /** Whether the mirror lagged for so long that the source may have compacted a tombstone away before it was copied. */
       mayLackTombstones: bool(),
       /** The earliest time from which the partition may lack records of the source. 0 for a partition that was added later. */
       sinceMs: int64(),
@@ -129,7 +135,10 @@ export const MirrorBatchesRequest = message('MirrorBatchesRequest', V0, {
       records: records(),
     }),
   ),
-  /** The mirror compares `windowlessChecksum`, so the leader may change the windows of zstd frames. False before 0.6.0. */
+  /**
+   * Whether the mirror compares batches by `windowlessChecksum`, which ignores the window sizes of zstd frames, so that the
+   * leader may correct those sizes. False before 0.6.0.
+   */
   ignoresWindows: bool({ tag: OWN_TAG_FIRST, fallback: false }),
 })
 

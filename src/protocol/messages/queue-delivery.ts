@@ -45,7 +45,7 @@ const DELIVERY_COUNT_MAX = 32_000
 
 export const NO_MARKS = new Uint8Array()
 
-/** Returns the same delivery state, with its packed cancellation marks converted to cancelled ranges. */
+/** Returns the same delivery state, with the packed set of cancelled offsets (`marks`) converted to cancelled ranges. */
 export function unpackMarks(delivery: QueueDelivery): QueueDelivery {
   const { marks = NO_MARKS } = delivery
   if (marks.length === 0) return delivery
@@ -63,7 +63,7 @@ export function unpackMarks(delivery: QueueDelivery): QueueDelivery {
   return { ...delivery, ranges, marks: NO_MARKS }
 }
 
-/** `moveBounds` for packed marks. */
+/** Like `moveBounds`, for a set of cancelled offsets in the packed form of `OffsetRuns`. */
 export function moveMarks(marks: Uint8Array, move: (offset: number) => number): Uint8Array {
   if (marks.length === 0) return marks
   const moved = new OffsetRuns()

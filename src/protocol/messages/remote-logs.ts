@@ -58,7 +58,7 @@ export const partitionCopyShape = {
 
 /**
  * The controller polls the leaders for the progress of the uploads of a cut (a consistent set of offsets). Each poll also renews the
- * leaders' marks, which hold back compaction. Between brokers only.
+ * leaders' hold on the cut's offsets, which keeps compaction from removing records that the cut needs. Between brokers only.
  */
 export const PollUploadsRequest = message('PollUploadsRequest', V0, {
   cutId: uuid(),
@@ -80,7 +80,8 @@ export const PollUploadsResponse = message('PollUploadsResponse', V0, {
     }),
     { tag: OWN_TAG_FIRST + 1 },
   ),
-  // Objects that the leader has replaced or failed to commit since the last poll. They save the controller from listing the bucket.
+  // Objects in the bucket that the leader has replaced or failed to commit since the last poll. With this list the controller
+  // finds unused objects without listing the bucket.
   replaced: array(struct({ directory: string(), names: array(string()) }), { tag: OWN_TAG_FIRST + 2 }),
 })
 

@@ -28,7 +28,7 @@ export const ResignReplicasRequest = message(
         topicId: uuid(),
         partitionId: int32(),
         leaderEpoch: int32(),
-        hasLog: bool({ tag: OWN_TAG_FIRST, fallback: false }), // the broker keeps the log, so it can be compared later
+        hasLog: bool({ tag: OWN_TAG_FIRST, fallback: false }), // the broker keeps the log, so a later election can compare it with the other replicas' logs
         isIncomplete: bool({ tag: OWN_TAG_FIRST + 1, fallback: false }), // recovery found that synced data is missing
       }),
     ),
@@ -43,7 +43,8 @@ export const ResignReplicasRequest = message(
         endOffset: int64(),
         isIncomplete: bool(),
         isSynced: bool(),
-        // From `millrace.version` 4. The records below this offset are committed, and no accepted loss covers them; 0: none.
+        // From `millrace.version` 4. The records below this offset are committed, and no data loss that the controller has
+        // accepted includes them; 0: none.
         committedEndOffset: int64({ tag: OWN_TAG_FIRST, fallback: 0 }),
         committedEpoch: int32({ tag: OWN_TAG_FIRST + 1, fallback: -1 }), // the leader epoch of the last committed record
         epochs: array(struct({ epoch: int32(), startOffset: int64() }), { tag: OWN_TAG_FIRST + 2 }), // the newest leader epochs of the log

@@ -31,7 +31,7 @@ export function writeReused(
   if (bytes === undefined) {
     const own = new ByteWriter()
     write(own, items)
-    // A copy, which does not keep the writer's slab alive.
+    // Copy the bytes, because a view would keep the `ByteWriter`'s whole shared buffer alive.
     bytes = new Uint8Array(joinBytes(own.finish()))
     if (byVersion.size >= VERSIONS_MAX) byVersion.delete(byVersion.keys().next().value!)
     byVersion.set(version, bytes)

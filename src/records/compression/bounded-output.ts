@@ -16,7 +16,7 @@ const NO_WORDS = new DataView(EMPTY.buffer)
 /** The size of the shared output buffer, which covers the default batch size limit. */
 const SHARED_BYTES = 2 ** 20
 
-/** The buffer that all outputs with `isBorrowed` share within this thread. */
+/** The output buffer that all `BoundedOutput` instances with `isBorrowed` share within this thread. */
 let shared: Uint8Array | null = null
 
 export class BoundedOutput {

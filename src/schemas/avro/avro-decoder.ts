@@ -104,7 +104,7 @@ class Decoders {
   #record(writer: AvroRecord, reader: AvroRecord): Read {
     const byReader = this.#records.get(writer) ?? new Map<AvroRecord, Read>()
     this.#records.set(writer, byReader)
-    // The steps are built on first use, which prevents endless recursion for recursive types.
+    // Build the functions that read the record's fields on first use, which prevents endless recursion for recursive types.
     let steps: readonly Step[] | undefined
     const read: Read =
       byReader.get(reader) ??

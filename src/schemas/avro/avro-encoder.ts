@@ -184,7 +184,10 @@ class Encoders {
     }))
     const byName = new Map(branches.map((branch) => [branch.name, branch]))
     const mustWrap = isWrapped(type, style)
-    /** Whether an object with this one key can only be a wrapper, as in Avro's own JSON encoding. */
+    /**
+     * Whether an object with this one key can only be a union wrapper (`{ branchName: value }`, as in Avro's own JSON encoding),
+     * and not a map or record.
+     */
     const isWrapper = (key: string): boolean =>
       mustWrap ||
       !type.branches.some(

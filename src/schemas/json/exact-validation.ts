@@ -37,8 +37,8 @@ export function exactValidator(schema: JsonSchema): Validate {
   const constraints = constraintsOf(schema)
   const own = constraints.flatMap(({ compared, divisor }) => numbersIn([compared, divisor]))
   const hasExactDivisors = constraints.every(({ divisor = 1 }) => fitsDouble(divisor))
-  // The doubles to which the schema's inexact numbers round. Rounding preserves order except for ties, so only values equal to
-  // one of these are ambiguous.
+  // The doubles to which the schema's inexact numbers round. Rounding can make two different numbers equal but never reverses
+  // their order, so only a value that rounds to one of these doubles needs an exact comparison.
   const blurred = new Set(own.filter((number) => !fitsDouble(number)).map(Number))
   const isSharp = (number: JsonNumber): boolean =>
     hasExactDivisors && fitsDouble(number) && !blurred.has(Number(number))

@@ -144,7 +144,8 @@ class Inclusion {
 
   #values(reader: JsonNode, writer: readonly Schema[], values: readonly unknown[], place: string): Finding[] {
     const listed = new Set(typeof reader === 'object' ? this.#exact(reader).enum : [])
-    // Drop `enum` for values known to be listed, because validating each value against a long list would take quadratic time.
+    // For values that are known to be in the reader's `enum`, validate against a copy of the reader without `enum`. Validating
+    // each value against a long list would take quadratic time.
     const unlisted =
       typeof reader === 'object' && reader.enum !== undefined
         ? { ...reader, enum: undefined, __absolute_ref__: reader.__absolute_ref__ }
@@ -379,8 +380,8 @@ class Inclusion {
   }
 
   /**
-   * Whether a schema accepts a value. A marker of `#choices` always does, because its branch is also in the expanded list and is
-   * tested separately.
+   * Whether a schema accepts a value. A marker schema from `#choices`, which only selects a branch of `anyOf` or `oneOf`, always
+   * does: the selected branch is tested separately.
    */
   #accepts(schema: Schema, value: unknown): boolean {
     if (this.#chosen.has(schema)) return true

@@ -55,7 +55,8 @@ export function readPath(
   const start = input.position
   const count = firstByte !== undefined && firstByte % 2 === 0 ? Number(input.zigzag()) : 0
   const path: number[] = []
-  // If the record may have no path, read single bytes. They could be arbitrary data, and an invalid varint must not cause an error.
+  // If the record may lack message indexes, read single bytes instead of varints. The bytes could be message data, and an invalid
+  // varint must not cause an error.
   while (path.length < count && input.position < input.end)
     path.push(firstByte! < TAG_MIN ? Number(input.zigzag()) : input.byte() / 2)
   let found = count === 0 ? messages.slice(0, 1) : path.length < count ? [] : follow(messages, path, source)

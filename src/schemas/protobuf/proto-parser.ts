@@ -35,7 +35,7 @@ interface Details {
   readonly defaults: Map<string, string>
 }
 
-/** @param isFormer - Rounds the integers of options to doubles. */
+/** Parses `.proto` text. @param isFormer - Parses as below feature level 4, which rounded the integers of options to doubles. */
 export function parseProto(text: string, isFormer = false): FileDescriptor {
   let parsed: protobuf.IParserResult
   try {

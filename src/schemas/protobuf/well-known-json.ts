@@ -14,7 +14,10 @@ export type Pack = (name: string, value: unknown) => Uint8Array | null
 
 const PACKAGE = 'google.protobuf.'
 const WRAPPER = /^(Double|Float|U?Int(32|64)|Bool|String|Bytes)Value$/
-/** The types with a special JSON form. Inside an `Any`, that form is stored under the key `value`. */
+/**
+ * The types with a special JSON form, apart from the wrapper types that `WRAPPER` matches. Inside an `Any`, that form is stored
+ * under the key `value`.
+ */
 const OWN_FORMS = ['Any', 'Duration', 'FieldMask', 'ListValue', 'Struct', 'Timestamp', 'Value']
 /** 10,000 years. */
 const DURATION_SECONDS_MAX = 315_576_000_000

@@ -18,7 +18,7 @@ export interface ProbeStatus {
   readonly isInSync: boolean
 }
 
-/** The broker's end of `STATUS`. */
+/** Runs in the broker process: responds to each `STATUS` request from the parent. */
 export function reportStatus(getStatus: () => ProbeStatus): void {
   process.on('message', (message) => {
     // Sending fails only if the parent is exiting.
