@@ -152,7 +152,7 @@ export class NodeFileSystem implements FileSystem {
     await this.#attempt('Cannot rename', from, async () => {
       try {
         await this.#busy.rename(from, to, () => {
-          this.#held.check(to) // Check the paths again, because a retry may run long after the first check.
+          this.#held.check(to) // Check the target path again, because a retry may run long after the first check.
           return fs.rename(from, to)
         })
       } catch (error) {

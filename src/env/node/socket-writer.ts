@@ -22,7 +22,7 @@ const BLOCK_BYTES = 16 * 1024
 /**
  * Once this many messages are queued, they are sent without waiting for the end of the turn. The peer then
  * works on them while the rest are built. Otherwise all requests in flight would move in lockstep, and each
- * side would idle while the other works (see the `cluster-requests` benchmark).
+ * side would idle while the other works.
  */
 const GATHERED_MAX = 64
 /** The largest write on Windows. A reader must take this much within the stall timeout. */

@@ -41,8 +41,8 @@ export const BrokerHeartbeatResponse = message(
     shouldShutDown: bool(),
     // Millrace extension: asks the broker to probe the others, because some broker cannot reach another.
     shouldProbe: bool({ versions: '1+', tag: OWN_TAG_FIRST, ignorable: true, fallback: false }),
-    // Millrace extension: the end offset of the committed metadata. The broker counts its session as renewed by this heartbeat
-    // only once it has applied that much.
+    // Millrace extension: the end offset of the committed metadata. The heartbeat renews the broker's lease only once the broker
+    // has applied that much.
     metadataEndOffset: int64({ versions: '1+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
   },
 )
