@@ -55,7 +55,7 @@ export async function applyFile(context: Context, flags: ApplyFlags): Promise<vo
   })
 }
 
-/** Runs the steps, and prints the changes that were made, even if a step fails. */
+/** Applies the planned changes in order, and prints those that were made, even if one fails. */
 async function runSteps(
   steps: readonly Step[],
   print: (rows: readonly Difference[]) => Promise<void>,

@@ -107,7 +107,7 @@ export class SourceFile {
   }
 
   /**
-   * Returns a more helpful error if a `Lookalike` on the same line probably caused the problem.
+   * Returns a more helpful error if the problem was probably caused by text on the same line that only looks like a space or a comment.
    *
    * @param slack - The tolerance in lines, because the parser may notice a mistake only on the next line.
    */

@@ -1,4 +1,7 @@
-/** Finds what the YAML parser does not explain: text that only looks like a space or a comment, and aliases that expand too far. */
+/**
+ * Finds YAML mistakes for which the parser gives no useful error: text that only looks like a space or a comment, and aliases
+ * that expand to too much text.
+ */
 import { isAlias, isCollection, isNode, isPair, visit, type Document } from 'yaml'
 
 export interface Fault {

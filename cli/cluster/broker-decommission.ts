@@ -135,8 +135,8 @@ async function isExcluded(client: Client, id: number): Promise<boolean> {
 }
 
 /**
- * Excludes the broker from the balancer, which would otherwise move replicas back. The drain continues if the cluster has no balancer
- * or the user may not use it.
+ * Excludes a broker that is being decommissioned from the balancer, which would otherwise move replicas back. The drain continues
+ * if the cluster has no balancer or the user may not use it.
  */
 async function exclude(client: Client, id: number): Promise<void> {
   const admin = client.admin()

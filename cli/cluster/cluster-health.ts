@@ -73,7 +73,7 @@ export function healthCommand(context: Context): Command {
 async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const admin = client.admin()
   const options = { timeoutMs: CONTROLLER_TIMEOUT_MS }
-  // One handler covers both requests, because the controller can resign between them.
+  // Use one error handler for both requests, because the controller can resign between them.
   const { quorum, reassignments } = await admin
     .describeQuorum(options)
     .then(async (described) => ({

@@ -64,7 +64,8 @@ export function shrinkCommand(context: Context): Command {
         const plan = await client.admin().startBalance(goalOf({ ...options, exclude }))
         await context.err.line(describePlan(plan))
         if (!(await followRun(context, client))) return
-        // Wait for the drain too, because the balancer does not wait for reassignments that it did not start.
+        // Also wait until the leaving brokers hold no replicas, because the balancer does not wait for reassignments that it did
+        // not start.
         for (const id of exclude) if (!(await untilDrained(context, client, id))) return
         const staying = brokers.filter(({ id }) =>
           plan.brokers.some((row) => row.brokerId === id && !row.isExcluded),

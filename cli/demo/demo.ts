@@ -25,7 +25,7 @@ const BROKERS = 3
 const TOPIC = 'demo'
 /** How long the cluster runs undisturbed before, between and after the kill and the restart, in ms. */
 const UNDISTURBED_MS = 3000
-/** The timeout of a step, in ms. It is several times what a step takes on a busy machine. */
+/** The timeout for each stage of the demo, such as electing a new leader, in ms. It is several times what a stage takes on a busy machine. */
 const STEP_MS_MAX = 20_000
 /** The interval between two polls of the cluster's metadata, in ms. */
 const POLL_MS = 50

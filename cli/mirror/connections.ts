@@ -68,7 +68,8 @@ export async function withTarget<T>(
 ): Promise<T> {
   return withSide(context, flags, await resolveConnection(context, flags, true), (target) =>
     interruptible(context, (signal) =>
-      // List the links first: if the target is not a Millrace cluster at feature level 4, this fails with a helpful error.
+      // List the target's mirrored topics first: if the target is not a Millrace cluster at feature level 4, this fails with a
+      // helpful error.
       target
         .listLinks(signal)
         .then(() => work({ mirror, target, signal }))

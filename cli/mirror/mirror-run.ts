@@ -65,7 +65,7 @@ async function run(context: Context, name: string, flags: RunFlags): Promise<voi
       : await (await import('./mirror-metrics.ts')).serveMetrics({ host, port }, () => log.status)
   try {
     let connection = await readSource(context, flags, true)
-    /** Runs until it is stopped, or until the source fails and has new credentials. */
+    /** Runs the mirror until it is stopped, or until a connection to the source fails and the source's credentials have changed. */
     const follow = async (sides: Sides): Promise<void> => {
       const rotation = new AbortController()
       let isReading = false

@@ -26,7 +26,7 @@ const PARTITION_COLUMNS: readonly Column<QueuePartition>[] = [
   { name: 'deadLettered', title: 'DEAD-LETTERED', value: ({ deadLettered }) => deadLettered },
 ]
 
-/** The table has extra columns. Plain output omits them, because its columns must stay the same for scripts. */
+/** The columns of the table format, which has more than the plain format. The plain format's columns must stay the same for scripts. */
 const TABLE_COLUMNS: readonly Column<QueuePartition>[] = [
   ...PARTITION_COLUMNS,
   { name: 'dropped', title: 'DROPPED', value: ({ dropped }) => dropped ?? null },

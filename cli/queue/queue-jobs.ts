@@ -53,7 +53,7 @@ const COLUMNS: readonly Column<Job>[] = [
   { name: 'value', title: 'VALUE', value: ({ value }) => payloadText(value) },
 ]
 
-/** The table has extra columns. Plain output omits them, because its columns must stay the same for scripts. */
+/** The columns of the table format, which has more than the plain format. The plain format's columns must stay the same for scripts. */
 const TABLE_COLUMNS: readonly Column<Job>[] = [
   ...COLUMNS,
   { name: 'id', title: 'ID', value: ({ id }) => id ?? null },

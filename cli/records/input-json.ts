@@ -23,7 +23,7 @@ const RECORD_FIELDS = [
   'partition',
   'topic',
   'offset',
-  // Added by --decode, and ignored: `key` and `value` hold the bytes.
+  // Fields that `consume --decode` adds. They are ignored, because `key` and `value` hold the bytes.
   ...['keySchemaId', 'keyJson', 'valueSchemaId', 'valueJson'],
 ]
 const FORMAT_ADVICE =

@@ -186,7 +186,7 @@ export async function openConsumer(
   }
   const byPartition = new Map(starts.map((start) => [placeOf(start), start.from]))
   for (const partition of consumer.assignment) {
-    // A partition without a start was added after the topic was described.
+    // A partition that has no start offset here was added after the topic was described, so read it from the beginning.
     const from = byPartition.get(placeOf(partition)) ?? 'beginning'
     if (from !== 'end') consumer.seek(partition, from)
   }

@@ -67,8 +67,8 @@ export class StopOffsets {
       unassigned.delete(placeOf(partition))
     }
     if (unassigned.size === 0 || !('group' in consumer)) return true
-    // Wait until the other members have committed past their stops. Their partitions may still be reassigned to this member, for
-    // example if one is killed.
+    // Wait until the group's other members have committed the stop offsets of their partitions. Their partitions may still be
+    // reassigned to this member, for example if one is killed.
     const [listed] = await this.#reading.client.admin().listGroupOffsets([consumer.group], { signal })
     for (const committed of listed!.offsets)
       if ((committed.offset ?? 0) >= this.of(committed)) unassigned.delete(placeOf(committed))

@@ -9,14 +9,17 @@ import { outputFormat, printRows, type Column } from '../terminal/output.ts'
 interface KeptRow {
   readonly brokerId: number
   readonly kind: string
-  /** Null, like `partition`, for a part of the journal. */
+  /** The topic. Null, like `partition`, if the file is a set-aside part of the write-ahead journal. */
   readonly topic: string | null
   readonly partition: number | null
   readonly startOffset: number
   readonly endOffset: number
   readonly bytes: number
   readonly timeMs: number | null
-  /** Absent for a log. */
+  /**
+   * Whether the replica holds the records of this set-aside file again, or its log start offset has passed them. Absent for a
+   * stray or quarantined log.
+   */
   readonly isRestored?: boolean
   readonly path: string
 }

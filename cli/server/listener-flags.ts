@@ -40,8 +40,8 @@ export function listenerSettings({ listeners, advertisedListeners }: ListenerSet
 }
 
 /**
- * The setting that keeps a broker listening on `::1`. A command that sets `listeners` itself needs it, because that turns the
- * default off.
+ * Returns the setting that keeps a broker listening on `::1`. The broker does so by default only while `listeners` is not set, so
+ * a command that sets `listeners` must add this setting.
  */
 export function loopbackSettings({ addsIpv6Loopback }: BrokerConfig): Settings {
   return addsIpv6Loopback ? { 'listeners.ipv6.loopback.enable': 'true' } : {}

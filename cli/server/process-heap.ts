@@ -3,7 +3,10 @@ import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 
 const MIB = 2 ** 20
-/** Node gives one process about this share of the memory. The processes of a machine divide it. */
+/**
+ * The fraction of a machine's memory that Node gives one process as its heap, roughly. The broker processes of a machine divide
+ * this amount among them.
+ */
 const HEAP_SHARE = 1 / 4
 const HEAP_MIB_MIN = 512
 const HEAP_FLAG = /--max[-_](old[-_]space|heap)[-_]size/

@@ -79,8 +79,8 @@ export async function planProcesses(
 function standaloneSettings(config: BrokerConfig, first: ListenerSettings): Settings {
   const { name, host, port } = first.listeners.at(-1)!
   const protocols = config.listeners.map((each) => `${each.name}:${each.securityProtocol ?? 'PLAINTEXT'}`)
-  // If any listener is secured, this one uses SASL, so that other local users cannot read the metrics on its port. Nodes
-  // authenticate with the cluster secret.
+  // If any listener is secured, the loopback listener between the processes uses SASL, so that other local users cannot read the
+  // metrics on its port. Nodes authenticate with the cluster secret.
   const isSecured = config.listeners.some(({ securityProtocol }) => securityProtocol !== undefined)
   return {
     ...defaultsOf(config, STANDALONE_DEFAULTS),

@@ -28,8 +28,9 @@ export interface Supervision {
   /** Whether brokers on other machines can take over leadership when these brokers stop. */
   readonly handsOver: boolean
   /**
-   * Whether the next start may leave out the broker of this directory. Such a broker notifies the controller when it stops. Otherwise a
-   * restarted controller would count it as live for one session, and give it partitions that never get a leader.
+   * Whether the next start, with fewer processes, may omit the broker that uses this data directory. Such a broker notifies the
+   * controller when it stops. Otherwise a restarted controller would count it as live for one session, and give it partitions
+   * that never get a leader.
    */
   readonly mayBeOmitted?: (directory: string) => Promise<boolean>
   readonly probes?: Probes | undefined

@@ -103,8 +103,9 @@ export class Terminal {
   }
 }
 
-// C0, DEL, C1, direction marks, line and paragraph separators, direction overrides and isolates, the byte order mark,
-// and halves of surrogate pairs. Tags and other invisible planes cannot act on a terminal.
+// Matches the characters to escape: C0 and C1 controls, DEL, direction marks, line and paragraph separators, direction overrides
+// and isolates, the byte order mark, and halves of surrogate pairs. Other invisible characters, such as Unicode tags, are left
+// alone, because they cannot control a terminal.
 const UNPRINTABLE =
   /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]|[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/g
 

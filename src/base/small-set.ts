@@ -2,8 +2,9 @@
  * A set in insertion order that usually has no element or one. V8 reallocates a `Set` whenever it becomes empty, which costs about
  * 1,000 instructions; here the first element has a field of its own. Data plane.
  *
- * A `Set` that reallocates leaves its elements in the old table, and links that to the new one. Once a table is in the old generation,
- * the chain keeps every later element, and the request that it refers to, until a full collection. Replacing the `Set` ends the chain.
+ * The `Set` for further elements is replaced from time to time. When V8 reallocates a `Set`, the old hash table keeps its
+ * elements and links to the new table. Once one table of that chain is in the garbage collector's old generation, the chain keeps
+ * every later element, and the request that it refers to, until a full collection. Replacing the `Set` ends the chain.
  */
 export class SmallSet<T extends object> {
   /** The oldest element, or null if it has been deleted. It is never also in `#rest`. */

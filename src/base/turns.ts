@@ -34,8 +34,8 @@ const WAITING_MS_MAX = 5
 /** How long after a small write the thread counts as contended, so that bulk work is done in small pieces. */
 const CONTENDED_MS = 250
 /**
- * The minimum number of waiting tasks of each kind for which a resumption is scheduled in one turn. It is low because each costs
- * a callback, even if the slice has no time left.
+ * The minimum number of waiting tasks of each kind that are scheduled to resume in one event-loop turn. It is low because each
+ * scheduled task costs a callback, even if its kind has no time left in that turn.
  */
 const RESUMPTIONS_MIN = 4
 

@@ -21,7 +21,7 @@ export type ExpiringState = 'committed offsets' | 'transactional IDs' | 'restore
 
 export type RetentionNote = ResponseOf<'DescribeLogDirs'>['retentionNotes'][number]
 
-/** A hold that keeps time-based retention from deleting the records from `offset` on. */
+/** A hold: a service's request that time-based retention must not delete the records from `offset` on. */
 export interface Hold {
   readonly offset: number
   /** The health note to show if the hold keeps expired records. The affected partitions are appended to its message. */

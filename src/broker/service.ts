@@ -65,8 +65,8 @@ export type ServiceDefinition<Parts, Needs, Apis extends ClientApiName> = Creati
 }
 
 /**
- * How a service is created, and how it avoids issuing the same number twice after a quorum recovery or a restore, when the
- * cluster may have lost acknowledged writes.
+ * How a service is created. `recovery` declares how the service avoids issuing the same number (such as a producer ID or a lock
+ * token) twice after a quorum recovery or a restore, when the cluster may have lost acknowledged writes.
  */
 type Creation<Parts, Needs> =
   | {

@@ -70,9 +70,11 @@ function decideOne(
   if (error !== null) return failed(index, error)
   const isUnchanged = isr.length === partition.isr.length && isr.every((id) => partition.isr.includes(id))
   const hasRecovered = requested.leaderRecoveryState === RECOVERED
-  // A request with an unchanged ISR also clears the last known ELR, so that the leader may commit without those replicas.
+  // A request that leaves the ISR unchanged still has an effect where elections compare logs: it clears the last known ELR, so
+  // that the leader may commit without those replicas.
   const clearsLastKnown = rules.comparison !== undefined && partition.lastKnownEligibleLeaders.length > 0
-  // Such a request also clears the commit point, unless it is a retry from before the commit point was recorded.
+  // A request that leaves the ISR unchanged also clears the commit point (the recorded position at which commits stopped), unless
+  // the request is a retry from before that point was recorded.
   const resumesCommits =
     isUnchanged &&
     !partition.isRecovering &&

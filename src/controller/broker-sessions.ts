@@ -50,7 +50,10 @@ export class BrokerSessions {
     this.#newSinceMs = this.#startedMs
   }
 
-  /** Whether less than a session timeout has passed since the controller became active, or since the brokers began to start. */
+  /**
+   * Whether less than a session timeout has passed since the controller became active, or since the first broker registered while
+   * no other was running.
+   */
   get isNew(): boolean {
     return this.#nowMs - this.#newSinceMs < this.#sessionMs
   }

@@ -219,7 +219,7 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
 
 /**
  * Takes the cluster's default `min.insync.replicas` from the first broker that registers, if the controller has no such setting.
- * No client can have set a default by then.
+ * No client can have set a default before a broker exists.
  */
 function initialMinIsr(
   { minInsyncReplicas = 0 }: RegisterBroker,

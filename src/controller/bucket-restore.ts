@@ -57,7 +57,7 @@ export interface RestoredTopic {
   readonly saved: TopicImage
   readonly name: string
   /**
-   * Whether the topic keeps its saved ID, to which saved group positions refer. False if this cluster may have deleted a topic
+   * Whether the topic keeps its saved ID, to which saved group positions refer. False if this cluster may already have deleted a topic
    * with that ID, because IDs are never reused.
    */
   readonly keepsId: boolean
@@ -138,7 +138,7 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
       'POLICY_VIOLATION',
       `Cannot restore: the cluster would have ${total} partitions, at most ${PARTITIONS_TOTAL_MAX} are allowed`,
     )
-  // Only a dry run can get here without having claimed the bucket, so use a placeholder claim.
+  // A claim records which cluster owns the bucket. Only a dry run can get here without one, so use a placeholder.
   const claim = image.bucketClaim ?? newClaim(ZERO_UUID)
   const hasWriterEpochs = isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
   const writerEpochs = hasWriterEpochs ? new WriterEpochs(claim, request.saved.bucketClaim?.era ?? 0) : null
@@ -221,8 +221,8 @@ export function replicationFactorOf(
  */
 function* clusterRecords(request: BucketRestore, image: ClusterImage): Iterable<MetadataRecordInput> {
   const { saved, isWholeCluster, groupIds } = request
-  // Do not skip producer IDs for topics from this cluster's own restore point, whose IDs it issued itself. A skip would count as
-  // a recovery, which ends all leases.
+  // Do not advance the producer IDs when restoring topics from this cluster's own restore point, because the cluster issued those
+  // IDs itself. Advancing them would count as a recovery (`countRecoveries`), which ends all leases.
   const isOwn =
     saved.bucketClaim?.ownerId === image.bucketClaim?.ownerId && saved.nextProducerId <= image.nextProducerId
   const passed = isWholeCluster ? Math.max(saved.nextProducerId, image.nextProducerId) : saved.nextProducerId

@@ -241,8 +241,8 @@ function applyOperations(
 ): ConfigEntries {
   const after = new Map(before)
   const operations = withoutPresent(before, requested)
-  // When the dead-letter topic changes, clear the entry for the user who set it. A restricted user's request sets that entry
-  // again, and an unrestricted user needs none.
+  // When the dead-letter topic changes, clear the config entry that records which user set it. If ACLs or a token's scope
+  // restrict the requesting user, the request sets the entry again. Other users need no entry.
   if (operations.some(({ name }) => name === shareConfigShape.deadLetterTopic.name))
     after.delete(shareConfigShape.deadLetterSetter.name)
   for (const { name, configOperation, value } of operations) {

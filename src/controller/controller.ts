@@ -98,7 +98,7 @@ export class Controller {
    * @internal
    */
   resignsIfUnreachable: () => boolean = () => false
-  /** Whether no other node agrees with a setting of this node. Set by the owner. @internal */
+  /** Whether this node has a value for a setting that no other node shares. Set by the node that owns this controller. @internal */
   isOutvoted: (setting: OwnSetting) => boolean = () => false
   /** Asks a broker for its disk usage; resolves with null if it does not respond. Set by the owner. */
   measureDisk: (brokerId: number) => Promise<DiskUsage | null> = () => Promise.resolve(null)

@@ -45,9 +45,10 @@ export const disputeLeaders: Operation<RequestOf<'ResignReplicas'>, ErrorName> =
 }
 
 /**
- * Whether a dispute restarts the comparison of logs. A follower that is not a candidate must not keep interrupting the partition,
- * so its dispute is ignored while a second candidate is available. That candidate either disputes the leader itself, or joins the
- * ISR and so overrules the follower.
+ * Whether a dispute (a follower's report that its leader lacks committed records) starts a new election that compares the
+ * replicas' logs. A follower that is not a candidate for leader must not keep interrupting the partition, so its dispute is
+ * ignored while a second candidate is available. That candidate either disputes the leader itself, or joins the ISR and so
+ * overrules the follower.
  */
 function reopensComparison(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
   const { leader, replicas } = partition

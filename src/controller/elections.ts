@@ -54,8 +54,8 @@ export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
 const LOSSY_SETTINGS = [topicConfigs.shape.uncleanLeaderElectionEnable, topicConfigs.shape.durability]
 
 /**
- * Removes the lossy settings that only this node has. One node's file or dynamic config may make elections safer for the whole
- * cluster, but must not make them lose records.
+ * Removes the settings that let an election lose records (`LOSSY_SETTINGS`) if only this node has them. One node's file or
+ * dynamic config may make elections safer for the whole cluster, but must not make them lose records.
  */
 function withoutOutvoted(
   layers: readonly ConfigLayer[],
@@ -198,7 +198,10 @@ export function electForUnfenced(brokerId: number, context: DecisionContext): Me
   )
 }
 
-/** Elects a leader for each partition without one whose reports now suffice. The reports are stored before this runs. */
+/**
+ * Elects a leader for each leaderless partition whose replicas have now reported enough log ends to choose one. The caller stores
+ * the reports before this runs.
+ */
 export const electByReports: Operation<RequestOf<'ResignReplicas'>, ErrorName> = {
   decide({ brokerId, brokerEpoch }, context) {
     if (context.image.brokers.get(brokerId)?.epoch !== brokerEpoch)

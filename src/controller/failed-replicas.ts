@@ -29,9 +29,9 @@ export interface ResignReplicas {
     readonly topicId: string
     readonly partitionId: number
     readonly leaderEpoch: number
-    /** The broker keeps the log, so it can be compared later. */
+    /** True if the broker keeps the replica's log. A later election can then compare that log with the other replicas' logs. */
     readonly hasLog?: boolean
-    /** Recovery found that synced data is missing. */
+    /** True if log recovery at startup found that data which had been synced to disk is missing. */
     readonly isIncomplete?: boolean
   }[]
 }
@@ -74,7 +74,8 @@ export const resignReplicas: Operation<ResignReplicas, ReplicasResigned> = {
       if (!replicas.includes(brokerId) || !(mayResign || hasSuccessor(partition, brokerId, rules))) continue
       const isr = partition.isr.filter((id) => id !== brokerId)
       const reports = context.reportsOf(image, topicId, partitionId)
-      // Keep the last candidate as a candidate, because its log may become readable again.
+      // If this replica is the only remaining candidate for leader, do not treat its log as lost, because the log may become
+      // readable again.
       const hasLostLog = !isCandidate || (!hasLog && candidates.length > 1)
       const change = changeOf(partition, { isr, uncleanId: brokerId, hasLostLog, reports }, rules)
       if (change === null && leader === null) continue

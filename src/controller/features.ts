@@ -119,8 +119,8 @@ function* dropStaleCandidates(image: ClusterImage): IterableIterator<MetadataRec
 }
 
 /**
- * Sets `lossEpoch` on the upgrade to feature level 4. Earlier losses were not recorded, and a replica that is outside the ISR or
- * was moved away may still hold the lost records.
+ * Sets `lossEpoch` on the upgrade to feature level 4. Losses of committed records were not recorded before that level, and a
+ * replica that is outside the ISR or was moved away may still hold the lost records.
  */
 function* acceptEarlierLosses(image: ClusterImage): IterableIterator<MetadataRecordInput> {
   if (isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)) return

@@ -23,7 +23,7 @@ export interface LogReport {
   /** Leader epoch of the last valid batch; -1 if the log never had one. */
   readonly lastEpoch: number
   readonly endOffset: number
-  /** Recovery found that synced data is missing. */
+  /** True if log recovery at startup found that data which had been synced to disk is missing. */
   readonly isIncomplete: boolean
   /** The log is synced before an acknowledgement. */
   readonly isSynced: boolean
@@ -45,7 +45,7 @@ export interface LogReport {
 
 export interface Verdict {
   readonly leader: number
-  /** The candidates whose logs two others contradict. They stop being candidates. */
+  /** The candidates whose logs are contradicted by the logs of two other candidates. They can no longer be elected. */
   readonly overruled: readonly number[]
   /** True if every log may have lost records that were not synced. */
   readonly mayLoseRecords: boolean
@@ -76,7 +76,8 @@ export function findCompleteReplica(electorate: Electorate, reports: readonly Lo
 
 /**
  * @returns The longest available log that is verified or provably contains the commit point, and that has every record which any
- * replica reports as committed. Null if there is none.
+ * replica reports as committed. Null if there is none. A log is verified if it is unchanged since a clean shutdown. The commit
+ * point is a recorded position that covers every committed record.
  * @internal
  */
 export function findProvenReplica(
@@ -111,8 +112,8 @@ export function findProvenReplica(
 }
 
 /**
- * Chooses a leader after a follower has disputed the only candidate. The other replicas may lack any record, so all of them must
- * report, and none can overrule another.
+ * Chooses a leader after a follower has reported that the only candidate lacks committed records. The other replicas may lack any
+ * record, so all of them must report, and none can overrule another.
  *
  * @returns A replica that has the candidate's whole log and every record that is known to be committed; null if there is none.
  */
@@ -188,8 +189,8 @@ function provablyContains(report: LogReport, epoch: number, endOffset: number): 
 }
 
 /**
- * Whether a log contains the commit point. A log that was fetched after all records were deleted has no epoch, and counts if the
- * leader had deleted those records too.
+ * Whether a log contains the commit point (a recorded position that covers every committed record). A log that was fetched after
+ * all records were deleted has no epoch, and counts if the leader had deleted those records too.
  */
 function holdsPoint(report: LogReport, { startOffset, endOffset, epoch }: CommitPoint): boolean {
   if (Math.min(startOffset, report.startOffset ?? 0) >= endOffset) return true

@@ -20,7 +20,8 @@ import { outcomeOf, Rejection, repeated, SUCCESS, type DecisionContext, type Ope
 const { NONE, FOLLOWING, SEALED, REWINDING, ABORTING, SWITCHED, READ_ONLY, RETURNING } = MirrorState
 
 const NEXT_STATES: ReadonlyMap<number, readonly number[]> = new Map([
-  // NONE to NONE is for a restore, which only takes over the source's leader epochs.
+  // A change from NONE to NONE is used by a restore, which creates no mirror and only raises the topic's leader epochs above the
+  // source's.
   [NONE, [NONE, FOLLOWING, READ_ONLY]],
   [FOLLOWING, [FOLLOWING, SEALED]],
   [SEALED, [FOLLOWING, SEALED, REWINDING, ABORTING, SWITCHED, RETURNING]],
@@ -32,8 +33,8 @@ const NEXT_STATES: ReadonlyMap<number, readonly number[]> = new Map([
 ])
 
 /**
- * How far a copy's leader epochs jump above its source's. It exceeds the number of elections that a source can hold unseen.
- * Leader epochs have room for 20,000 such steps.
+ * How far a mirrored topic's leader epochs jump above those of its source topic. It exceeds the number of elections that the
+ * source can hold without the mirror noticing. The range of leader epochs allows 20,000 such jumps.
  */
 const EPOCH_STEP = 100_000
 /** The highest leader epoch that a jump may reach. The epochs above it are left for elections and recoveries. */
@@ -119,7 +120,8 @@ function originRecords(
       : change.state === SWITCHED && change.term > current.term
   if (!isDue) return []
   return partitions.map(({ leaderEpoch }, partitionId) => {
-    // For a read-only topic, assume that its lost successor was one epoch step above it.
+    // A read-only topic has handed over to a copy, whose leader epoch is unknown here. Assume that it was `EPOCH_STEP` above this
+    // topic's.
     const sourceEpoch =
       current?.state === READ_ONLY
         ? leaderEpoch + EPOCH_STEP

@@ -47,7 +47,7 @@ export interface DecisionContext {
   readonly isNewController?: () => boolean
   /** As `BrokerSessions.registeredForMs`. */
   readonly registeredForMs?: (brokerId: number) => number
-  /** Whether a setting of the controller's own node is shared by no other node. */
+  /** Whether the controller's own node has a value for a setting that no other node shares. */
   readonly isOutvoted?: (setting: OwnSetting) => boolean
   /** The disk conditions that the responsive brokers report, by broker ID. */
   readonly diskConditions: () => ReadonlyMap<number, DiskCondition>

@@ -49,16 +49,16 @@ export interface ElectionRules {
   readonly isBalancing?: (partition: PartitionImage) => boolean
   /** `unclean.leader.election.enable` of the topic. */
   readonly allowsUnclean: boolean
-  /** Whether the feature level has `lossEpoch`. */
+  /** Whether the finalized feature level allows `lossEpoch`, which records an election that may have lost committed records. */
   readonly recordsLoss?: boolean
-  /** Whether the feature level has `hasUnacceptedLoss`. */
+  /** Whether the finalized feature level allows `hasUnacceptedLoss`, which flags a partition whose only replica has lost its log. */
   readonly flagsLoss?: boolean
   /**
-   * True while other candidates may still be starting. A single log is then not elected yet, because their logs may have more
-   * `acks=1` records.
+   * True while other candidates for leader may still be starting. The election then waits for them, because their logs may have
+   * more `acks=1` records than the one log that is available.
    */
   readonly awaitsCandidates?: boolean
-  /** Absent where logs are not compared. */
+  /** The rules for an election that compares the replicas' logs (log-comparison.ts). Absent where such elections are not used. */
   readonly comparison?: ComparisonRules | undefined
 }
 
@@ -245,7 +245,7 @@ function elect(
     const best = findBestReplica(electorate, reports)
     known = best === null ? electorate.candidates : [best]
   }
-  // Without a comparison, the last leader is the best guess once no replica is known to be complete.
+  // If the election cannot compare the replicas' logs and no replica is known to be complete, the last leader is the best guess.
   const electsLastKnown = comparison === undefined && isr.length === 0 && elr.length === 0
   const mayBeUnclean = rules.allowsUnclean || target.election === 'unclean'
   // Rank the replicas that are being added last: such a replica may be empty, and all others would truncate to match it.
@@ -303,8 +303,8 @@ function lastKnownOf(
 }
 
 /**
- * The last known ELR where logs are not compared, best first: the last leader, then the replicas that would be eligible but
- * for an unclean shutdown. A replica with a log comes before one that has lost its log.
+ * Returns the last known ELR for a partition whose elections do not compare logs, best first: the last leader, then the replicas
+ * that would be eligible but for an unclean shutdown. A replica with a log comes before one that has lost its log.
  */
 function lastKnownAfter(
   before: PartitionImage,

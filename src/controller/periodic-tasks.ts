@@ -32,7 +32,7 @@ export class PeriodicTasks {
   readonly #settings: PeriodicTaskSettings
   readonly #host: PeriodicTaskHost
   #cancel: Cancel = () => undefined
-  /** Incremented by `start` and `stop`. A round of an earlier generation schedules no successor. */
+  /** Incremented by `start` and `stop`. A round schedules the next round only if this value has not changed since it began. */
   #generation = 0
   #nextRebalanceMs = Infinity
 

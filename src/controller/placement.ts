@@ -297,8 +297,8 @@ export function newPartitionRecord(
   const leaderEpoch = restoredEpoch ?? firstLeaderEpoch(image)
   const isr = replicas.filter((id) => isAvailable(image, id))
   assert(isr.length > 0, 'A new partition must have a live replica')
-  // If only the leader is in sync, record an initial commit point. A leader without an in-sync follower reports none itself, and
-  // may already be dead (R25).
+  // If only the leader is in sync, record an initial commit point (a position that covers every committed record). A leader
+  // without an in-sync follower reports none itself, and may already be dead (R25).
   const needsPoint = restoredEpoch === undefined && isr.length === 1 && replicas.length > 1
   return {
     kind: 'partition',
@@ -308,7 +308,8 @@ export function newPartitionRecord(
     isr,
     removingReplicas: [],
     addingReplicas: [],
-    // Record the first epoch as a recovery and a loss, so that a replica with an older log of this partition sets its records aside.
+    // Store the first leader epoch as `recoveryEpoch` and `lossEpoch`, so that a replica that still has an older log of this
+    // partition sets its records aside.
     ...(leaderEpoch > 0 && isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
       ? { recoveryEpoch: leaderEpoch }
       : {}),

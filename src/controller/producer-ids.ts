@@ -8,8 +8,8 @@ import type { ErrorName } from '../protocol/errors.ts'
 import type { Operation } from './operation.ts'
 
 /**
- * The number of blocks from which a new cluster's first block is chosen. They span a tenth of `PRODUCER_ID_STEP`, so the choice
- * does not affect the recovery count, which is measured in such steps.
+ * The number of producer ID blocks among which a new cluster picks its first. Together they span a tenth of `PRODUCER_ID_STEP`.
+ * `countRecoveries` counts whole multiples of that constant, so the pick does not look like a recovery.
  */
 const FIRST_BLOCK_CHOICES = 100_000
 

@@ -66,8 +66,8 @@ function countToCommit(partition: PartitionImage, rules: ElectionRules): number 
 }
 
 /**
- * Whether `leader` should give way to a comparison of logs: too few replicas can reach it, and a restarted candidate could prove
- * its log complete and commit (R25, R26).
+ * Whether `leader` should step down so that an election can compare the replicas' logs. That is the case if too few replicas can
+ * reach it, and a restarted candidate could prove its own log complete and then commit (R25, R26).
  */
 export function yieldsToComparison(
   partition: PartitionImage,

@@ -15,15 +15,20 @@ import { candidatesOf } from './partition-change.ts'
 export const RECOVERY_OFFSET_STEP = 1_000_000_000
 export const PRODUCER_ID_STEP = 1_000_000_000
 export const PARTITION_EPOCH_STEP = 1_000_000
-/** The most epoch steps in a new partition's first leader epoch. It leaves half of the 31-bit range for the partition's own elections. */
+/**
+ * The cap on a new partition's first leader epoch, in multiples of `PARTITION_EPOCH_STEP`. It leaves half of the 31-bit range for
+ * the partition's own elections.
+ */
 const FIRST_EPOCH_STEPS_MAX = 1000
 
 /**
- * Counts how often the cluster has resumed from a state that may lack acknowledged writes. Every service that issues numbers
- * skips a range when this count grows.
+ * Counts how often the cluster has resumed from a state that may lack acknowledged writes. When this count grows, each service
+ * that issues numbers skips ahead, so that it issues no number twice.
  *
- * A quorum recovery and a restore from a bucket each advance the producer IDs by whole steps, which works at every feature level and
- * whether or not the service's topic existed. The bucket's generation also covers a second restore of the same point.
+ * A quorum recovery and a restore from a bucket each advance the producer IDs by a multiple of `PRODUCER_ID_STEP`, so the count
+ * can be derived from `nextProducerId`. That works at every feature level, and whether or not a service's topic existed. Two
+ * restores of the same restore point would give the same producer IDs, so the count also includes the bucket's generation, which
+ * rises with each takeover of the bucket.
  */
 export function countRecoveries({ nextProducerId, bucketClaim }: ClusterImage): number {
   const generation = (bucketClaim?.generation ?? 0) - (bucketClaim?.chosenCount ?? 0)
@@ -31,9 +36,9 @@ export function countRecoveries({ nextProducerId, bucketClaim }: ClusterImage): 
 }
 
 /**
- * How far a recovery or a restore advances the producer IDs of `image`. With a bucket it is two steps, because the lost metadata
- * may have begun one more generation, which counts as a recovery. A restore skips as far, so that it passes a recovery that
- * happened after its restore point.
+ * How far a recovery or a restore advances the producer IDs of `image`. With a bucket it is twice `PRODUCER_ID_STEP`, because the
+ * lost metadata may have included one more takeover of the bucket, which `countRecoveries` counts too. A restore advances just as
+ * far, so that it passes a recovery that happened after its restore point.
  */
 export function skippedProducerIds({ bucketClaim }: ClusterImage): number {
   return (bucketClaim === null ? 1 : 2) * PRODUCER_ID_STEP

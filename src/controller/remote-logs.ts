@@ -29,8 +29,8 @@ type Request = RequestOf<'CommitRemoteLog'>
 /** The most characters of a topic name in a bucket directory name. It leaves room for three numbers in a file name of 255 bytes. */
 const DIRECTORY_TOPIC_LENGTH_MAX = 200
 /**
- * The number of controller runs that the claim remembers. If the bucket's last heartbeat or restore point is from an older run,
- * the cluster considers itself behind the bucket.
+ * The number of controller runs (periods in which one controller was active) that the cluster's claim on the bucket remembers. If
+ * the bucket's last heartbeat or restore point is from an older run, the cluster considers itself behind the bucket.
  */
 const RUNS_MAX = 16
 
@@ -120,13 +120,13 @@ export const changeClaim: Operation<ClaimChange, number | null> = {
 
 export interface Tick {
   readonly claim: BucketClaim
-  /** The metadata offset of the tick's record, which orders the restore points. */
+  /** The metadata offset of the record that incremented the tick counter. Restore points are ordered by this offset. */
   readonly offset: number
 }
 
 /**
- * Increments the claim's tick counter for a controller run. The commit proves that this controller is still active. Below feature
- * level 4 the claim is written unchanged.
+ * Increments the counter (`tick`) in the cluster's claim on the bucket, as the controller does before each bucket heartbeat and
+ * restore point. The commit proves that this controller is still active. Below feature level 4 the claim is written unchanged.
  */
 export const advanceClaim: Operation<{ readonly runId: string; readonly generation: number }, Tick | null> = {
   decide({ runId, generation }, { image, nextOffset: offset }) {
@@ -145,8 +145,8 @@ export const advanceClaim: Operation<{ readonly runId: string; readonly generati
 }
 
 /**
- * Moves the claim on the bucket to a later generation, and keeps the existing copies of partitions. Every copy gets a new
- * version, so uploads in progress are rejected.
+ * Raises the generation (the takeover count) of the cluster's claim on the bucket, and keeps the existing copies of partitions.
+ * Every copy gets a new version, so uploads in progress are rejected.
  */
 export const branchClaim: Operation<
   { readonly from: number; readonly generation: number; readonly isChosen: boolean },
@@ -167,12 +167,12 @@ export const branchClaim: Operation<
 
 /** Assigns each copy an era (a writer epoch) that no other writer of its bucket directory has had. */
 export class WriterEpochs {
-  /** The claim, updated to the highest era assigned so far. */
+  /** The cluster's claim on the bucket, with `era` updated to the highest writer epoch assigned so far. */
   claim: BucketClaim
   readonly #first: number
   readonly #lastByDirectory = new Map<string, number>()
 
-  /** @param earlier - The highest era of the cluster that the copies come from. */
+  /** @param earlier - The highest writer epoch used by the cluster that the copies come from. */
   constructor(claim: BucketClaim, earlier: number) {
     this.claim = claim
     this.#first = Math.max((claim.era ?? 0) + 1, earlier + 1, claim.generation * WRITER_EPOCHS_PER_GENERATION)

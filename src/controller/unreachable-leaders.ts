@@ -23,15 +23,15 @@ export interface Reach {
 export const NOT_PROBED: Reach = { reachableIds: [], unreachableIds: [] }
 
 /**
- * For each partition, the leader and the broker epochs with which its logs were last compared. Each combination gets one attempt,
- * so that leadership cannot flap.
+ * For each partition, the leader and the broker epochs at the time when its leader was last removed so that an election could
+ * compare the replicas' logs. Each combination gets one attempt, so that leadership cannot flap.
  */
 export type Comparisons = ReadonlyMap<string, string>
 
 interface Replaced {
   /** The brokers that lost a leadership. */
   readonly brokerIds: readonly number[]
-  /** The comparisons made so far, to pass to the next round. */
+  /** The log-comparing elections that have been attempted so far. The caller passes them to the next round. */
   readonly comparisons: Comparisons
 }
 

@@ -50,11 +50,11 @@ export interface CoordinatorLog {
   readonly batchBytesMax: number
 
   /**
-   * The number of the newest confirmed leadership check. Confirmed means that no later leader had committed anything when the
-   * check started.
+   * The number, as returned by `checkLeadership`, of the newest confirmed leadership check. Confirmed means that no later leader
+   * had committed anything when the check started.
    */
   readonly confirmedCheck: number
-  /** Whether a check can succeed although the log is below min.insync.replicas. Default: no. */
+  /** Whether a leadership check can succeed although the ISR is smaller than min.insync.replicas. Default: no. */
   readonly canConfirm?: boolean
   /**
    * Set while too few replicas are in sync to commit the newest records. The records below this offset are safe, and no later

@@ -15,7 +15,7 @@ import type { ErrorName } from '../protocol/errors.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
 import { CoordinatorFailure } from './shard-context.ts'
 
-/** The check number of a read that needs no leadership check, because the commit of a later batch proves the leadership. */
+/** The value of `WaitingRead.check` for a read that needs no leadership check, because the commit of a later batch proves the leadership. */
 const NO_CHECK = 0
 
 interface WaitingRead {

@@ -18,6 +18,9 @@ export interface RecordCodec<R> {
   decode(key: Uint8Array, value: Uint8Array | null): R | null
   /** The error for a client whose write of these records exceeds the topic's batch size limit. */
   tooLargeError(records: readonly R[]): ErrorName
-  /** Whether a client's throughput depends on the latency of this record, so that it must not wait for an append round. */
+  /**
+   * Whether a client's throughput depends on the latency of this record, so that it must be appended without waiting to be
+   * batched with other writes (append-rounds.ts).
+   */
   isUrgent?(record: R): boolean
 }

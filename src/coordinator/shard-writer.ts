@@ -49,7 +49,10 @@ export interface ShardWriterOptions<R> {
   readonly endOffset: number
   /** Whether the shard only serves reads. `endOffset` is then the log's `stalledEndOffset`. */
   readonly isReadOnly?: boolean
-  /** Whether a read that this shard cannot serve ends the shard, if it could be reloaded as a read-only shard that can. */
+  /**
+   * If true, a read that cannot be served because the ISR is below min.insync.replicas closes the shard, provided that the shard
+   * can then be reloaded read-only and serve such reads.
+   */
   readonly readsWhileStalled?: boolean | undefined
   /** How long a write may take to be committed, in ms. */
   readonly timeoutMs: number

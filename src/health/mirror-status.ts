@@ -30,7 +30,7 @@ export interface MirrorPartitionStatus {
   readonly copiedEndOffset: number | null
   /** The lag in offsets, or null if either end offset is unknown. */
   readonly lagRecords: number | null
-  /** The time since the source last had no record that the target still lacks. It grows while the source is unreachable. */
+  /** The time since the target was last known to have every record of the source. It grows while the source is unreachable. */
   readonly lagMs: number
   /** Whether copying of this partition has stopped. One of the findings names the cause. */
   readonly isStuck: boolean
@@ -48,7 +48,10 @@ export interface MirrorStatus {
   /** When the source last responded. */
   readonly sourceSeenMs: number | null
   readonly isConsistent: boolean
-  /** In consistent mode, when the cut that readers see was taken. */
+  /**
+   * In consistent mode, the time of the cut: the set of source offsets, consistent across partitions, up to which consumers of
+   * the copy may read.
+   */
   readonly cutMs: number | null
   /** The number of records copied since the instance became active. */
   readonly copiedRecords: number

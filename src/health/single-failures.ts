@@ -31,8 +31,8 @@ export function findSingleFailures(
     brokers.length < 3
       ? 'Start at least three brokers, then run `millrace cluster grow`'
       : 'Run `millrace cluster grow`'
-  // Warn against growing while a log is lost. New replicas would copy the empty log, and would override the real records if the
-  // missing volume returns.
+  // Warn against adding replicas while a partition's only log is missing. New replicas would copy the empty log, and would
+  // override the real records if the missing volume returns.
   const hasLoss = partitions.some(({ hasUnacceptedLoss }) => hasUnacceptedLoss === true)
   const grow = hasLoss ? `${command}, but first mount the missing volume or accept the loss` : command
   const single = partitions.filter(({ replicas }) => replicas.length === 1)

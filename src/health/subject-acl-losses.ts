@@ -61,7 +61,10 @@ function matches({ resourceName, patternType }: AclBinding, name: string): boole
   return patternType === 'PREFIXED' ? name.startsWith(resourceName) : [name, '*'].includes(resourceName)
 }
 
-/** The resource names of subjects that inherit `grant` from their topic, including one for each ACL in `naming` that overlaps it. */
+/**
+ * Returns sample resource names of subjects that inherit the ACL `grant` from their topic. They include one name for each subject
+ * ACL in `naming` that overlaps `grant`.
+ */
 function inheritingSubjects(grant: AclBinding, naming: readonly AclBinding[]): string[] {
   const named = naming.map(({ resourceName }) => resourceName.slice(SUBJECT_RESOURCE_PREFIX.length))
   return [grant.resourceName, ...named]

@@ -1,5 +1,5 @@
 /**
- * Finds and counts the dead letters that match a filter, in steps.
+ * Finds and counts the dead letters that match a filter. A search reads them in steps, one limited batch at a time.
  *
  * Invariant: a tally's `selection` covers exactly the dead letters that it counted, and none that arrive later.
  */
@@ -69,7 +69,10 @@ export function letterId({ partition, offset }: LetterPlace): string {
   return `${partition}:${offset}`
 }
 
-/** Yields after each step, and ends when the page is full or no dead letter is left. */
+/**
+ * Reads dead letters one batch at a time, and yields the matches so far after each batch. Ends when the page is full or no dead
+ * letter is left.
+ */
 export async function* searchDeadLetters(
   client: Client,
   groupId: string,
@@ -82,7 +85,7 @@ export async function* searchDeadLetters(
   }
 }
 
-/** Counts the matching dead letters by error, and yields the tally after each step. It keeps no payloads. */
+/** Counts the matching dead letters by error, and yields the running tally after each batch that it reads. It keeps no payloads. */
 export async function* tallyDeadLetters(
   client: Client,
   groupId: string,
@@ -115,7 +118,7 @@ export async function* tallyDeadLetters(
   }
 }
 
-/** Searches in steps, and yields only the new matches of each step. */
+/** Reads dead letters one batch at a time, and yields only the new matches of each batch. */
 async function* steps(
   client: Client,
   groupId: string,

@@ -1,10 +1,13 @@
-/** Finds one page of unfinished jobs. The brokers have no index, so a search lists the jobs in steps and compares them here. */
+/**
+ * Finds one page of unfinished jobs. The brokers have no index, so a search lists the jobs one batch (a step) at a time, and
+ * filters them on the client.
+ */
 import type { Client, Job, JobState, QueueOffset } from '../client.ts'
 import { JOB_PREVIEW_BYTES } from '../protocol/messages/queue-jobs.ts'
 import { containsText, placeText, type ReadOptions } from './job-text.ts'
 import { readRecords } from './read-records.ts'
 
-/** The state of a search after a step. */
+/** The progress of a search after it has read another batch of jobs or dead letters. */
 export interface Found<Row, Place> {
   readonly rows: readonly Row[]
   readonly searchedCount: number
@@ -23,7 +26,7 @@ export interface JobSearch extends ReadOptions {
 /** The number of jobs in one search step, which is the most that one response of a leader holds. */
 const STEP_JOBS = 1000
 
-/** Yields after each step, and ends when the page is full or no job is left. */
+/** Lists jobs one batch at a time, and yields the matches so far after each batch. Ends when the page is full or no job is left. */
 export async function* searchJobs(
   client: Client,
   groupId: string,

@@ -14,7 +14,7 @@ import { findTopicNameProblem } from './topic-name.ts'
 /** Where a group starts without a stored position. A number is a duration before now, in ms. */
 export type OffsetReset = 'latest' | 'earliest' | number
 
-/** The restricted user who last chose where, or whether, dead letters are copied. */
+/** The user who last chose where, or whether, dead letters are copied. Recorded only if ACLs or a token's scope restrict that user. */
 export interface DeadLetterSetter {
   readonly principal: Principal
   readonly clientHost: string

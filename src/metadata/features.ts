@@ -42,7 +42,7 @@ export const VersionLevel = {
   SCHEMA_REGISTRY: 3,
   /** The key store, and the topic configs for conditional append and fencing. */
   KEYS: 3,
-  /** Remote log records in the metadata, and the requests that take a consistent cut. */
+  /** Remote log records in the metadata, and the requests that find a consistent set of end offsets across partitions. */
   TIERED_STORAGE: 3,
   /** The balancer's runs, dedicated controllers, and the settings of config-runtime.ts at run time. */
   BALANCER: 3,
@@ -50,7 +50,10 @@ export const VersionLevel = {
   ACCEPTED_LOSS: 4,
   /** A random ID that a quorum gets when it is bootstrapped. */
   FOUNDING_IDENTITY: 4,
-  /** Bucket generations, kept and pinned restore points, and restore points that list the partitions that are behind. */
+  /**
+   * Bucket generations (which count takeovers of a bucket), kept and pinned restore points, and restore points that list the
+   * partitions that are behind.
+   */
   BUCKET_HISTORY: 4,
   /** The topic config for conditions on a key. */
   KEY_CONDITIONS: 4,
@@ -65,7 +68,7 @@ export const VersionLevel = {
   MIRRORS: 4,
   /** The origin of a copied partition, whose leader epochs continue above its source's. */
   COPY_ORIGINS: 5,
-  /** Brokers restrict read access to the salt of a mirror's ledgers. */
+  /** Brokers restrict read access to the secret salt for the digests in a mirror's ledgers (its records of the state that it has copied). */
   LEDGER_SALT: 5,
   /** The reads that an HTTP gateway makes at other brokers. */
   EVENT_STREAMS: 5,

@@ -18,9 +18,9 @@ export const BalanceRunRecord = message(
   'BalanceRunRecord',
   { versions: '0', flexible: '0+' },
   {
-    state: int8(), // why the run failed
-    reason: string({ nullable: '0+' }), // the brokers that this run has excluded
-    excludedBrokers: array(int32()), // those that this run has excluded
+    state: int8(), // an index of BALANCE_STATES
+    reason: string({ nullable: '0+' }), // why the run failed
+    excludedBrokers: array(int32()), // the brokers that this run has excluded
     minReplicationFactor: int16(),
     allowSharedRacks: bool(),
     throttleBytesPerSecond: int64(), // 0 means balancer.throttle.bytes.per.second

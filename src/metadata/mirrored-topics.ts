@@ -60,8 +60,8 @@ export function mirrorRulesOf(topic: MirroredTopic | undefined, index: number): 
   const { state, generation, mirror, clusterIds } = topic
   const { offset, cutStableOffset } = topic.partitions[index] ?? NEW_MIRRORED_PARTITION
   const isSource = state === MirrorState.READ_ONLY
-  // Ignore the consistent cut of a topic that is now a source. It may have been a copy once, but its last cut is older than its
-  // own records.
+  // Ignore the consistent cut (the offsets up to which a copy's consumers may read) of a topic that is now a source. The topic
+  // may have been a copy once, but its last cut is older than its own records.
   const isConsistent = topic.isConsistent && !isSource
   return {
     state,

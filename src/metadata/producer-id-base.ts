@@ -14,7 +14,10 @@ import type { ClusterImage } from './cluster-image.ts'
  */
 const RANGE = 2 ** 42
 const RANGE_COUNT = 1023
-/** The largest shift of a base within its range. Added to the IDs issued between two recoveries, it stays below a recovery's step. */
+/**
+ * The largest offset of a cluster's base from the start of its range. This offset plus the IDs issued between two recoveries
+ * stays below `PRODUCER_ID_STEP`, by which a recovery advances the IDs.
+ */
 const SHIFT_MAX = 500_000_000
 
 export function producerIdBase({ mirrors }: ClusterImage, clusterId: string): number {
@@ -30,7 +33,7 @@ export function producerIdBase({ mirrors }: ClusterImage, clusterId: string): nu
   )
 }
 
-/** Whether an ID, with any base, was issued before the recovery that continued at `firstId`. */
+/** Whether a producer ID, ignoring its cluster's base, was issued before the recovery that made `firstId` the next ID. */
 export function isIssuedBefore(producerId: number, firstId: number): boolean {
   return producerId % RANGE < firstId
 }

@@ -15,18 +15,24 @@ export interface BucketClaim {
    * old cluster ID again.
    */
   readonly ownerId: string
-  /** The number of the owner object that names `ownerId`; 0 until there is one. */
+  /**
+   * The claim's generation, which rises with each takeover of the bucket. It is the number of the owner object, an object in the
+   * bucket that names `ownerId` as the owner. 0 until that object exists.
+   */
   readonly generation: number
   /**
-   * The most recent runs of active controllers, oldest first. Each run chooses a random ID in memory, so a copy of this cluster
-   * continues with different IDs.
+   * The most recent controller runs (periods in which one controller was active), oldest first. Each run chooses a random ID in
+   * memory, so a copy of this cluster continues with different IDs.
    */
   readonly runs?: readonly { readonly id: string; readonly firstTick: number }[]
   /** A counter that is incremented before each bucket heartbeat and restore point. Both record it, together with their run. */
   readonly tick?: number
   /** The highest era (writer epoch) that any copy has been given. See `writerEpochOf`. */
   readonly era?: number
-  /** The number of generations that the cluster has advanced without losing any state, because an operator resolved a conflict. */
+  /**
+   * How often `generation` was raised because an operator resolved an ownership conflict. No state was lost, so these do not
+   * count as recoveries.
+   */
   readonly chosenCount?: number
   /** True if this cluster only reads another cluster's bucket. */
   readonly isRehearsal?: boolean
@@ -40,7 +46,7 @@ export const VERSIONS_PER_WRITER_EPOCH = 1_000_000_000
 export const WRITER_EPOCHS_PER_GENERATION = 1000
 
 /**
- * Returns the era (writer epoch) of a copy's version. A copy that is restored, or that continues in a new generation, skips to
+ * Returns the era (writer epoch) of a copy's version. A copy that is restored, or whose bucket has been taken over, skips to
  * the versions of a new era. Several logs can therefore add objects to one directory, and the version in an object's name tells
  * which of them wrote it.
  */

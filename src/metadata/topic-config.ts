@@ -28,7 +28,8 @@ const RETAINING_GROUPS_MAX = 32
 const INT64_MAX_TEXT = '9223372036854775807'
 
 export const topicConfigs = new ConfigTable('topic', {
-  // Internal topics that issue numbers need `disk`, because a lost write would let a token or an ID repeat.
+  // Internal topics from which unique numbers such as lock tokens and schema IDs are issued need `disk`, because a lost write
+  // would let a number repeat.
   durability: used(
     { copy: 'initially', internalTopic: { value: 'disk', from: 'issues numbers' } },
     wordConfig({
@@ -103,7 +104,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Age at which the log rolls a segment that is not full.',
     }),
   ),
-  // Internal topics that issue numbers need a large limit, because a rejected batch would keep a lease from ending.
+  // Internal topics from which lock tokens or schema IDs are issued need a large limit, because a rejected batch would keep a
+  // lease from ending.
   maxMessageBytes: used(
     {
       copy: 'effective',

@@ -27,7 +27,10 @@ import {
   type Slot,
 } from './layout.ts'
 
-/** `repair` is step 1 alone, and `counts` omits step 4. */
+/**
+ * How much the planner does. `repair` only gives each partition its number of replicas, `counts` does everything except evening
+ * out disk usage, and `disks` does everything.
+ */
 export type PlanGoal = 'repair' | 'counts' | 'disks'
 
 /** The most replicas that are compared to choose one move. More would gain little, and cost time in every move. */

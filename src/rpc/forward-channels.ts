@@ -12,7 +12,8 @@
  * Invariants:
  * - There are at most `forwardsPerNodeMax` channels per node and `forwardsMax` in total. Long polls hold at most
  *   `forwardLongPollsMax` per node, so they never lock out other requests.
- * - A restricted user's long polls take at most `USER_SHARE` of the channels that other users leave, per node and in
+ * - The long polls of a restricted user (one limited by ACLs or a token's scope) take at most `USER_SHARE` of the channels that
+ *   other users leave, per node and in
  *   total. That user's further long polls are queued, and other users overtake them.
  * - An unreachable node is dialled by one channel at a time, with exponential backoff. Each failure fails the queued
  *   requests.
@@ -28,12 +29,12 @@ import type { PeerLimits } from './peer-limits.ts'
 export type ForwardKind = 'long-poll' | 'short'
 
 /**
- * The fraction of the available channels that one restricted user's long polls may take. It is high because all visitors of a
- * site often share one user name.
+ * The fraction of the available channels that the long polls of one user may take, if ACLs or a token's scope restrict that user.
+ * It is high because all visitors of a site often share one user name.
  */
 const USER_SHARE = 0.9
 
-/** Counts the channels that are leased for long polls. A null user is not restricted. */
+/** Counts the channels that are leased for long polls, in total and by user. The user is null for clients without per-user limits. */
 class LongPollCounts {
   #total = 0
   readonly #byUser = new Map<string | null, number>()
@@ -137,7 +138,7 @@ export class ForwardChannels {
 
   /**
    * Leases a channel to a node. Resolves at once if one is idle or the limits allow another.
-   * @param user - The restricted user who sent the request, if any.
+   * @param user - The user who sent the request, if per-user limits apply to it.
    * @throws {ChannelError} `CHANNEL_CLOSED` if the node is unreachable, `CHANNEL_TIMED_OUT` after `forwardWaitMs`,
    *   `CHANNEL_ABORTED`; `wasSent` is always false.
    */

@@ -39,7 +39,7 @@ export interface PeerPorts {
 export interface PeerAuthenticatorOptions {
   readonly self: PeerSelf
   readonly limits: PeerLimits
-  /** As `HandshakeContext.admits`. The connection is null if this node dialled. */
+  /** Returns why the peer conflicts with a node that is already connected, or null. The connection is null if this node dialled. */
   readonly admits: (peer: PeerIdentity, inbound: Connection | null) => string | null
   /** Receives an inbound session, synchronously when it is authenticated. */
   readonly onSession: (session: PeerSession) => void

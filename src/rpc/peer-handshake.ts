@@ -263,8 +263,8 @@ export class AcceptorHandshake implements Handshake {
       this.#self
     const fault = findProofFault(proof, proofOf(prover, 'dialler', frame, this.#challenge))
     if (fault !== null) return reject('PEER_WRONG_PROOF', fault)
-    // Check for a duplicate node ID only after the proof. This rejection stops a copied node, and a copy with a different secret
-    // can do no harm here.
+    // Check for a duplicate node ID only after the proof. That rejection makes a node that started from a copied data directory
+    // stop. It is not needed for a copy with a different secret, which can do no harm here.
     const { nodeId } = this.#self
     if (peer.nodeId === nodeId)
       return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)

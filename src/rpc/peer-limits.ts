@@ -28,9 +28,15 @@ export interface PeerLimits {
   readonly callsWaitingMax: number
   /** The number of requests in progress on one connection at which reading pauses. */
   readonly inFlightMax: number
-  /** The limit on the bytes of peer requests in progress, over all connections. Client requests have a separate budget. */
+  /**
+   * The limit on the bytes of peer requests in progress, over all connections except those for forwarding. Client requests have a
+   * separate budget.
+   */
   readonly requestBytesMax: number
-  /** The limit on the bytes of responses that are not yet sent to slow nodes, over all connections. */
+  /**
+   * The limit on the bytes of responses that are not yet sent to slow nodes. It applies twice: to all forwarding connections
+   * together, and to all other peer connections together.
+   */
   readonly responseBytesMax: number
   /**
    * The most forwarding connections from this node to one other node. Each carries one client's requests, so this limits the

@@ -41,7 +41,10 @@ export const PEER_VERSIONS = { first: 1, last: 1 } as const
 
 /** The size limit of a frame before authentication. A `Hello` has about 120 bytes. */
 export const HANDSHAKE_BYTES_MAX = 512
-/** The size limit of a `Welcome` to a node that supports level 4. Only a dialler accepts one. */
+/**
+ * The size limit of a `Welcome` message to a node that supports feature level 4. Only the node that opened the connection accepts
+ * such a message.
+ */
 export const WELCOME_BYTES_MAX = 64 * 1024
 /** The longest rejection reason. At 3 bytes per character, a rejection stays within `HANDSHAKE_BYTES_MAX`. */
 const REASON_CHARACTERS_MAX = 160

@@ -31,7 +31,10 @@ import { SERVED_APIS, type ServedApi } from './peer-versions.ts'
 import { ServerChannel, type Exchange } from './server-channel.ts'
 import { hostNameOf } from './verified-addresses.ts'
 
-/** All requests of a peer have one overlap kind, so they may all be in progress at once. */
+/**
+ * The `OverlapKind` of every request from another node. Requests of the same kind run concurrently, so a peer's requests never
+ * wait for each other.
+ */
 const PEER_OVERLAP_KIND = 1
 
 /** How long a probe of an address waits for a response. */

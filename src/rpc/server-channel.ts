@@ -243,8 +243,9 @@ export class ServerChannel {
   }
 
   /**
-   * Whether a waiting large write starts although the connection is muted. That needs `deferLargeMessages`: without it, only the
-   * waiting request keeps the client from sending more.
+   * Whether a large write that has already been received is started although the connection is muted. That is allowed only if the
+   * connection can stop reading further large messages (`deferLargeMessages`). Otherwise, leaving the write waiting is the only
+   * backpressure on the client.
    */
   get #startsDespiteMute(): boolean {
     return this.#waitingWriteBytes > 0 && this.connection.deferLargeMessages !== undefined
@@ -296,8 +297,8 @@ export class ServerChannel {
   }
 
   /**
-   * Moves a starting request of a restricted channel out of its `WaitingAccount`. Only a pipelined request is then charged to the
-   * shared budgets, because it cannot wait for long.
+   * Stops charging a request to its user's `WaitingAccount` when the request starts (see `restrict`). Only a pipelined request is
+   * then charged to the shared budgets, because it cannot wait for long.
    */
   #unpark(exchange: Exchange): void {
     if (exchange.chargedTo === 'account') {
@@ -481,7 +482,8 @@ export class ServerChannel {
     this.#started.clear()
     this.#waiting.clear()
     this.#wakeEndWatchers()
-    // Release the write bytes only after the watchers have run, because they may take over some of them.
+    // Release this connection's share of `writeBudget` only after the end watchers have run, because they may charge some of
+    // these bytes to the budget again for writes that are still pending.
     this.#release(0, this.#writeBytes)
     this.#options.onClose(reason)
   }

@@ -21,9 +21,12 @@ const FIELD_LENGTH_MAX = 1024
 const WINDOW_MS = 1000
 /** The most lines in one window for each event and source. */
 const SOURCE_LINES_MAX = 100
-/** The same limit for successful changes. It covers all items of the largest request, so that other lines cannot crowd out a change. */
+/**
+ * The most lines about successful changes in one window for each source. It covers all items of the largest request, so that
+ * other lines cannot crowd out a change.
+ */
 const SOURCE_CHANGES_MAX = 10_000
-/** Once a window has this many times one source's allowance of lines, each source may log only its first line. */
+/** When the lines in one time window reach this many times the per-source limit, each source may log only its first line. */
 const BUSY_SOURCES = 10
 /** The most sources tracked in one window. Further sources share one count. */
 const SOURCES_MAX = 1000
@@ -38,7 +41,7 @@ export class AuditLog {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #sources = new Map<string, Source>()
-  /** The lines of this window, in units of one source's allowance. */
+  /** The number of lines logged in the current time window, as a multiple of the per-source limit. */
   #load = 0
   #windowEndMs = -Infinity
   #cancelFlush: Cancel | null = null

@@ -134,7 +134,7 @@ export async function verifyOAuthToken(
   })
   if (verified === null) return null
   const { payload } = verified
-  // A token that is accepted only because of the tolerance gets a session until the tolerance ends.
+  // A token that has expired, but is still within the allowed clock skew, gets a session that ends when that allowance does.
   const toleranceSeconds = payload.exp! * 1000 > nowMs ? 0 : rules.oauthClockSkewSeconds
   return {
     principal: { name: userOf(payload, rules.oauthSubjectClaim) },

@@ -191,7 +191,7 @@ export class Broker {
             addressesOf,
             features: features.own,
             addressHash: () => (isInProcess ? 0 : addressHash(advertisedAddresses(listeners?.bound ?? []))),
-            limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // The listeners' connections use this limit to signal backpressure.
+            limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // Match the limit at which the listeners' connections signal backpressure.
             onAttempt: (nodeId, error) => admission.onAttempt(nodeId, error),
           },
         )
@@ -387,7 +387,7 @@ export class Broker {
     return describeReplicasBehind(this.image, this.nodeId)
   }
 
-  /** Explains why this node's quorum vote still awaits renewal. Null if it does not. @internal */
+  /** Explains why this node's quorum vote has not yet been moved to its new data directory. Null if no such move is pending. @internal */
   awaitedVote(): string | null {
     const { quorum, logs, listeners } = this.#resources
     const self = { id: this.nodeId, directoryId: logs.directoryId, endpoints: endpointsOf(listeners.bound) }

@@ -23,7 +23,7 @@ import { TokenVerifier } from './token-verifier.ts'
 
 export type AuthenticatorPorts = Pick<Env, 'clock' | 'random' | 'logger' | 'cryptography' | 'readUrl'>
 
-/** What all listeners of a broker share. */
+/** The authentication dependencies that all listeners of a broker share: the audit log, the password queue and the user lookups. */
 export interface SharedAuthentication extends Pick<
   CredentialStoreOptions,
   'queue' | 'findStored' | 'allowsBootstrapUsers'
@@ -130,7 +130,7 @@ export class Authenticator {
   }
 
   /**
-   * @param enforcesKeys - The caller filters records by the token's keys.
+   * @param enforcesKeys - Whether the caller filters records by the record keys that the token's scope allows.
    * @throws {SaslError | SaslUnavailableError}
    */
   async verifyToken(token: string, enforcesKeys = false): Promise<VerifiedToken> {

@@ -39,7 +39,7 @@ export interface CredentialStoreOptions {
   readonly bootstrapUsers: ReadonlyMap<string, string>
   /** Whether bootstrap users may currently log in. If omitted, they always may. */
   readonly allowsBootstrapUsers?: (() => boolean) | undefined
-  /** Determines the salts of decoys and bootstrap users. */
+  /** The secret from which the salts of bootstrap users and of decoys (fake credentials for unknown users) are derived. */
   readonly saltSecret: string
 }
 

@@ -41,7 +41,7 @@ interface Waiting {
 export class PasswordQueue {
   readonly #clock: Clock
   readonly #pauseMs: number
-  /** Holds at most the first check of each lane. */
+  /** Runs the password hashes one at a time. It holds at most one check from each lane (per-key queue of waiting checks). */
   readonly #hashing = new SerialQueue(LANES_MAX)
   readonly #lanes = new Map<string, Deque<Waiting>>()
   #waitingCount = 0

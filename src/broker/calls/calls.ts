@@ -31,7 +31,7 @@ import type { ApiTable, PeerContext } from '../handlers/api-table.ts'
 import type { BrokerServices } from '../services.ts'
 import type { DeclaredCall, PeerCall } from './peer-call.ts'
 
-/** The user name under which calls take `forward` connections, so that the per-user limit on those connections applies. */
+/** The pseudo-user to which a call between brokers charges its `forward` connection, so that the per-user connection limit applies. */
 const FORWARDING_USER = '(gateway)'
 
 /** `not sent`: the request had no effect. `unknown`: it has no response, and may have taken effect or may still. */
@@ -64,7 +64,7 @@ export class Calls {
   readonly #closeAfterMs = new Map<string, number>()
   /** Callbacks that end the waiting local handlers when the node stops. */
   readonly #watchers = new Set<() => void>()
-  /** The prototype of a local call's connection. */
+  /** The prototype of the stand-in connection object that a handler receives when a node calls itself. */
   readonly #local = {
     isEnding: false,
     close: (): void => undefined,
@@ -133,7 +133,7 @@ export class Calls {
     }
   }
 
-  /** Sends one request to each leader, in parallel. The partitions without a leader have one outcome, `not sent`. */
+  /** Sends one request to each leader, in parallel. Partitions without a leader are grouped under a single `not sent` outcome. */
   toLeaders<A extends ApiName, P extends { readonly topic: string; readonly partition: number }>(
     partitions: readonly P[],
     call: PeerCall<A, never>,

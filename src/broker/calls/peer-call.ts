@@ -11,7 +11,10 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import type { PeerContext, PeerHandler } from '../handlers/api-table.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 
-/** A declaration of any API. @typeParam S - The services that its handler needs. */
+/**
+ * The declaration of a call between brokers, without the request and response types of its API. @typeParam S - The services that
+ * its handler needs.
+ */
 export interface DeclaredCall<S = BrokerServices> {
   readonly api: ApiName
   /**

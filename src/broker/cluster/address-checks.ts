@@ -1,5 +1,5 @@
 /**
- * Connects once to each node that this one may need later, so that it knows the address if the resolver fails
+ * Connects once to each node that this one may need later, so that the node's IP address is already known if DNS fails
  * (rpc/verified-addresses.ts). Two followers otherwise have no connection until their leader or the controller stops. Control plane.
  */
 import type { Cancel, Clock } from '../../env/index.ts'

@@ -1,14 +1,16 @@
 /**
  * Keeps a node that started from a copied data directory away from the original's cluster (rule M16). Control plane.
  *
- * A copy looks like a node whose address has changed. Before such a node takes part in the quorum:
+ * A copy looks like a node whose address has changed. Before such a node joins the quorum, it compares the peer addresses stored
+ * in its metadata log with its settings:
  *
- *   its settings name no stored address ──> it bars the stored addresses, and continues with the configured ones
- *   they name one ──> it dials its own former address, and does not start if the original responds there
+ *   no stored peer address is in the settings ──> the node stops dialling the stored addresses, and uses the configured ones
+ *   a stored peer address is in the settings ──> the node dials its own former address, and does not start if the original responds
  *
- * A copy may also keep the original's advertised address, so a node that is not bound to its own dials that too.
+ * A copy may also keep the original's advertised address, so a node also dials its advertised address if none of its listeners is
+ * bound to it.
  *
- * Both outcomes outlive the process, in text files beside the metadata log. They are replaced atomically, and a line that does
+ * Both outcomes are saved in text files beside the metadata log. They are replaced atomically, and a line that does
  * not parse is ignored:
  *
  *   former-addresses   one line per node: id, then host:port of each listener, separated by spaces

@@ -72,8 +72,8 @@ const RETRY_MAX_MS = 1000
 const LEAVE_MS = 10_000
 const LEAVE_WITHOUT_CONTROLLER_MS = 1000
 /**
- * The wait for a controller is extended by this many syncs and round trips, up to `LEAVE_EXTRA_MS_MAX`, because its response
- * follows up to two commits.
+ * While a stopping broker waits for a controller, its timeout is extended by this many disk syncs and round trips, because the
+ * controller responds only after up to two commits. `LEAVE_EXTRA_MS_MAX` limits the extension.
  */
 const LEAVE_STEPS = 6
 const LEAVE_EXTRA_MS_MAX = 4000
@@ -267,7 +267,8 @@ export class Membership {
         { ...registration, ...logs, previousBrokerEpoch },
         this.#options.sessionMs,
       )
-      // A controller does not count its own pauses toward a session, so only the time in which it responds counts here.
+      // Count only the time in which the controller was responding, because a controller does not count its own pauses toward a
+      // session's expiry.
       const nowMs = this.#clock.monotonicMs()
       taken.sinceMs = typeof found === 'string' ? nowMs + pauseMs : taken.sinceMs + nowMs - sentMs
       if (typeof found !== 'string') {

@@ -58,7 +58,7 @@ export function quorumOptions(
     voters: config.quorumVoters.map(({ nodeId }) => ({ id: nodeId, directoryId: ZERO_UUID })),
     settings: {
       electionTimeoutMs: config.quorumElectionTimeoutMs,
-      // Enough for two pre-votes of each voter.
+      // Allow three election timeouts, which is enough for each voter to run two pre-vote rounds.
       unanimousStartMs: Math.min(3 * config.quorumElectionTimeoutMs, UNANIMOUS_START_MS_MAX),
       fetchTimeoutMs: config.quorumFetchTimeoutMs,
       fetchWaitMs: fetchWaitMs(config.quorumFetchTimeoutMs, isInProcess),

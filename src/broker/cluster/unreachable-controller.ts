@@ -12,8 +12,8 @@ import type { RaftQuorum } from '../../raft/raft-quorum.ts'
 import type { Peers } from '../../rpc/peers.ts'
 
 /**
- * The minimum time between two resignations that replace fencing, in session timeouts. If brokers can reach no voter, some
- * controller must still fence them eventually.
+ * The minimum time, in session timeouts, between two occasions on which the controller resigns instead of fencing brokers. If the
+ * brokers can reach no voter at all, some controller must still fence them eventually.
  */
 const SESSIONS_BETWEEN = 10
 

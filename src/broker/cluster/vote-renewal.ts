@@ -15,12 +15,12 @@ import { VoterSet, type Endpoint, type Voter } from '../../raft/voter-set.ts'
 import { identifyingAddresses, shareAddress } from './node-address.ts'
 import { isHeard, type ChangingQuorum } from './voter-changes.ts'
 
-/** The minimum number of voters for a renewal. With fewer, the remaining voters are not a majority. */
+/** The minimum number of voters for moving a vote to a node's new data directory. With fewer, the other voters are not a majority. */
 const VOTERS_MIN = 3
 const CHECK_INTERVAL_MS = 500
 /** How long this controller must have had no fetch from the old directory. A running node fetches twice a second. */
 const SILENCE_MS = 3000
-/** How recently the nodes that a step relies on must have fetched. */
+/** A step of a vote renewal relies only on nodes that have fetched metadata within this time. */
 const RECENT_MS = 1000
 
 interface ControllerState {

@@ -87,7 +87,10 @@ export async function removeVoter(
   })
 }
 
-/** The voters as operators see them: until a renewal is complete, the node's vote is listed under its old directory. */
+/**
+ * The voters as operators see them. While a node's vote is being moved to its new data directory (a renewal), the vote is listed
+ * under the old directory.
+ */
 export function listedVoters({ voters, renewal = null }: QuorumDescription): readonly Voter[] {
   if (renewal === null) return voters
   return [...voters, { id: renewal.id, directoryId: renewal.formerDirectoryId! }].sort((a, b) => a.id - b.id)

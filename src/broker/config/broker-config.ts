@@ -70,9 +70,12 @@ export interface ConfigSources {
   readonly literalLogDir?: boolean | undefined
   /** Access to local files. If omitted, the volumes and files that variables name are not checked. @internal */
   readonly localFiles?: LocalFiles
-  /** Also check the later steps of the start, and fail at once if more than one of them would fail. @internal */
+  /**
+   * Also check for problems that would otherwise appear only later in the broker's start, and fail at once if there are several.
+   * @internal
+   */
   readonly isStarting?: boolean
-  /** Add a warning for each later step of a start that would fail. @internal */
+  /** Add a warning for each problem that would make the broker's start fail after the configuration is loaded. @internal */
   readonly warnsOfStart?: boolean
   /** Also fail if the data directory is Apache Kafka's. @internal */
   readonly refusesKafkaDirectory?: boolean
@@ -164,7 +167,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   checkRemoteSettings(config, given, report)
   if (sources.localFiles !== undefined && (report.hasErrors || sources.isStarting === true)) {
     const problems = findStartProblems(config, sources.localFiles)
-    // If there is only one problem, let the later start step report it with its own error code.
+    // If only one check of the broker's start would fail, do not report it here: the start reports it later, with a specific error code.
     if (report.hasErrors || problems.length > 1)
       for (const problem of problems) report.add(new ConfigError('CONFIG_INVALID', '', problem))
   }
@@ -193,7 +196,7 @@ function readSources(sources: ConfigSources, report: ConfigReport): GivenSetting
   ]
 }
 
-/** The valid settings by canonical key, with their intended values. */
+/** Merges all sources, and returns the valid settings by canonical key. Escapes, quotes and units in their values are resolved. */
 function merge(
   sources: ConfigSources,
   report: ConfigReport,

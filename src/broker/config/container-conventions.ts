@@ -144,8 +144,8 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
 }
 
 /**
- * Whether the node sets a keystore explicitly and has no ZooKeeper setting. Earlier releases start with such settings, so a
- * derived setting must not change which certificates the node trusts.
+ * Whether the node sets a keystore explicitly and has no ZooKeeper setting. Earlier releases could start such a node, so settings
+ * derived from container variables must not change which certificates it trusts.
  */
 function hasOwnTls(given: GivenSettings): boolean {
   return (

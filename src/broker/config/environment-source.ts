@@ -35,7 +35,7 @@ export function readMillraceVariables(
   return settings
 }
 
-/** @param isEnabled - If false, no variable is applied, and a warning reports any that would be. */
+/** @param isEnabled - If false, no `KAFKA_*` variable is applied, and a warning reports those that would have had an effect. */
 export function readKafkaVariables(
   environment: Environment,
   isEnabled: boolean,

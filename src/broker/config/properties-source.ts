@@ -7,7 +7,10 @@ import { Properties } from 'properties-file/parser'
 import { ConfigError, quote } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 
-/** Hides a literal backslash from the parser. Files that contain it are rejected. */
+/**
+ * A placeholder that replaces a literal backslash, so that the parser does not treat it as an escape. Files that contain this
+ * character are rejected.
+ */
 const MASK = '\0'
 const FREE_TEXT_LINE = /^(log\.dirs?|broker\.rack|cluster\.secret(\.accepted)?|websocket\.path)\s*=/
 /** Keys whose secret values usually span several lines. */

@@ -37,7 +37,8 @@ export class SecurityProtocols {
     const name = listener.name.toUpperCase()
     const isKafkaStyle = listener.isKafkaStyle === true
     const securityProtocol = this.#mapped.get(name) ?? (isKafkaStyle ? findProtocol(name) : undefined)
-    // Once the map secures any listener, require an entry for this one, so that a misspelled name cannot leave a listener unprotected.
+    // Once `listener.security.protocol.map` secures any listener, require an entry for this one, so that a misspelled name cannot
+    // leave a listener unprotected.
     const mustBeMapped = isKafkaStyle
       ? !this.#controllerNames.includes(name)
       : [...this.#mapped].some(([key, protocol]) => protocol !== 'PLAINTEXT' && key !== protocol)

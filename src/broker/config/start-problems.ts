@@ -1,6 +1,6 @@
 /**
- * Finds the problems that the later steps of a start would report one at a time, so that a failed start can list all necessary
- * edits at once.
+ * Checks in advance for the problems that a broker's start would find one at a time after loading its configuration. A failed
+ * start can then list all necessary edits at once.
  */
 import type { BrokerConfig } from './broker-config.ts'
 import { findClusterProblems } from './cluster-config.ts'
@@ -20,7 +20,7 @@ const JAVA_KEYSTORES = [
 /** The bytes of the object identifiers of RSA with MD5 and with SHA-1, which OpenSSL refuses. JKS does not encrypt certificates. */
 const WEAK_SIGNATURE = /,42,134,72,134,247,13,1,1,[45],/
 
-/** One entry for each step that would fail. */
+/** Returns one message for each check that would fail later in the broker's start. */
 export function findStartProblems(config: BrokerConfig, files: LocalFiles): string[] {
   const { dataDirectory, listeners, peerListener } = config
   const isKafkas = isKafkaDirectory(files, dataDirectory)

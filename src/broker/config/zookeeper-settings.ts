@@ -34,8 +34,8 @@ export function applyDefaultListener(given: Map<string, GivenSetting>, report: C
   if (advertised !== undefined && parseListenerSpec(advertised.value)?.name !== 'PLAINTEXT') return
   const keys = ['host.name', 'port', 'advertised.host.name', 'advertised.port']
   const [host, port, advertisedHost = host, advertisedPort = port] = keys.map((key) => given.get(key))
-  // Environment variables for these keys are not enough to open a broker to the network, because other software sets them too.
-  // Look for a key in the properties file.
+  // `advertised.host.name` and `advertised.port` may open a broker to the network if they come from the properties file, so look
+  // for them there. As environment variables they are not enough, because other software sets such variables too.
   const inFile = [advertisedHost, advertisedPort].find((setting) => setting?.javaValue !== undefined)
   const zookeeper = given.get('zookeeper.connect')
   const inImage = given.has('listeners') || advertisedHost !== undefined || advertisedPort !== undefined
@@ -71,7 +71,7 @@ export function checkZooKeeper(given: GivenSettings, report: ConfigReport): void
     )
   const edits =
     'For a cluster, give every broker an empty data directory, its own broker.id, and the same controller.quorum.voters (ID@HOST:PORT of each inter-broker listener), cluster.id (22 letters or digits) and cluster.secret (at least 16 characters)'
-  // Advise setting the listeners that were derived from this setting, because removing it would remove them too.
+  // The advice to remove this setting must also say to set the listeners explicitly, because they were derived from the setting.
   const kept = [...given.values()]
     .filter((each) => each !== setting && each.source === setting.source)
     .map(({ name, value }) => ` and set ${name}=${value}`)

@@ -95,7 +95,10 @@ export class Coordinators<R, S extends Shard<R>> {
     return this.#runtime.shards()
   }
 
-  /** Each partition's coordinator, and the partitions that a listing of `shards()` covers if it starts in this event-loop turn. */
+  /**
+   * Returns the coordinator of each partition of the internal topic, and the partitions whose shards `shards()` would return in
+   * this event-loop turn.
+   */
   get coverage(): ListingCoverage {
     const { image, topic } = this.#options
     const partitions = image().topicsByName.get(topic)?.partitions ?? []

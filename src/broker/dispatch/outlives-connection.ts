@@ -1,5 +1,5 @@
 /**
- * Selects the requests that are served even if their client disconnects before their turn, by the `afterClose` of their APIs.
+ * Selects the queued requests that are still served after their client has disconnected. Each API declares this in `afterClose`.
  *
  * Kafka serves every request that it has read. This broker serves those whose outcome the client does not wait for, and drops the
  * rest: the client retries them on a new connection, and a late offset commit would overwrite a newer one. A member that has left

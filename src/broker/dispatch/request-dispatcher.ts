@@ -59,11 +59,11 @@ interface PendingRequest {
   readonly header: RequestHeader
   /** Encodes the response. Returns null if it has closed the connection instead. */
   readonly encode: (response: ResponseInputOf<ApiName>) => Uint8Array[] | null
-  /** The restricted user who is charged for the response, if any. */
+  /** The user whose memory budget is charged for the response. Null unless ACLs or a token's scope restrict the client. */
   readonly user: string | null
   readonly releasesFrame: boolean
   readonly durations: DurationHistogram
-  /** Monotonic. */
+  /** When the request started, on the monotonic clock. */
   readonly startMs: number
 }
 
@@ -128,7 +128,7 @@ export class RequestDispatcher {
     const api = this.#apis.get(name)
     const sizeMax = responseSizeMax(api, exchange.frame.length, config)
     const user = limits.userOf(context)
-    // ApiVersions precedes authentication, so its user is not yet the user of the connection.
+    // Do not apply a user's limits to the connection for ApiVersions, which is sent before the client has authenticated.
     if (user !== null && !exchange.channel.isRestricted && name !== 'ApiVersions')
       exchange.channel.restrict(waitingAccount(limits, user))
     const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] | null =>

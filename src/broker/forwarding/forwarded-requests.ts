@@ -43,7 +43,7 @@ export function answerForwarded(
     clientHost,
     isForwarded: true,
     transport: 'websocket',
-    subprotocol: 'kafka', // Only responses with broker addresses depend on it, and other clients ignore those.
+    subprotocol: 'kafka', // Affects only the broker addresses in a response.
     connection: client,
     channel: from.connection,
   }

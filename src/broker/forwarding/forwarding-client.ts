@@ -217,7 +217,10 @@ export class ForwardingClient {
     }
   }
 
-  /** Passes a response to the API's guard if any part of the request has failed. */
+  /**
+   * If any part of the request has failed, records the failure in the API's `RetryGuard`, which keeps later requests from
+   * overtaking the retry.
+   */
   #recordFailure(call: ForwardableCall, retryOrder: RetryOrder<ClientApiName>, response: AnyResponse): void {
     const failure = findFailure(call, retryOrder, response)
     if (failure === null) return
@@ -232,7 +235,7 @@ export class ForwardingClient {
     const { services, api, body, frame, context } = call
     const { clock } = services
     const { fetchBudget } = this.#ports
-    // After a timeout, the socket to the other broker may still refer to the request.
+    // Keep the frame's buffer from being reused: after a timeout, the socket to the other broker may still refer to it.
     keepBuffer(frame)
     const forwarding = forwardingOf(call)
     const { recordBytesMax } = forwarding
@@ -244,7 +247,8 @@ export class ForwardingClient {
     const isRestricted = services.authorizer.accessOf(context, api.name) !== null
     const link = this.#linkTo(target, kind, services.limits.userOf(context))
     const afterClose = api.afterClose?.(body) ?? null
-    // A commit starts after the close only if it outlives the connection.
+    // An offset commit counts as outliving its connection only if the connection is already closed: it would not have been
+    // started otherwise.
     const outlives = afterClose !== null && (afterClose.kind !== 'commit' || this.#channel.isClosed)
     link.inFlight++
     link.inFlightBytes += frame.length + REQUEST_OVERHEAD_BYTES
@@ -286,7 +290,8 @@ export class ForwardingClient {
   #linkTo(nodeId: number, kind: ForwardKind, user: string | null): Link {
     const known = this.#link
     if (known !== null && known.nodeId === nodeId && known.kind === kind) return known
-    // A request that outlives its connection starts beside the one in flight, whose lease would otherwise be lost.
+    // After the client's connection has closed, a request can start while another is still in flight. Finish or abort the earlier
+    // request's channel before replacing it, or its lease would never be released.
     if (known !== null && this.#channel.isClosed) this.#finishOrAbandon(known)
     const abortController = new AbortController()
     const lease = this.#ports.acquire(nodeId, kind, abortController.signal, user)

@@ -15,7 +15,10 @@ import type { ApiQuota } from '../quotas/client-quotas.ts'
 
 export interface ApiTraits<K extends ClientApiName, S = BrokerServices> {
   readonly limits: ApiLimits<K, S>
-  /** The error for a request that is over its user's share. Every client must retry it, without telling the application. */
+  /**
+   * The error for a request that exceeds its user's share of the memory budget. It must be one that every client retries without
+   * reporting it to the application.
+   */
   readonly retryError: ErrorName
   /** Whether the request changes nothing. Otherwise the error for an oversized response says that the request may have been applied. */
   readonly isReadOnly: boolean
@@ -111,7 +114,7 @@ export interface RetryOrder<K extends ClientApiName> {
 
 /** The failed requests of one client connection. Times are monotonic. */
 export interface RetryGuard<K extends ClientApiName> {
-  /** Whether the request overtakes no failed request. */
+  /** Whether the request may proceed: false if it would take effect before an earlier failed request that the client will retry. */
   admits(request: RequestOf<K>, nowMs: number): boolean
   /** Records a failed request. @returns Why the connection must be closed, or null. */
   recordFailure(request: RequestOf<K>, response: ResponseInputOf<K>, nowMs: number): string | null

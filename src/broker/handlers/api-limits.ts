@@ -29,7 +29,7 @@ export interface ApiLimits<K extends ClientApiName, S = BrokerServices> {
 export interface RetainedItem {
   readonly kind: ChargedStateKind<string>
   readonly key: string
-  /** See `StateAccounts.findLimit`. */
+  /** Whether the request adds something to an existing item, such as a member to a group. See `StateAccounts.findLimit`. */
   readonly addsPart: boolean
 }
 

@@ -113,7 +113,10 @@ export class ApiTable {
     return this.#byName.get(name)!
   }
 
-  /** The `pipelining` of a request's frame, which begins with its API key as an int16. */
+  /**
+   * Returns the pipelining kind of a request, which decides whether it may run concurrently with others. The frame begins with
+   * its API key as an int16.
+   */
   readonly overlapOf = (frame: Uint8Array): OverlapKind | null =>
     frame.length >= 2 ? (this.#overlapByKey.get((frame[0]! << 8) | frame[1]!) ?? null) : null
 
@@ -125,7 +128,10 @@ export class ApiTable {
     return frame.length >= 2 && this.#afterCloseKeys.has((frame[0]! << 8) | frame[1]!)
   }
 
-  /** The `releasesFrame` of an API, for a request of another node. It is false for an API that only nodes may call. */
+  /**
+   * Whether the buffer of another node's request is released when the response is sent (the API's `releasesFrame`). False for an
+   * API that only nodes may call.
+   */
   releasesFrame(name: ApiName): boolean {
     return this.#byName.get(name as ClientApiName)?.releasesFrame ?? false
   }

@@ -15,13 +15,16 @@ const ITEM_BYTES = 512
 const REQUEST_BYTES = 1024
 /** The memory for each byte of a request's frame: the byte itself, its text as UTF-16, and a copy. */
 const BYTES_PER_FRAME_BYTE = 4
-/** A request of at most this size is served even beyond its user's share, so that heartbeats and commits continue. */
+/** A request of at most this size is served even beyond its user's share of the memory budget, so that heartbeats and commits continue. */
 const LIGHT_REQUEST_BYTES = 16 * 1024
 /** How long a connection is muted if its user is close to a limit, or if the client would retry a rejected request at once. */
 const BACKOFF_MS = 20
-/** A fetch above `LIGHT_REQUEST_BYTES` may wait for records only while its user is below this fraction of its share. */
+/** A fetch above `LIGHT_REQUEST_BYTES` may wait for records only while its user is below this fraction of its share of the memory budget. */
 const WAITING_FRACTION = 0.9
-/** A fetch that does not wait holds its memory only while it reads, so it may exceed the share up to this factor. */
+/**
+ * A fetch that does not wait for records holds memory only while it reads, so it may exceed its user's share of the memory budget
+ * by up to this factor.
+ */
 const POLL_FACTOR = 1.25
 /** If a fetch may not wait, its connection is muted instead, for at most the default `fetch.max.wait.ms` of Kafka's clients. */
 const POLL_PAUSE_MS_MAX = 500
@@ -86,7 +89,11 @@ export function waitingAccount({ requests }: ClientLimits, user: string): Waitin
   }
 }
 
-/** @returns The limit that the state of `items` would exceed, or null. It reports such a limit, and mutes the connection. */
+/**
+ * Checks whether creating or growing `items` would exceed a memory limit on retained state. If so, logs the limit and mutes the
+ * connection.
+ * @returns The exceeded limit, or null.
+ */
 export function findStateLimit(
   { services: { clock, limits }, api, context }: ClientCall,
   items: readonly RetainedItem[],

@@ -14,7 +14,7 @@ export interface HealthSources {
   readonly unreadiness: () => readonly string[]
   /** Describes the broker's replicas that are outside the ISR. Null if there are none. */
   readonly replicasBehind: () => string | null
-  /** Explains why the node's quorum vote still awaits renewal. Null if it does not. */
+  /** Explains why the node's quorum vote has not yet been moved to its new data directory. Null if no such move is pending. */
   readonly awaitedVote?: () => string | null
   readonly metrics: () => string | Promise<string>
   /**

@@ -12,7 +12,7 @@ export interface BudgetUse {
   readonly setting: string
   readonly usedBytes: number
   readonly limitBytes: number
-  /** The restricted user who is the closest to its share. */
+  /** The user who is closest to its share of this budget. Only users restricted by ACLs or a token's scope have a share. */
   readonly largest: { readonly user: string; readonly usedBytes: number; readonly limitBytes: number } | null
 }
 

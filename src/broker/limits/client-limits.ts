@@ -1,5 +1,6 @@
 /**
- * The memory budgets for the state, requests and responses of clients, with a share for each restricted user (docs/reference/limits.md).
+ * The memory budgets for the state, requests and responses of clients, with a share for each restricted user, that is, one whom
+ * ACLs or a token's scope restrict (docs/reference/limits.md).
  *
  * Data plane: on a broker without restricted users, Produce and Fetch do no accounting, and any other request does it once.
  */
@@ -30,7 +31,7 @@ import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 const DEFAULT_HEAP_BYTES = 4 * 1024 ** 3
 /** The most partitions in one user's fetch sessions: half of the fetch session cache. */
 const SESSION_PARTITIONS_PER_USER_MAX = 50_000
-/** On a small heap, a user's sessions get one partition for this many bytes of `memory.state.max.bytes`. */
+/** On a small heap, the limit on the partitions in a user's fetch sessions is `memory.state.max.bytes` divided by this number. */
 const STATE_BYTES_PER_SESSION_PARTITION = 4096
 /**
  * The size of the budget for segments, as a fraction of `memory.state.max.bytes`. It is a separate budget, so that a large log
@@ -67,7 +68,10 @@ export class ClientLimits {
   readonly #metadata: MetadataQuota
   /** Caches the last result of `userOf`. A request needs it several times, and a Produce request once for each batch. */
   #last: { readonly principal: Principal; readonly user: string | null } | null = null
-  /** Whether a restricted user has written yet. Until then, appends skip the check for a restricted user. */
+  /**
+   * Whether a restricted user (one limited by ACLs or a token's scope) has produced yet. Until then, appends skip the per-user
+   * accounting.
+   */
   #hasRestrictedWriter = false
   #loggedAtMs = -Infinity
   #unloggedCount = 0
@@ -123,7 +127,7 @@ export class ClientLimits {
     this.#metadata = new MetadataQuota(clock, config, sources.image, state.limitBytes)
   }
 
-  /** See `restrictedUser`. */
+  /** The user name to which per-user limits apply, or null if neither ACLs nor a token's scope restrict the client. */
   userOf({ principal }: Requester): string | null {
     if (this.#last?.principal !== principal)
       this.#last = { principal, user: restrictedUser(this.#sources.config, principal) }

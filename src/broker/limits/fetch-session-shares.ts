@@ -1,4 +1,7 @@
-/** Keeps one restricted user from filling the fetch session cache. A user that exceeds its share fetches without a session. */
+/**
+ * Keeps one restricted user (one limited by ACLs or a token's scope) from filling the fetch session cache. A user that exceeds
+ * its share fetches without a session.
+ */
 import type { Clock } from '../../env/index.ts'
 import type { FetchSession, FetchSessions } from '../../replication/fetch-sessions.ts'
 

@@ -1,5 +1,6 @@
 /**
- * Limits the replicas that a restricted user puts on each broker, and the partitions and configs that it adds to the metadata.
+ * Limits the replicas that a restricted user (one limited by ACLs or a token's scope) puts on each broker, and the partitions and
+ * configs that it adds to the metadata.
  *
  * The metadata does not record who created a topic. A user is charged for every topic and group that it may create or alter,
  * so all brokers come to the same result, also after a restart. Control plane.
@@ -35,7 +36,7 @@ const PARTITIONS_FACTOR = 4 / 3
 const CONFIGS_FRACTION = 0.25
 /** How long a count of a user's metadata is reused. Counting takes an ACL lookup for each topic. */
 const COUNT_INTERVAL_MS = 1000
-/** The number of recent users whose topics each measurement counts. */
+/** How many of the users who most recently added partitions or configs have their usage counted by `measure`. */
 const RECENT_USERS_MAX = 4
 const GROWING = operationBit('CREATE') | operationBit('ALTER') | operationBit('ALTER_CONFIGS')
 

@@ -1,5 +1,6 @@
 /**
- * Each restricted user's share of `memory.producers.max.bytes`. The logs enforce the total (src/log/state/producer-budget.ts).
+ * Enforces the share of `memory.producers.max.bytes` of each restricted user (one limited by ACLs or a token's scope). The logs
+ * enforce the total (src/log/state/producer-budget.ts).
  *
  * Data plane: a known producer costs two lookups.
  */

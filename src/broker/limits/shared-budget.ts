@@ -4,7 +4,7 @@
  * space. Fixed shares would let two or three users lock out everyone else.
  */
 
-/** A restricted user's name. Null stands for all other clients, which may use the whole remaining budget. */
+/** The name of a user whom ACLs or a token's scope restrict. Null stands for all other clients, which may use the whole remaining budget. */
 export type Owner = string | null
 
 export class SharedBudget {
@@ -28,7 +28,7 @@ export class SharedBudget {
     return this.#usedBytes
   }
 
-  /** The restricted user who holds the most, and so is the closest to its share. */
+  /** The user who holds the most bytes, and so is the closest to its share. Unrestricted clients (the null owner) are ignored. */
   findLargestUser(): string | null {
     let largest: string | null = null
     for (const [owner, bytes] of this.#usedBy)

@@ -36,8 +36,9 @@ export interface ChargedStateKind<Key> {
   /** Whether the item's shard is close to a limit of its own. Clients can fill one shard through their choice of IDs. */
   isCrowded?(key: Key): boolean
   /**
-   * True if the items are logs. Writes only add to a log, so an owner may not exceed its share. A log has many writers, so none
-   * of them is charged for its loaded size.
+   * True if the items are partition logs. Two rules then differ: a user gets no overdraft beyond its share, because writes only
+   * ever grow a log; and no user is charged for the size that a log had when it was loaded from disk, because a log has many
+   * writers.
    */
   readonly isLog?: boolean
 }
@@ -51,7 +52,10 @@ interface Item {
   /** The item's total size: `makerBytes` plus the bytes in `otherUsers`. */
   bytes: number
   lastWriter: Owner
-  /** True if the item was loaded instead of created by a request, and no restricted user has written it yet. */
+  /**
+   * True if the item was found in existing state, such as a coordinator's log, and not created by a request. It becomes false
+   * when a user with a per-user limit first writes the item.
+   */
   isLoaded: boolean
 }
 

@@ -1,5 +1,5 @@
 /**
- * The memory of responses that restricted users have not read yet. Data plane.
+ * The memory of responses that restricted users (those limited by ACLs or a token's scope) have not read yet. Data plane.
  *
  * A socket does not report its progress in sending. So a response is charged when it is handed to the socket, and the sockets are
  * queried only when a user's count exceeds its share.

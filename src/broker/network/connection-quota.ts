@@ -17,7 +17,11 @@ import { slotsPerUser } from '../authorization/restricted-user.ts'
 /** The number of extra sockets for nodes that are still in their handshake. Authenticated nodes no longer count. */
 const PEER_RESERVE = 64
 const HEADROOM_FRACTION = 0.1
-/** The minimum headroom. A visitor occupies headroom until its login is rejected, so a small limit needs more than `HEADROOM_FRACTION`. */
+/**
+ * The minimum number of connections by which other clients may exceed a limit that visitors (scoped-token clients and event
+ * streams) have filled. A new visitor takes one of these until its login is rejected, so a small limit needs more than
+ * `HEADROOM_FRACTION`.
+ */
 const HEADROOM_MIN = 16
 const SECOND_MS = 1000
 
@@ -27,7 +31,10 @@ export class ConnectionQuota {
   readonly reserve: number
   readonly #clients = new AddressCounts()
   readonly #visitors = new AddressCounts()
-  /** Counts visitors' idle keep-alive HTTP connections. They hold sockets, but are not counted in `#clients`. */
+  /**
+   * Counts the idle keep-alive HTTP connections of visitors (scoped-token clients and event streams). They hold sockets, but are
+   * not counted in `#clients`.
+   */
   readonly #kept = new AddressCounts()
   readonly #keptConnections = new WeakSet<Promise<void>>()
   readonly #countByUser = new Map<string, number>()
@@ -77,18 +84,24 @@ export class ConnectionQuota {
     return true
   }
 
-  /** Call it before `admit`. @returns The setting that rejects a new connection if it is a visitor's, or null. */
+  /**
+   * Checks the limits for a new visitor (a scoped-token client or an event stream). Call it before `admit`. @returns The setting
+   * that rejects the connection, or null.
+   */
   findVisitorLimit(address: string): string | null {
     const limits = this.#limits()
     return this.#clients.findReached(address, limits.connectionsMax, addressLimit(limits, address))
   }
 
-  /** Also counts an admitted connection as a visitor's. */
+  /** Counts an admitted connection as a visitor's (a scoped-token client or an event stream) as well. */
   addVisitor(address: string): void {
     this.#visitors.add(address)
   }
 
-  /** Whether a visitor's HTTP connection may stay open after its response. All such connections together may take half of the headroom. */
+  /**
+   * Whether the HTTP connection of a visitor (a scoped-token client or an event stream) may stay open after its response. All
+   * such connections together may take half of the headroom that other clients have above the connection limit.
+   */
   keepVisitor(address: string, whenClosed: Promise<void>): boolean {
     if (this.#keptConnections.has(whenClosed)) return true
     const limits = this.#limits()
@@ -153,7 +166,10 @@ class AddressCounts {
   }
 }
 
-/** How far other clients may exceed a limit that visitors have filled. A limit of 0 bans an address, so it has no headroom. */
+/**
+ * How far other clients may exceed a limit that visitors (scoped-token clients and event streams) have filled. A limit of 0 bans
+ * an address, so it has no headroom.
+ */
 function headroomOf(limit: number): number {
   return limit === 0 ? 0 : Math.max(HEADROOM_MIN, Math.ceil(limit * HEADROOM_FRACTION))
 }

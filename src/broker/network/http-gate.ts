@@ -57,7 +57,10 @@ export class HttpGate {
     return this.#listener.authenticator?.isRevoked(principal, issuedAtMs) === true
   }
 
-  /** Counts the connection as a visitor's until `whenEnded`. @returns The limit that rejects it instead, or null. */
+  /**
+   * Counts the connection as a visitor's (a scoped-token client or an event stream) until `whenEnded`. @returns The limit that
+   * rejects the connection, or null if it is admitted.
+   */
   admitVisitor(principal: Principal, whenEnded: Promise<void>): string | null {
     const { config, quota, addressQuotas } = this.#listener
     const { address } = this

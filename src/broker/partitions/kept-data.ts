@@ -61,8 +61,8 @@ export async function boundKeptData(source: KeptDataSource): Promise<void> {
  * Whether the partition may have lost committed records of a log that ends in `leaderEpoch`. Earlier losses do not count: a log
  * that reached a later epoch had already been truncated to match the leader, and had set the lost records aside.
  *
- * @param featureLevel - The feature level when the log was last a replica. Level 3 records losses and comparisons alike, and lower levels
- *   record neither.
+ * @param featureLevel - The feature level when the log was last a replica. Level 3 does not distinguish a loss from an election
+ * that compared the replicas' logs, and lower levels record neither.
  */
 export function mayHaveLostSince(state: PartitionImage, leaderEpoch: number, featureLevel: number): boolean {
   if (featureLevel < VersionLevel.LOG_COMPARISON) return true
@@ -81,8 +81,8 @@ export function mayHaveLost(image: ClusterImage, log: PartitionLog, leaderEpoch:
 async function isRedundantFile(source: KeptDataSource, file: SetAsideRecords): Promise<boolean> {
   const { topic, partition, cause, startOffset, endOffset, isRestored } = file
   if (isRestored || (cause === 'torn' && startOffset === endOffset)) return true
-  // Only the set-aside records must be on other replicas, not on this one: a log that is being refetched may need the space of
-  // its old copy before it can catch up.
+  // Check only that other replicas have the records that were set aside. This replica need not have them yet: a log that is being
+  // refetched may need the disk space of its old copy before it can catch up.
   const log = topic === null || partition === null ? undefined : source.logs.get(topic, partition)
   if (log === undefined || startOffset === endOffset) return false
   const { topicId } = log

@@ -1,9 +1,9 @@
 /**
  * Background maintenance of partitions, retried until it succeeds. It opens logs for which the disk had no
  * space (docs/development/faults.md ST-8, ST-9). It requests new leader epochs for partitions that rolled
- * back records that a follower may have read. It resigns replicas whose logs are unusable. It also reports
- * commit points, reports the log ends of leaderless partitions until a leader is elected, and limits the data
- * that is set aside.
+ * back records that a follower may have read. It resigns replicas whose logs are unusable. It also reports commit points
+ * (positions that cover every committed record), reports the log ends of leaderless partitions until a leader is elected, and
+ * limits the data that is set aside.
  *
  * Control plane. A failed attempt is retried. An error that only a defect can cause goes to `onDefect`.
  */
@@ -46,7 +46,10 @@ export interface PartitionMaintenancePorts extends Pick<Env, 'clock' | 'random' 
   readonly follower: MetadataFollower
   /** Asks the controller for new leader epochs; resolves with its error, `NONE` if they are committed. */
   readonly renewLeaderEpochs: (partitions: RenewLeaderEpochs['partitions']) => Promise<string>
-  /** Reports failed replicas, log ends, commit points or disputes to the controller; resolves with its error. */
+  /**
+   * Reports to the controller: failed replicas, log ends, commit points (positions that cover every committed record) or disputes
+   * (refusals to truncate committed records). Resolves with the controller's error.
+   */
   readonly report: (report: Omit<RequestOf<'ResignReplicas'>, 'brokerId' | 'brokerEpoch'>) => Promise<string>
   readonly onDefect: (error: Error) => void
 }

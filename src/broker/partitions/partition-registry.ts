@@ -76,7 +76,10 @@ export interface PartitionRegistryOptions {
   readonly onEpochSpent: () => void
   /** Called when the log of a replica has failed, could not be opened or contradicts its leader's: see `replica-reports.ts`. */
   readonly onReplicaFailed?: () => void
-  /** Called when a replica without a leader has a log end to report, or a leader a commit point. */
+  /**
+   * Called when there is something to report to the controller: the log end of a leaderless replica, or a leader's commit point
+   * (a position that covers every committed record).
+   */
   readonly onLeaderless?: () => void
   readonly hasLease?: () => boolean
   readonly syncMetadata?: () => Promise<boolean>
@@ -252,8 +255,8 @@ export class PartitionRegistry {
   }
 
   /**
-   * Applies a committed change: open partitions take their new roles in this turn. Until its log is open, a new replica
-   * responds with `NOT_LEADER_OR_FOLLOWER`.
+   * Applies a committed metadata change. An open partition takes its new role synchronously, unless its log must first be
+   * truncated or aligned with the bucket. Until its log is open, a new replica responds with `NOT_LEADER_OR_FOLLOWER`.
    *
    * @returns The work that creates and removes logs, if there is any. Its failures concern single partitions and are logged.
    */

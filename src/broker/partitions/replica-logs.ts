@@ -117,9 +117,10 @@ export class ReplicaLogs {
   }
 
   /**
-   * Whether to serve a log that lacks its oldest segments without waiting for an operator. Below the feature level of log
-   * comparison, no election can accept that loss, so the last electable replica accepts it. From that level on, only a sole
-   * replica does, and only if retention may have deleted the segments.
+   * Whether to serve a log that lacks its oldest segments without waiting for an operator. Below the feature level
+   * `LOG_COMPARISON`, the controller cannot compare the replicas' logs to choose a leader, so the last electable replica accepts
+   * the loss itself. From that level on, the loss is accepted only if the partition has a single replica and retention may have
+   * deleted the segments.
    */
   #acceptsMissingStart(topic: string, index: number): boolean {
     const { logs, nodeId } = this.#options

@@ -87,8 +87,8 @@ export function* findDisputes({ partitions }: ReplicaSource): IterableIterator<D
 }
 
 /**
- * Takes the commit points that are due to be recorded. The caller must send them, because their leaders commit nothing until the
- * controller has decided.
+ * Takes the commit points (positions that cover every committed record of a partition) that the controller has yet to record. The
+ * caller must send them, because their leaders commit nothing until the controller has decided.
  */
 export function* takeCommitPoints({ image, partitions }: ReplicaSource): IterableIterator<ReportedPoint> {
   if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return
@@ -98,7 +98,10 @@ export function* takeCommitPoints({ image, partitions }: ReplicaSource): Iterabl
   }
 }
 
-/** Whether this broker's shutdown has stopped the commits of a partition whose commit point is not recorded yet. */
+/**
+ * Whether this broker's shutdown has stopped the commits of a partition whose commit point (a position that covers every
+ * committed record) the controller has not recorded yet.
+ */
 export function awaitsCommitPoints(image: ClusterImage, partitions: ReplicaSource['partitions']): boolean {
   if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return false
   return select(partitions, ({ commitPoints }) => commitPoints.isAwaited).length > 0

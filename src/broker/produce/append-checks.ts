@@ -236,7 +236,8 @@ export class AppendChecks {
     if ((checks & CHECKS_ID) !== 0)
       this.#parts.deduplication.appended(partition, conditions?.ids, baseOffset, header.maxTimestamp)
     if ((checks & CHECKS_NAME) !== 0) {
-      // A transaction may be aborted, so its records replace no job.
+      // Ignore the job names in a transactional batch: the transaction may be aborted, so its records must not replace queued
+      // jobs of the same name.
       const named = isTransactional(header.attributes) ? undefined : conditions?.named
       this.#parts.jobNames.appended(partition, named ?? [], baseOffset, ({ timestampDelta }) =>
         isLogAppendTime(header.attributes) ? header.maxTimestamp : header.baseTimestamp + timestampDelta,

@@ -11,7 +11,7 @@ export interface IdentifiedBatch {
   readonly header: BatchHeader
   readonly ids: BatchIds
   readonly acks: number
-  /** The producer knows that equal IDs must reach the same partition. */
+  /** True if the producer knows that records with equal IDs must be sent to the same partition. */
   readonly isPlacedById: boolean
 }
 

@@ -17,13 +17,16 @@ import type { Partition } from '../../replication/partition.ts'
 import { KeyOffsets } from './key-offsets.ts'
 import { findStoredKeys, type KeySource } from './stored-keys.ts'
 
-/** The maximum size of one partition's table, which holds 16,384 keys. */
+/** The maximum size of one partition's key offset table (`KeyOffsets`), which then holds 16,384 keys. */
 const TABLE_BYTES_MAX = 256 * 1024
-/** No table grows once all tables together exceed this size. A new table's 2 KiB count as part of the partition's fixed cost. */
+/**
+ * The limit on the total size of all partitions' key offset tables, beyond which none grows. A new table's initial 2 KiB count as
+ * part of its partition's fixed cost.
+ */
 const BROKER_BYTES_MAX = 32 * 1024 * 1024
 /**
- * How far a table may be extended below its initial start offset, in offsets and in bytes read. Later batches on the writer's
- * connection wait for that read.
+ * How much of the older log may be read to extend a key offset table below its initial start offset, in offsets and in bytes
+ * read. Later batches on the writer's connection wait for that read.
  */
 const EXTENSION_OFFSETS_MAX = 16_384
 const EXTENSION_BYTES_MAX = 16 * 1024 * 1024

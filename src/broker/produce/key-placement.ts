@@ -31,7 +31,7 @@ interface KeyPlacementParts {
 interface Sighting {
   readonly topic: string
   readonly topicId: string
-  /** When the misplaced key was seen, on the monotonic clock. */
+  /** When the leader saw a key that belongs in another partition, on the monotonic clock. */
   readonly atMs: number
 }
 
@@ -61,7 +61,7 @@ export class KeyPlacement {
     return { error: 'INVALID_RECORD', message }
   }
 
-  /** Call when a misplaced key has been appended. */
+  /** Records, for the health report, that a key was appended to a partition other than the default partitioner's choice. */
   note({ topic, topicId, index }: Partition): void {
     const name = `${topic}-${index}`
     this.#sightings.delete(name)

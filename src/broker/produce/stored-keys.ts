@@ -1,4 +1,7 @@
-/** Reads the keys of the records that a partition had before its leader started its table of key offsets. Control plane. */
+/**
+ * Reads the keys of records that were appended before the current leader began to track key offsets, so that key conditions on
+ * older offsets can be checked (key-conditions.ts). Control plane.
+ */
 import { FileError } from '../../env/index.ts'
 import { LogError } from '../../log/log-error.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'

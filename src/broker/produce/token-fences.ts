@@ -36,7 +36,10 @@ type Lock = ResponseOf<'DescribeLock'>
  */
 export type TokenVerdict = 'holder' | 'stale' | 'lapsed' | 'unknown'
 
-/** The last known state of a lock. A topic's partitions can share one such object, and so share its rechecks. Times are monotonic. */
+/**
+ * The last known state of a fencing lock. A topic's partitions can share one such object, so that one query to the key store
+ * refreshes it for all of them. Times are monotonic.
+ */
 interface Fence {
   readonly lockName: string
   /** The highest known token. No lower token will ever hold the lock. */

@@ -28,8 +28,8 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
   const { admin, client } = useSession()
   const quorum = useQuorum()
   const names = topics.filter(({ partitions }) => partitions.some(isUnderReplicated)).map(({ name }) => name)
-  // These facts distinguish a missing replica from one that is being added. They are read again whenever the set of
-  // under-replicated topics changes.
+  // Query the minimum ISR sizes, reassignments and balancer moves, which distinguish a missing replica from one that is being
+  // added. They are read again whenever the set of under-replicated topics changes.
   const replication = useQuery({
     queryKey: ['health-replication', names],
     enabled: names.length > 0,

@@ -1,11 +1,11 @@
-/** A query that takes many steps. It shows what it has found so far, and can be cancelled. */
+/** A scan: a long query that delivers its results piece by piece. It shows what it has found so far, and can be cancelled. */
 import { Button, Group, Loader } from '@mantine/core'
 import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import { useRef, type ReactNode } from 'react'
 import { useSession } from '../session/session.ts'
 
 export interface Scanned<T> {
-  /** Null before the first step has ended. */
+  /** The results so far. Null until the first results arrive. */
   readonly found: T | null
   readonly state: 'running' | 'cancelled' | 'done'
 }

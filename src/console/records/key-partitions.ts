@@ -57,7 +57,7 @@ export async function findKeyPartitions(
   }))
   let fitting = Object.entries(PARTITIONERS)
   const distinct = new Set<string>()
-  /** One key for each schema ID that the sample seems to have. */
+  /** One sampled key for each distinct schema ID that the keys appear to start with. */
   const prefixed = new Map<string, Uint8Array>()
   const sample = (positions: readonly Assignment[]): Promise<void> =>
     peek(client, positions, { isolation: 'read_uncommitted', signal }, ({ partition, records }) => {

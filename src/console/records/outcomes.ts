@@ -6,7 +6,10 @@ import type { Client, ConsumerRecord } from '../../browser.ts'
 import { READ } from '../session/session.ts'
 import { peek, type PeekOptions } from './peek.ts'
 
-/** `unstable`: at or after the start of an open transaction. `settled` includes records that were deleted meanwhile. */
+/**
+ * The transaction outcome of a record. `unstable` means that it is at or after the start of an open transaction. `settled` means
+ * that it is neither aborted nor unstable, and includes records that were deleted meanwhile.
+ */
 export type Outcome = 'settled' | 'aborted' | 'unstable'
 
 type Place = Pick<ConsumerRecord, 'topic' | 'partition' | 'offset'>

@@ -1,4 +1,4 @@
-/** The fields that say what to search for. */
+/** The input fields for a record search. */
 import { NativeSelect, TextInput } from '@mantine/core'
 import type { ReactNode } from 'react'
 import { setParameters, useParameter } from '../route.ts'

@@ -1,7 +1,10 @@
 /** Defaults of Mantine's components. Colours and fonts are in theme.css. */
 import { createTheme } from '@mantine/core'
 
-/** Locking the scroll position injects a style element, which the page's policy forbids. */
+/**
+ * Shared properties of overlays. Scroll locking is off, because it injects a style element, which the page's Content Security
+ * Policy forbids.
+ */
 const OVERLAY = { lockScroll: false, closeButtonProps: { 'aria-label': 'Close' } }
 
 export const theme = createTheme({

@@ -15,7 +15,7 @@ import { ErrorAlert } from './states.tsx'
 interface ActionProps {
   readonly label: string
   readonly icon: LucideIcon
-  /** `icon` is for table rows. */
+  /** The button's appearance. Use `icon` in table rows. */
   readonly look?: 'primary' | 'default' | 'icon'
   readonly isWide?: boolean
   /** The permissions that the action needs. Without them, the button is hidden. */

@@ -29,7 +29,7 @@ export function findScramVariant(code: number): ScramVariant | undefined {
   return SCRAM_VARIANTS.find((variant) => variant.code === code)
 }
 
-/** Makes a salt of base-36 digits, like Kafka's tools, so that real and decoy salts look alike. */
+/** Makes a salt of base-36 digits, like Kafka's tools, so that real salts look like the fake ones that unknown users get. */
 export function formatSalt(entropy: ArrayLike<number>): Uint8Array {
   return toBytes(
     Array.from({ length: SALT_LENGTH }, (_, index) => (entropy[index]! % 36).toString(36)).join(''),

@@ -90,7 +90,7 @@ function denyDeadLetterTopic(
 /**
  * Adds an entry to the change that records which user set a group's dead-letter topic. The partition leader checks that user's
  * READ permission before it copies each record. READ cannot be checked here, because the group may read other topics later. A
- * restricted user cannot supply the entry itself.
+ * user whom ACLs or a token's scope restrict cannot supply the entry itself.
  */
 function withSetter<C extends Change>({ context, services }: Call, change: C): C {
   if (change.resourceType !== GROUP_RESOURCE) return change

@@ -49,7 +49,8 @@ export class ChangedPartitions<Entry extends Watching> {
   }
 
   /**
-   * Marks all entries as changed if the scope differs from the last one, or if a full visit is due.
+   * Makes the next fetch visit every partition of the session if `scope` differs from the previous call's, or if the periodic
+   * full visit is due.
    *
    * @param scope - All inputs of a response other than the partition and its request.
    */

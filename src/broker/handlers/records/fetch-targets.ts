@@ -89,8 +89,8 @@ export function resolveChanged(
   { rackId, isolationLevel }: Request,
   context: RequestContext,
 ): Target[] {
-  // Without a live controller session, this leader may have been replaced. Idle partitions then stay in the
-  // fetch, so that they get replacement hints.
+  // Without a live controller session, this leader may have been replaced. Idle partitions are then not skipped, so that the
+  // fetch can tell the consumer to look for another leader (replacement-hint.ts).
   const isHeard = services.isHeard()
   const scope = [services.image(), isHeard, context.channel, context.apiVersion, rackId, isolationLevel]
   changed.setScope(scope, services.clock.monotonicMs())

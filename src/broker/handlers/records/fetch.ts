@@ -65,8 +65,9 @@ const STORAGE_ERROR_SINCE_VERSION = 6
 const LEADERS_SINCE_VERSION = 12
 const ENDPOINTS_SINCE_VERSION = 16
 /**
- * The first version that gets replacement hints. It excludes kafkajs, which stops at version 11 and rejoins
- * its group after a hint. Without a quorum the rejoin fails, and the kafkajs consumer crashes.
+ * The first version that gets replacement hints, by which an isolated leader tells idle consumers to look for another leader. It
+ * excludes kafkajs, which stops at version 11 and rejoins its group after a hint. Without a quorum the rejoin fails, and the
+ * kafkajs consumer crashes.
  */
 const REPLACEMENT_HINTS_SINCE_VERSION = 12
 
@@ -81,7 +82,8 @@ const TARGET_BYTES = 256
 const FETCH_ITEM_BYTES = 200
 
 export const fetchApi: ApiDeclaration<'Fetch'> = {
-  // A session reads partitions that the request does not name, so the handler checks READ each time it resolves them.
+  // No rule is needed here: the handler checks READ on every fetch, because a fetch session also reads partitions that the
+  // request does not name.
   authorize: unrestricted,
   handle: handleFetch,
   quota: 'fetched-bytes',
@@ -171,7 +173,7 @@ async function handleFetch(
       await sleep(clock, UNSENT_RETRY_MS)
       continue
     }
-    // Targets are resolved in each round: a partition may have been deleted or have moved during the wait.
+    // Look up the partitions again each time the fetch wakes: a partition may have been deleted or have moved during the wait.
     const targets =
       opened.wanted === null
         ? resolveChanged(services, opened.session!, request, context)

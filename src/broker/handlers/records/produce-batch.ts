@@ -74,8 +74,8 @@ export function findLeader(
   { services, context, acks }: ProduceCall,
   { topic, data }: Pick<Write, 'topic' | 'data'>,
 ): Partition | ProduceError {
-  // The client retries on another connection, and a late append would land behind its newer records. With acks=0 it does
-  // not retry, and may close as soon as it has sent.
+  // Do not append if the connection is closing: the client retries on another connection, and a late append would land behind its
+  // newer records. With acks=0 the client does not retry and may close right after sending, so the batch is still appended.
   if (acks !== 0 && context.connection.isEnding) return { error: 'NOT_LEADER_OR_FOLLOWER' }
   const topicName =
     context.apiVersion >= TOPIC_IDS_SINCE_VERSION

@@ -100,7 +100,7 @@ function handleProduce(
     recordErrorsLeft: RECORD_ERRORS_MAX,
   }
   const responses: Response['responses'] = []
-  /** The last step queued for this request. It rejects if that step or an earlier one throws. */
+  /** The promise of the last task that this request has queued in `appendOrder`. It rejects if that task or an earlier one throws. */
   let lastStep: Promise<void> | null = null
   if (transaction !== null)
     lastStep = services.appendOrder.run(context.channel, 0, () =>
@@ -140,7 +140,7 @@ function checkRequest(services: BrokerServices, request: Request): ProduceError 
   if (request.transactionalId === null) return null
   if (!services.transactions.isEnabled)
     return { error: 'INVALID_TXN_STATE', message: transactionsDisabled(services) }
-  // A failover could lose an acknowledged part of a transaction that then commits.
+  // Transactions require acks=all. Otherwise a failover could lose acknowledged records of a transaction that then commits.
   if (request.acks !== -1) {
     return {
       error: 'INVALID_REQUIRED_ACKS',
