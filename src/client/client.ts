@@ -314,7 +314,10 @@ export class Client {
     await Promise.all(this.#startClosing(isWanted))
   }
 
-  /** Idle parts close at once. They are not awaited, so that the order of events does not depend on the garbage collector. */
+  /**
+   * Starts closing the selected components (producers, consumers and the like). Idle ones close at once and are not awaited. The
+   * garbage collector may already have freed them, and the order of events must not depend on that.
+   */
   #startClosing(isWanted: (one: Part) => boolean): Promise<void>[] {
     const closing: Promise<void>[] = []
     for (const [one] of [...this.#open]) {

@@ -1,11 +1,11 @@
 /**
  * Bounds how long a shutdown waits for brokers. A shutdown has several steps in a row: the final commit of `run`, the consumer's
- * `close`, leaving the group, the producers' flush. Once one of them has used up `closeTimeoutMs`, the others only get a moment,
- * until a broker responds again. All of them together therefore end within one timeout.
+ * `close`, leaving the group, and the producers' flush. Once one step has timed out, each later step waits only briefly, until a
+ * broker responds again. So while no broker responds, all steps together end within one `closeTimeoutMs`.
  */
 import type { Cancel, Clock } from '../env/index.ts'
 
-/** The part of the timeout that the first step leaves to the later ones: a tenth, and at most this many ms. */
+/** The first step of a shutdown leaves a tenth of the timeout for the later steps, but at most this many ms. */
 const RESERVE_MS_MAX = 1_000
 /** The number of later steps among which the reserved time is divided. */
 const LATER_STEPS = 8

@@ -1,4 +1,7 @@
-/** The condition headers of consumed records. They were the conditions of the original write, so a producer leaves them out of a copy. */
+/**
+ * Remembers the condition headers (such as an expected offset) of consumed records. They applied only to the original write, so a
+ * producer leaves them out if the application sends the record again.
+ */
 import { isConditionHeader } from '../records/append-conditions.ts'
 import type { RecordHeader } from '../records/batch-builder.ts'
 

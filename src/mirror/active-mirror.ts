@@ -35,7 +35,7 @@ const STATE_INTERVAL_MS = 10_000
 const COORDINATORS_INTERVAL_MS = 60_000
 /** An operator command that has run for longer than this has probably been interrupted. */
 const COMMAND_MS = 60_000
-/** The poll interval of a task that is not ready, as before the first comparison of topics has succeeded. */
+/** The poll interval of a task that is not ready to run, for example because the topics of both clusters have not been compared yet. */
 const START_POLL_MS = 200
 /**
  * The longest time for which each task may skip rounds in a large, idle mirror. A detected change ends the pause, so only
@@ -137,8 +137,8 @@ export class ActiveMirror {
   }
 
   /**
-   * Reads a value that changes when the source's topics do. A source without a metadata revision, such as Kafka, reveals a
-   * changed config only after the task's idle pause.
+   * Reads a value that changes when the source's topics change. If the source has no metadata revision, as with Kafka, the value
+   * does not cover configs. A config change is then noticed only when the task's idle pause (`REST_MS`) ends.
    */
   async #readSourceState(): Promise<unknown> {
     const { source, signal } = this.#sides
@@ -215,7 +215,8 @@ export class ActiveMirror {
         ? cursor.copiedEndOffset
         : null
     }
-    // Write positions only for verified partitions. An offset in a log that may have diverged means nothing in the copy.
+    // Write group positions only for partitions whose copy is verified to match the source's log. If the logs may have diverged,
+    // a source offset means nothing in the copy.
     const isVerified = ({ topic, partition }: TopicPartition): boolean =>
       this.#copier.find(topic, partition)?.isVerified === true
     const write = async (held: Sides): Promise<MirrorFinding[]> => {

@@ -22,8 +22,8 @@ export interface OffsetRange extends TopicPartition {
 
 export interface Comparison {
   /**
-   * The number of offsets at which both sides have a record, equal or not. Each side's checksum also covers its one-sided records
-   * that count as differences.
+   * The number of offsets at which both clusters have a record, equal or not. Each checksum below covers those records, plus the
+   * records that only its cluster has and that count as differences.
    */
   readonly recordCount: number
   readonly sourceChecksum: number
@@ -118,10 +118,10 @@ export async function* keysIn(side: Side, range: OffsetRange, signal: AbortSigna
 }
 
 /**
- * The offset up to which both logs are equal, judged by their last records below `range.endOffset`. It reads further back until the
- * first difference follows an equal record.
+ * Finds the offset up to which the source's and the target's logs are equal. It compares the last records below
+ * `range.endOffset`, and reads further back until it finds an equal record before the first difference.
  *
- * @param doubtOffset - The comparison begins no later than this.
+ * @param doubtOffset - The offset from which the logs may differ. The comparison begins no later than this.
  */
 export async function findCommonEnd(
   sides: Sides,

@@ -9,7 +9,10 @@ import type { Positions } from './positions.ts'
 import { nameOf } from './side.ts'
 
 export interface CopyProgress {
-  /** Null if the partition is not being copied. */
+  /**
+   * Returns how far the partition is copied, and the generation (change counter) of its mirror state. Null if the partition is
+   * not being copied.
+   */
   readonly find: (place: TopicPartition) => {
     readonly generation: number
     readonly copiedEndOffset: number | null

@@ -37,7 +37,7 @@ export interface FollowedTopic extends Link {
   readonly tombstoneMs: number
 }
 
-/** Batches that continue the target's log. */
+/** Batches that are to be appended next to the target's log. */
 export interface Chunk {
   readonly startOffset: number
   readonly endOffset: number
@@ -205,8 +205,8 @@ export class Cursor {
       if (!this.#wasCopied(batch))
         return this.#diverged(`it has another record at offset ${baseOffsetAt(batch, 0)}`)
     }
-    // If the fetch made no progress, wait for a batch. The source's log may start inside a batch, which would not fit after a
-    // copy that ends there.
+    // If the fetch made no progress although the source has more records, wait until a batch arrives. The source's log may start
+    // in the middle of a batch, and that batch could not be appended to a copy that already ends at the start offset.
     const awaitsBatch = endOffset === this.fetchOffset && endOffset < highWatermark
     this.fetchOffset = endOffset
     if (endOffset < startOffset) return null

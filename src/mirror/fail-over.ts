@@ -98,7 +98,7 @@ async function run(
     ],
   })
   const expired = links.flatMap(findGaps)
-  /** Moves the links that are due to a new state, after `prepare` has set their offsets. */
+  /** Moves the mirrored topics for which `isDue` is true to a new mirror state, after `prepare` has set their offsets. */
   const step = async (
     state: number,
     isDue: (link: Link) => boolean,
@@ -191,8 +191,9 @@ function seenMsOf(
 }
 
 /**
- * Makes topics writable again that a switch or a return made read-only. Used when the cluster that took over is lost. @returns
- * Their names.
+ * Makes topics writable again that were made read-only by a switch, or by a return (in which an old primary becomes a mirror).
+ * Used when the cluster that took over is lost.
+ * @returns The names of the topics.
  */
 export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boolean): Promise<string[]> {
   return exclusively(sides, async ({ mirror, target, signal }) => {
@@ -202,8 +203,9 @@ export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boole
     const links = selectLinks(fenced, filter, `the topics that mirror ${mirror} has made read-only`)
     const topics = await target.listTopics(signal)
     const ends = await target.getEnds(linkedPartitions(links, topics), signal)
-    // Raise the term by 2 to take over from the successor, whose term is at most one higher. A later return finds where their
-    // logs diverge.
+    // Raise the term, which orders the takeovers of a topic, by 2. The cluster that took over has a term at most one higher, so
+    // this cluster becomes the newer primary. If that cluster later returns as a mirror, the return finds where the two logs
+    // diverge.
     const opened = links.map((link) => ({
       ...withPartitions(link, topics, () => ({ ...NEW_MIRRORED_PARTITION, offset: ends.shift()!.endOffset })),
       term: link.term + 2,
@@ -216,7 +218,7 @@ export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boole
   })
 }
 
-/** Completes, without the source, a return or a resync that was interrupted while it truncated. */
+/** Completes a return or a resync (see rejoin.ts) that was interrupted while it truncated the target's logs. It does not need the source. */
 async function afterTruncation(
   { target, signal }: Target,
   links: readonly Link[],
@@ -237,8 +239,8 @@ async function afterTruncation(
 }
 
 /**
- * Sets each partition's offset and source epoch from its log end. If the last batch was not copied by this link, the stored epoch
- * is kept.
+ * Sets each partition's offset and source leader epoch in the mirror state from its log end. If the last batch predates the
+ * current mirroring of the topic, the stored epoch is kept.
  */
 function withEnds(
   links: readonly Link[],

@@ -5,7 +5,7 @@ import { finding } from './findings.ts'
 import { isSelected, type TopicFilter } from './topic-filter.ts'
 import type { LinkedTopics } from './topic-links.ts'
 
-/** @param seen - The result of a comparison that linked no new topics. */
+/** @param seen - The result of `linkTopics`, called without starting to mirror any new topic. */
 export function findLeftBehind(
   seen: LinkedTopics,
   status: MirrorStatus | null,

@@ -83,7 +83,10 @@ export function isOldPrimary(
   return sourceTerm > termOver(links.get(name), sourceId, sourceTopics.get(name))
 }
 
-/** The term in which a topic took over from another one, or 0 if it did not. */
+/**
+ * If the topic of `link` has taken over from the topic `other` in that cluster, returns its term (the number that orders a
+ * topic's takeovers). Otherwise returns 0.
+ */
 export function termOver(link: Link | undefined, clusterId: string, other: Topic | undefined): number {
   const hasTakenOver =
     link?.state === MirrorState.SWITCHED &&

@@ -3,8 +3,8 @@
  * group itself, which has therefore moved to the target. Without the ceiling, that would look like a group that was rewound at
  * the source. Control plane.
  *
- * Invariant (docs/development/faults.md MR11): a ceiling is stored before its position. Where there is none, the source's
- * position counts.
+ * Invariant (docs/development/faults.md MR11): a ceiling is stored before its position is written. Without a ceiling, the source's
+ * position applies.
  * Each topic has one key, whose JSON maps a hash of the group's ID to its ceilings by partition.
  */
 import { mapConcurrently } from '../base/map-concurrently.ts'

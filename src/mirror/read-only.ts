@@ -25,7 +25,10 @@ interface Successor {
   readonly successors: ReadonlyMap<string, Topic>
 }
 
-/** @returns The new states, in the order of `topics`. Repeating it keeps their generations. */
+/**
+ * Makes the topics read-only. Repeating the call does not change their mirror states' generations (change counters).
+ * @returns The new mirror states, in the order of `topics`.
+ */
 export function makeReadOnly(
   side: Side,
   topics: readonly Topic[],

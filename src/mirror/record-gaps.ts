@@ -42,7 +42,8 @@ async function linksWith(sides: Sides, gaps: readonly Gap[]): Promise<Link[]> {
   return [...groupBy(gaps, ({ cursor }) => cursor.topic)].flatMap(([topic, some]) => {
     const link = links.get(topic)
     const { generation, link: followed } = some[0]!.cursor
-    // Skip a topic whose generation has changed; the cursor's next write will be rejected anyway.
+    // Skip a topic whose mirror state has changed (it has another generation) since copying began. The cursor's next write will
+    // be rejected anyway.
     if (link?.generation !== generation) return []
     const length = Math.max(link.partitions.length, followed.partitionCount)
     const partitions = Array.from({ length }, (_, index) => partitionOf(link, index))

@@ -1,4 +1,7 @@
-/** The steps of rejoin.ts for writable topics: those of an old primary, or of a takeover that is being undone. */
+/**
+ * The steps of rejoin.ts (which makes a diverged topic follow its source again) for topics that are still writable: those of an
+ * old primary, and those whose takeover is being undone.
+ */
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { finding, throwIfAny } from './findings.ts'

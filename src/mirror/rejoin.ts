@@ -55,7 +55,10 @@ export interface RejoinReport {
 export interface RejoinOptions {
   readonly isDryRun: boolean
   readonly copiesPositions: boolean
-  /** Called once the tails are set aside. Nothing is truncated if it rejects. */
+  /**
+   * Called once the tails (the target's records after the point where the logs diverge) are copied to separate topics. Nothing is
+   * truncated if it rejects.
+   */
   readonly beforeTruncation: (tails: readonly Tail[]) => Promise<void>
 }
 
@@ -110,7 +113,8 @@ export async function setTailsAside(
     const { partitionCount } = seen.targetTopics.get(topic)!
     let name = link === undefined ? null : tailTopicOf(link, '')
     const recordCount = await copyTail(sides, tail, name, partitionCount)
-    // If the tail topic lacks records, use a new one: an earlier attempt may have started it at a later offset.
+    // If the topic that preserves the diverged records (the tail) lacks some of them, use a new topic. An earlier attempt may
+    // have started the existing one at a later offset.
     if (
       link !== undefined &&
       recordCount > 0 &&
@@ -142,8 +146,8 @@ async function mayOverlap({ target, signal }: Sides, partition: TopicPartition):
 }
 
 /**
- * The name of the topic that preserves a tail. It includes the generation, so it is the same for each attempt but differs for
- * each return.
+ * The name of the topic that preserves a tail (the records after the point where the logs diverge). The name includes the
+ * generation of the mirror state, so it stays the same when a command is retried, but differs for each later rejoin.
  */
 function tailTopicOf({ name, generation, topicId }: Link, variant: string): string {
   const suffix = `.tail-${generation}${variant}`
@@ -178,7 +182,7 @@ async function createTailTopic(
 }
 
 /**
- * Copies a tail's records to another topic.
+ * Copies a tail (the target's records after the point where the logs diverge) to another topic.
  *
  * @param topic - The destination; null only counts the records.
  * @returns The number of records.

@@ -42,7 +42,8 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
       (link) => link.mirror === mirror && hasTakenOver(seen, link),
     )
     const isNamed = ({ name }: Link): boolean => isSelected(filter, name)
-    // After a partial switch, a plain resync leaves the new primaries alone.
+    // Undo a takeover only if that was requested, or if a plain resync selects only switched topics. After a partial switch, a
+    // plain resync thus leaves the switched topics alone.
     if (undoesSwitch || (!options.isFromStart && !own.some(isNamed) && opened.some(isNamed))) {
       const copies = own.filter(({ clusterIds }) => clusterIds[0] === seen.sourceId)
       const named = selectLinks([...opened, ...copies], filter, `the topics of mirror ${mirror}`)

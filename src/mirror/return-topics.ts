@@ -62,7 +62,10 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
   })
 }
 
-/** Finds the problems that a return cannot repair, and that the mirror will later report as errors. They do not stop the return. */
+/**
+ * Finds the problems that remain after the old primary has become a mirror (a return), and that the mirror will later report as
+ * errors. They do not stop the return.
+ */
 async function findUnrepairable(
   { source, target, signal }: Sides,
   seen: Survey,
@@ -106,8 +109,8 @@ function findObstacle(seen: Survey, { name, topicId, sourceTopicId }: Link): Mir
 }
 
 /**
- * Finds the bounds on each partition's common prefix. The old primary may itself have lost records that were copied, which its
- * leader epochs reveal.
+ * Finds, for each partition, the bounds on the offset up to which both clusters' logs are equal. The old primary may itself have
+ * lost records that were copied, which its leader epochs reveal.
  */
 export async function boundsOf(
   oldPrimary: Side,
@@ -118,7 +121,8 @@ export async function boundsOf(
   const stored = successors.flatMap((link) =>
     partitionsOf(link.name, seen.targetTopics.get(link.name)!.partitionCount).map((each) => {
       const { offset, sourceEpoch: leaderEpoch, cutStableOffset } = partitionOf(link, each.partition)
-      // A transaction that was open at the cut is aborted at one side, and may be committed at the other.
+      // For a consistent mirror, the logs may differ from the last cut's stable offset on: a transaction that was open at the cut
+      // is aborted in one cluster, and may be committed in the other.
       return {
         ...each,
         leaderEpoch,

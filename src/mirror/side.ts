@@ -138,7 +138,10 @@ export class Side {
       : (await this.#manage(changes, 'Cannot change the mirror state', signal)).topics
   }
 
-  /** Moves topics to a mirror state. A change of state also starts a new generation. */
+  /**
+   * Moves topics to a mirror state. A change of state also raises the topic's generation, the counter that fences writes based on
+   * the earlier state.
+   */
   enter(state: number, links: readonly MirroredTopic[], signal: AbortSignal): Promise<Link[]> {
     const enteredMs = Math.floor(this.clock.wallTimeMs())
     return this.changeLinks(
@@ -177,7 +180,11 @@ export class Side {
     return (await this.readOffsets(partitions, bound, { signal })).map(orThrow)
   }
 
-  /** Describes the log ends, after waiting until each log is fully replicated in the given generation. @throws {ClientError} */
+  /**
+   * Describes the log ends, after waiting until each leader has applied the given generation of the mirror state and its log is
+   * fully replicated.
+   * @throws {ClientError}
+   */
   getEnds(partitions: readonly LinkedPartition[], signal: AbortSignal): Promise<LogEnd[]> {
     return this.#atLeaders(partitions, signal, (link, some) => describeEnds(link, some, signal))
   }
@@ -220,7 +227,7 @@ export class Side {
     return response
   }
 
-  /** Repeats the partitions that have retriable errors, until the request timeout. */
+  /** Sends requests to the partitions' leaders, and retries the partitions that have retriable errors until the request timeout. */
   async #atLeaders<Item extends TopicPartition, Result>(
     items: readonly Item[],
     signal: AbortSignal,

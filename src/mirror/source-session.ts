@@ -22,7 +22,10 @@ export interface SessionPosition extends TopicPartition {
 
 export class SourceSession {
   #id = 0
-  /** The session epoch of the next request. 0 starts a new session, and is also set while a response is outstanding, in case it is lost. */
+  /**
+   * The session epoch of the next request; 0 starts a new session. It is also 0 while a response is outstanding, so that a new
+   * session starts if that response is lost.
+   */
   #epoch = 0
   #sentEpoch = 0
   /** The fetch positions that the broker's session has, by partition name. */

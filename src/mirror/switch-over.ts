@@ -66,7 +66,10 @@ export function cancelSwitch(sides: Sides, filter: TopicFilter): Promise<string[
   })
 }
 
-/** Returns sealed copies to the FOLLOWING state, then makes the read-only source topics of following copies writable again. */
+/**
+ * Undoes a switch in two steps: returns the sealed copies at the target to the FOLLOWING state, and then makes the source topic
+ * of each FOLLOWING copy writable again.
+ */
 export async function undoSwitch(sides: Sides, names: ReadonlySet<string>): Promise<string[]> {
   const { source, target, signal } = sides
   const links = [...(await target.listLinks(signal)).values()].filter(({ name }) => names.has(name))

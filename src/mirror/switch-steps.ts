@@ -254,7 +254,7 @@ export class Switch {
       target.client,
       await atSource(readPositions(source.client, this.#names, { signal })),
       (topic, partition) => endByName.get(nameOf({ topic, partition })) ?? null,
-      // A target that reports a metadata revision is recent enough to accept a queue's delivery state.
+      // Whether the target can store a queue's delivery state. Any target that reports a metadata revision is recent enough.
       target.revision !== '',
       { signal },
     )

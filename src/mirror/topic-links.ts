@@ -1,8 +1,9 @@
 /**
- * Compares the topics of both clusters: links new ones, and copies new partitions and configs. It deletes
- * nothing. Control plane.
+ * Compares the topics of both clusters. It links new topics (gives them a mirror state at the target), and copies new partitions
+ * and configs. It deletes nothing. Control plane.
  *
- * A topic is linked only while it is empty. A producer that writes just before is noticed by the cursor.
+ * A target topic is linked only while it is empty. If a producer writes to it just before it is linked, the partition's cursor
+ * (cursor.ts) detects that.
  */
 import { pushAll } from '../base/arrays.ts'
 import type { ConfigEntry } from '../client/admin/admin-types.ts'
@@ -23,7 +24,7 @@ const TOPICS_AT_ONCE = 200
 const LOOKUP_TIMEOUT_MS = 5000
 
 export interface LinkOptions {
-  /** Selects the new topics to link; null links none. Topics that are already linked are followed regardless. */
+  /** Selects the new topics to start mirroring; null selects none. Topics that are already mirrored are followed regardless. */
   readonly filter: TopicFilter | null
   /** Whether to mirror in consistent mode. Null keeps each link's own setting. */
   readonly isConsistent: boolean | null

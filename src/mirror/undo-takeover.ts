@@ -25,7 +25,10 @@ export function hasTakenOver({ sourceId }: Survey, { state, clusterIds }: Link):
   )
 }
 
-/** Reports a topic that was switched on purpose, as its read-only source shows, even if nothing was written since. */
+/**
+ * Reports a topic that a planned switch has moved to the target, even if nothing was written to it since. A read-only source
+ * topic shows that the switch was planned.
+ */
 export function findPlannedSwitch({ sourceLinks }: Survey, { name }: Link): MirrorFinding | [] {
   if (sourceLinks.get(name)?.state !== READ_ONLY) return []
   return {

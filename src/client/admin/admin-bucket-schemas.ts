@@ -36,8 +36,8 @@ async function addSchemas(
   if (saved.length === 0) return []
   const registry = new SchemaRegistry(requests.cluster, undefined)
   const existing = await registry.export({ signal })
-  // Do not create the registry if this may be an early step of a stepwise restore. The last step restores the whole registry, and would
-  // fail if its topic already existed.
+  // Do not create the registry if the operator may be restoring the cluster with several calls. The last call restores the whole
+  // registry, and would fail if its topic already existed.
   if (options.groups === false && existing.highestId === 0)
     return [
       'The records need schemas, which come with the restore of the whole cluster. Register none until then',

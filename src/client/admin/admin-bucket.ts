@@ -12,8 +12,8 @@ import type { AdminOptions } from './admin-types.ts'
 
 const POLL_MS = 100
 /**
- * The default timeout. It is long, because a restore may first wait on the heartbeat of the bucket's previous owner, and then
- * creates every log.
+ * The default timeout. It is long, because a restore may first wait to see that the heartbeat of the bucket's previous owner has
+ * stopped, and then creates every log.
  */
 const RESTORE_TIMEOUT_MS = 120_000
 /** The longest time that a restore watches the previous owner's heartbeat before it takes over the bucket. */
@@ -88,7 +88,10 @@ export interface BucketRestoreResult {
 export interface RestorePointDescription {
   readonly id: string
   readonly timestampMs: number
-  /** Why the point is kept: `pin`, `newest`, `retention`, `deleted-topic`, `branch` or `unrestored`. Null if it is about to be deleted. */
+  /**
+   * Why the point is kept: `pin`, `newest`, `retention`, `deleted-topic`, `branch` (it belongs to a diverged history of the
+   * cluster) or `unrestored` (it has topics that were not restored). Null if it is about to be deleted.
+   */
   readonly keptFor: string | null
   /** The number of topics whose records the point holds; null if the point is damaged. */
   readonly topicCount: number | null

@@ -164,7 +164,7 @@ export interface ReplicaDescription extends TopicPartition {
 export interface QuorumDescription {
   readonly leaderId: number | null
   readonly leaderEpoch: number
-  /** Offset after the last metadata record that a majority has. */
+  /** The offset after the last metadata record that a majority of the voters has. */
   readonly highWatermark: number
   readonly voters: readonly QuorumReplica[]
   /** Nodes that follow the log without a vote. */

@@ -85,8 +85,8 @@ export async function alterConfigs(
       brokerId === null || isAbsent
         ? await requests.change('IncrementalAlterConfigs', 'Cannot alter configurations', options, () => body)
         : await requests.link(brokerId).request('IncrementalAlterConfigs', body, { signal: options.signal })
-    // If the change for an absent broker is rejected, `link` throws the error for an unreachable broker, whose code
-    // programs rely on.
+    // If a change for a broker that is not live is rejected, call `link`, which throws the usual error for such a broker.
+    // Programs rely on that error's code.
     if (isAbsent && answer.responses.some(({ errorCode }) => errorCode !== 0)) requests.link(brokerId)
     throwFailures(
       'Cannot alter configurations',

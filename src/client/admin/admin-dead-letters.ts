@@ -170,8 +170,8 @@ async function consume(
   for await (const { range, letters, progress } of pages(requests, groupId, scope, options)) {
     const next = progress()
     if (letters.length > 0) await handle(letters)
-    // Skip the commit if this intermediate progress is too long to store. Later letters can merge runs of handled offsets, so a
-    // partition's final progress can be shorter.
+    // Skip this intermediate commit if its metadata, which lists the handled offsets, is too long to store. Later dead letters
+    // can merge runs of handled offsets, so a partition's final progress can be shorter.
     if (next.metadata.length <= (lengthsMax.get(next.partition) ?? Infinity))
       await commitProgress(requests, groupId, range, next, options)
     count += letters.length

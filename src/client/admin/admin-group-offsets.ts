@@ -138,8 +138,8 @@ export async function alterGroupOffsets(
 }
 
 /**
- * Explains an oversized redrive progress. A restore or mirror can copy offset metadata that exceeds the default limit of Kafka or
- * Millrace 0.6.0.
+ * Returns advice for a rejected commit of a redrive group, whose metadata lists the dead letters that were handled. A restore or
+ * mirror can copy such metadata although it exceeds the default limit of Kafka or Millrace 0.6.0.
  */
 function adviceFor(groupId: string, code: number): string | null {
   return groupId.endsWith(REDRIVE_GROUP_SUFFIX) && errorByCode(code).name === 'OFFSET_METADATA_TOO_LARGE'

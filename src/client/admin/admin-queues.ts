@@ -241,8 +241,8 @@ export async function writeQueuePositions<P extends QueuePosition>(
 }
 
 /**
- * Splits the positions into requests. A queue's marks are sent unpacked, because an earlier release would ignore the packed form.
- * Only one request is unpacked at a time.
+ * Splits the positions into requests. Cancelled jobs are sent as offset ranges instead of in their packed form (`marks`), because
+ * an earlier release would ignore that form. To save memory, the marks are unpacked for only one request at a time.
  */
 function* chunksOf<P extends QueuePosition>(positions: readonly P[]): Iterable<P[]> {
   let chunk: P[] = []

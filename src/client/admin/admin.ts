@@ -833,7 +833,8 @@ export class Admin {
   }
 
   /**
-   * Deletes what earlier generations of the cluster have left in the bucket: diverged histories, and topics that were not restored.
+   * Deletes what earlier generations of the cluster (earlier periods of ownership of the bucket) have left in the bucket:
+   * diverged histories, and topics that were not restored.
    *
    * @returns The restore points of those generations.
    */

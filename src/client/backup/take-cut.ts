@@ -17,9 +17,9 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 const ATTEMPTED = 'Cannot take a consistent cut'
 const BACKOFF = { initialMs: 100, maxMs: 2000 }
 const STEP_TIMEOUT_MS = 3000
-/** The time limit for reading during a hold: half of the hold's maximum duration. */
+/** The time limit for reading group positions while the brokers hold back commits: half of the longest time for which they do so. */
 const HELD_READ_MS = 2500
-/** After this many reads that were too slow for a hold, the positions are read before the hold instead. */
+/** After this many reads of the positions have exceeded `HELD_READ_MS`, the positions are read before commits are held back instead. */
 const SLOW_READS_MAX = 3
 
 /** The committed records of one partition at a cut. */
@@ -49,7 +49,10 @@ export interface Cut<Positions> {
   readonly timestampMs: number
   readonly ranges: readonly CutRange[]
   readonly positions: Positions
-  /** Reading the positions took too long for a hold, so they are older than the records. */
+  /**
+   * True if the positions could not be read in the time for which commits were held back. They were then read earlier, and are
+   * older than the records.
+   */
   readonly arePositionsEarly: boolean
 }
 
@@ -65,7 +68,8 @@ export async function takeCut<Positions>(
   let slowReadCount = 0
   for (let attempt = 1; ; attempt++) {
     const topics = await sources.topics(options)
-    // Read the positions once before the hold. This also finds the coordinators and connects to them, for which the hold leaves no time.
+    // Read the positions once before the brokers hold back commits. This also finds the coordinators and connects to them, for
+    // which there is no time while commits are held.
     const early = await sources.positions(options)
     let cutId: string | null = null
     try {
@@ -101,7 +105,10 @@ export async function takeCut<Positions>(
   }
 }
 
-/** @returns The pinned ranges whose leaders do not confirm their pins. */
+/**
+ * Renews the pins that keep compaction from changing the cut's records.
+ * @returns The pinned ranges whose leaders do not confirm their pins.
+ */
 export async function renewCut(
   requests: AdminRequests,
   { id, ranges }: Cut<unknown>,
@@ -116,7 +123,7 @@ export async function renewCut(
 
 export async function releaseCut(requests: AdminRequests, cutId: string): Promise<void> {
   const { clock } = requests.cluster.ports
-  // Ignore a failure, because holds and pins expire by themselves.
+  // Ignore a failure, because the brokers release held commits and paused compaction by themselves after a timeout.
   const releasing = step(requests, { step: CutStep.RELEASE, cutId }, undefined).catch(() => undefined)
   await settledBy(clock, clock.monotonicMs() + STEP_TIMEOUT_MS, releasing)
 }

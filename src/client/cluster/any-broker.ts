@@ -14,7 +14,10 @@ import { CUT_OFF_CHECK_MS } from './metadata-updater.ts'
 
 const REBOOTSTRAP_REQUIRED = errorCode('REBOOTSTRAP_REQUIRED')
 
-/** The requests for which a heartbeat or the renewal of a lease may have to wait. */
+/**
+ * The requests on which a heartbeat or the renewal of a lease may depend. They avoid a connection that carries a producer's
+ * records, which a quota can block.
+ */
 const LOOKUPS: ReadonlySet<ApiName> = new Set(['FindCoordinator', 'Metadata'])
 
 /**
@@ -37,7 +40,8 @@ export async function askAnyBroker<A extends ApiName>(
       const chosen = LOOKUPS.has(api) ? cluster.bypassRecords(link) : link
       const ready = await chosen.unthrottled(`Cannot send ${api}`, signal)
       const response = await ready.request(api, bodyFor(ready), options)
-      // Such a response lists no topics, which the caller must not take for the cluster's state.
+      // Treat a Metadata response with REBOOTSTRAP_REQUIRED as a failure. It lists no topics, which the caller must not take for
+      // the cluster's state.
       if (api === 'Metadata' && (response as ResponseOf<'Metadata'>).errorCode === REBOOTSTRAP_REQUIRED) {
         const message = `Cannot get metadata from ${link.address.label}: the client must reconnect through its bootstrap addresses`
         throw new ClientError('REBOOTSTRAP_REQUIRED', message, { retriable: true })

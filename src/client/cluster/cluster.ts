@@ -127,7 +127,11 @@ export class Cluster {
     return this.#source.generation
   }
 
-  /** Like `generation`, but it also changes after a possible reset that has kept the cluster ID. @internal */
+  /**
+   * Like `generation`, it changes when the client switches to another cluster. It also changes if the cluster may have been wiped
+   * and restarted under the same cluster ID, which can invalidate schema IDs.
+   * @internal
+   */
   get schemaGeneration(): number {
     return this.#source.generation + this.#topics.resetCount
   }

@@ -268,7 +268,8 @@ export class MetadataUpdater {
       this.#paceAlarm.clear()
       const startMs = clock.monotonicMs()
       if (isPaced) this.#pacedAtMs = startMs
-      // Update all topics if they are old, so that a steady series of lookups cannot postpone that.
+      // Update all topics, not only the uncached ones, if the last full update is old. Otherwise a steady series of topic lookups
+      // could postpone the full update forever.
       const isFresh = startMs - this.#updatedAtMs < Math.min(CUT_OFF_CHECK_MS, this.#config.metadataMaxAgeMs)
       const isPartial = !isFull && isFresh && this.#cutOffCount === 0
       try {

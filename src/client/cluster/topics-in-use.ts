@@ -64,7 +64,10 @@ export interface TopicInUse {
 }
 
 export class TopicsInUse {
-  /** How often a topic has had a new ID on a new connection, as it has after a reset that keeps the cluster ID. */
+  /**
+   * How often a topic has been reported with a new ID on a new connection. That suggests that the cluster was wiped and restarted
+   * under the same cluster ID.
+   */
   resetCount = 0
   readonly #topics = new Map<string, TopicInUse>()
   /**

@@ -115,9 +115,15 @@ export class AssignedPartition {
    * in `chunks`.
    */
   leftover: DecodedRecords<unknown, unknown> | null = null
-  /** @internal The `partInflatedBytes` of the records that were decoded last, which are in `leftover` or with a worker. */
+  /**
+   * @internal The size of the decompressed batches that the most recently decoded records keep in memory. Those records are in
+   * `leftover` or with a worker.
+   */
   partInflatedBytes = 0
-  /** @internal The records below `position` that are unfinished; null unless a run with a look-ahead reads the partition. */
+  /**
+   * @internal The records below `position` that are unfinished. Null unless `runBatches`, or `run` with `orderByKey`, reads the
+   * partition.
+   */
   taken: TakenRecords | null = null
   chunks = new Deque<FetchedChunk>()
   bufferedBytes = 0

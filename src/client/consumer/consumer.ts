@@ -509,7 +509,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const partition = this.#partitions[(this.#nextPartitionIndex + step) % count]!
       if (partition.isStopped || this.#isDeferred(partition, nowMs)) continue
       if (partition.leftover === null && partition.currentChunk()?.mustInflate === true) {
-        // Keep half of the memory for decompressed batches for partitions that are nearly caught up, as `Fetcher` does beyond its limit.
+        // Limit the memory of decompressed batches. A partition with a backlog may decompress a batch only while less than half
+        // of the limit is used. The other half is reserved for partitions that are nearly caught up.
         inflatedShare ??= this.#inflatedShare()
         const hasBacklog = partition.highWatermark - partition.position > BACKLOG_RECORDS
         if (inflatedShare >= (hasBacklog ? 0.5 : 1)) continue

@@ -232,7 +232,7 @@ export class FetchedChunk {
     for (let at = 0; at < this.#end && baseOffsetAt(bytes, at) < endOffset; at += batchSizeAt(bytes, at)) {
       if (lastOffsetAt(bytes, at) < startOffset) continue
       const batch = bytes.subarray(at, at + batchSizeAt(bytes, at))
-      // An aborted batch yields nothing if its codec is not loaded.
+      // Stop reading a batch whose codec is not loaded. That can only be an aborted batch, which `read` has skipped.
       const chunk = new FetchedChunk(topic, partition, batch, startOffset, 0, null)
       while (!chunk.isRead && chunk.nextOffset < endOffset && chunk.findMissingCodec(codecs) === null)
         for (const record of chunk.read(RAW, codecs, endOffset - chunk.nextOffset))
@@ -304,9 +304,9 @@ export class FetchedChunk {
   }
 
   /**
-   * Whether the next batch is compressed and has more than `count` records. Such a batch is left to the next part,
-   * because its rest would otherwise become a part of its own. Full parts that alternate with tiny ones make `run`
-   * decode further ahead, and the garbage collector then copies more records.
+   * Whether the next batch is compressed and has more than `count` records. Such a batch is left to the next call of `read`,
+   * because its remaining records would otherwise need a small read of their own. If full reads alternate with tiny ones, `run`
+   * decodes further ahead, and the garbage collector then copies more records.
    */
   #wouldSplitInflated(count: number): boolean {
     return this.mustInflate && recordCountAt(this.bytes, this.#position) > count

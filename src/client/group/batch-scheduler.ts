@@ -31,7 +31,10 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
   readonly #config: BatchConfig
   /** The partition that has waited longest comes first. */
   readonly #collected = new Map<PartitionWindow<K, V>, Collected<K, V>>()
-  /** The failed batches and their halves. The records of each partition ascend through the list. */
+  /**
+   * The failed batches, and the halves into which failed batches were split. Each partition's records are in offset order across
+   * the list.
+   */
   #failed: Job<K, V>[] = []
   /** When the scheduler first saw that the last batch had finished; null until then. */
   #idleSinceMs: number | null = null
@@ -55,7 +58,7 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
     if (runningCount > 0 || count === 0) return null
     const free = [...this.#collected].filter(([window]) => isFree(window))
     if (count < recordsMax) {
-      // Lingering cannot fill the batch if a partition has reached a limit of the look-ahead.
+      // Do not wait for `lingerMs` if a partition has reached its limit on unfinished records, because the batch could not fill up.
       const waitMs = free.some(([window]) => window.isHeld) ? 0 : lingerMs
       this.#idleSinceMs ??= slice.checkedAtMs
       const dueMs = Math.max(
@@ -86,8 +89,8 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
   }
 
   /**
-   * Returns the first failed batch that is due, without its records of blocked partitions. If there is none, `blocked`
-   * has received all partitions with failed records.
+   * Returns the first failed batch that is due for a retry, without its records of blocked partitions. If there is none, it
+   * returns null, and has added all partitions with failed records to `blocked`.
    */
   #takeFailed(mayStart: boolean, blocked: Set<PartitionWindow<K, V>>): Job<K, V> | null {
     const { slice, alarm } = this.#ports

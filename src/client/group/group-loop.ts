@@ -84,7 +84,8 @@ export function groupLoop<T extends TopicPartition>(
     const isInFlight = owned.inFlightId === inFlight.workId
     progress.release(inFlight)
     const { committed, manualCommitOffset } = owned
-    // A commit from before a backward seek may have ended since the delivery. The seek has reset `manualCommitOffset`.
+    // Find the offset up to which the application has committed since the delivery. Cap it at `manualCommitOffset`, which a seek
+    // resets: a commit from before a backward seek may have completed meanwhile, and must not count.
     const doneOffset =
       committed === null || committed === before ? 0 : Math.min(committed, manualCommitOffset)
     const from = Math.max(offset, doneOffset)

@@ -42,8 +42,8 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   readonly #handler: RecordHandler<K, V>
   readonly #concurrency: number
   /**
-   * The keys of each window. A key is not deleted when its last record finishes: with one deletion per record, the `Map`'s
-   * discarded internal tables would keep finished records in memory.
+   * The queue of each key, for each partition's window of unfinished records. A key is not deleted when its last record finishes:
+   * with one deletion per record, the `Map`'s discarded internal tables would keep finished records in memory.
    */
   #keys = new WeakMap<PartitionWindow<K, V>, Map<unknown, KeyQueue<K, V>>>()
   /** All queues in `#keys`. When their number reaches `#queuesMax`, the empty queues are dropped. */
@@ -53,7 +53,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   readonly #ready = new Deque<KeyJob<K, V>>()
   /** The records that have failed, and the ready ones whose partition is paused, by window. */
   readonly #waiting = new Map<PartitionWindow<K, V>, Set<KeyJob<K, V>>>()
-  /** The serialized keys of the last decoded part whose keys are objects, by offset. */
+  /** The raw key bytes of the most recently decoded records, by offset. They are needed when the deserialized keys are objects. */
   #rawKeys: { readonly inflated: object; readonly records: Map<number, ConsumerRecord> } | null = null
 
   constructor(ports: SchedulerPorts<K, V>, handler: RecordHandler<K, V>, concurrency: number) {

@@ -41,7 +41,7 @@ export interface Job<K, V> {
   readonly entries: readonly Entry<K, V>[]
   /** The failed attempts of a batch. A record that is alone counts its own in `Entry.failure`. */
   failureCount: number
-  /** Whether the batch is a half of one that has failed. It then gets a single attempt. */
+  /** Whether the batch is one half of a failed batch that was split. Such a half gets a single attempt. */
   readonly isHalf: boolean
 }
 

@@ -54,7 +54,7 @@ interface Block {
   readonly size: number
 }
 
-/** What the windows of one run share. */
+/** The dependencies and limits that the windows (one per partition) of one run share. */
 export interface WindowPorts<K, V> {
   readonly clock: Clock
   readonly source: WorkerSource<K, V>
@@ -116,7 +116,10 @@ export class PartitionWindow<K, V> implements TakenRecords {
     return this.#hold !== null
   }
 
-  /** Whether the application has paused the partition, or the member's session may have expired. */
+  /**
+   * Whether the partition is paused: by the application, or by the client itself while `onAssigned` runs or the member's session
+   * may have expired.
+   */
   get isPaused(): boolean {
     return this.#revocation === null
       ? this.partition.isPaused
@@ -308,7 +311,8 @@ export class PartitionWindow<K, V> implements TakenRecords {
     // Once nothing is running, only records below the highest finished offset may start. A failed record above that offset is not a gap.
     if (this.#runningCount === 0)
       this.#startEndOffset = Math.min(this.#startEndOffset, this.#highestFinishedOffset)
-    // If the oldest record cannot finish in time, the next owner repeats all later ones anyway.
+    // Start no further record if the oldest unfinished one cannot finish before the revocation ends. The partition's next owner
+    // will repeat all later records anyway.
     const endMs = this.#revocation?.endMs ?? -Infinity
     if (oldest === null || this.isGivenUp(oldest) || this.isPaused || oldest.dueMs > endMs)
       this.#startEndOffset = -1

@@ -61,7 +61,10 @@ export interface TopicPartitionState extends OwnedPartition {
   inFlightSinceMs: number
   /** Whether the partition is being revoked, or has been revoked or lost. No further record may be delivered. */
   isRevoking: boolean
-  /** @internal Whether the revocation must wait for the partition's window (partition-window.ts). */
+  /**
+   * @internal Whether the revocation must wait for records that `runBatches`, or `run` with `orderByKey`, has taken and not
+   * finished (partition-window.ts).
+   */
   isDraining: boolean
   /** Whether the partition has been revoked or lost. No further offset may be committed. */
   isUnassigned: boolean

@@ -1,6 +1,7 @@
 /**
- * Remembers the calls that exceeded `handlerTimeoutMs`. A timeout makes the member lose its partitions, and with them
- * its windows. Without this memory, a record that always hangs would never be isolated, or reach `deliveryLimit`.
+ * Remembers the handler calls that exceeded `handlerTimeoutMs`. A timeout makes the member lose its partitions, and with them its
+ * state of the unfinished records. Without this history, a record that always hangs would never end up alone in a batch, or reach
+ * `deliveryLimit`.
  */
 import { nameOf } from '../cluster/leader-calls.ts'
 import type { Entry } from './partition-window.ts'

@@ -35,8 +35,8 @@ export interface KeyCall extends KeyCallOptions {
   /** Called when an attempt has failed and the write may have been applied. */
   readonly onDoubt?: () => void
   /**
-   * The `Cluster.generation` in which the request's leases were granted. In a different cluster, the same IDs may belong to other
-   * leases. @internal
+   * The cluster that granted the request's leases, as its `Cluster.generation` (the count of cluster switches). In a different
+   * cluster, the same IDs may belong to other leases. @internal
    */
   readonly generation?: number
   /** Called just before each attempt is sent. Its error fails the attempt. @internal */

@@ -29,7 +29,10 @@ export class KeptLease implements Lease {
   readonly ttlMs: number
   /** The monotonic time at which the last confirmed renewal, or the grant, was sent. */
   renewedAtMs = -Infinity
-  /** The `Cluster.generation` in which it was granted. */
+  /**
+   * Identifies the cluster that granted the lease: the value of `Cluster.generation`, which counts the client's switches to
+   * another cluster.
+   */
   readonly #generation: number
   readonly #keeper: LeaseKeeper
   readonly #ending = new AbortController()

@@ -56,8 +56,9 @@ export async function runLocked<T>(
     // A closing client releases the lock itself, after it has flushed what the work has sent.
     if (!stopSignal.aborted) await lease.revoke()
     else if (lease.hasEnded()) lease.release()
-    // The last work also awaits a deferred `close()`, because the application may exit next and has no other promise for the
-    // locks' release.
+    // If `close()` was called from a callback that runs under a lock, it has returned early and continues in the background
+    // (`deferredClose`). The last lock callback to finish waits for it here, because the application may exit next, and has no
+    // other promise that covers the release of the locks.
     const { count, deferredClose } = session.works
     if (count === 0 && deferredClose !== null) await deferredClose
   }

@@ -35,18 +35,21 @@ type Response = ResponseOf<'WatchKeys'>
 
 interface Poll {
   readonly sequence: number
-  /** The watches that the poll names, each with its requested revision. */
+  /** The watches that the poll lists explicitly, each with its requested revision. */
   readonly watches: ReadonlyMap<PolledWatch, number>
   readonly claims: readonly PolledClaim[]
   readonly session: PollSession
-  /** The revision that the poll requested on behalf of the kept watches. */
+  /** The revision that the poll requested for the watches that the coordinator's session remembers. */
   readonly afterRevision: number
 }
 
 export class WatchPoller {
   readonly #link: KeyLink
   readonly #pollId: string
-  /** All items, each with the `Cluster.generation` in which it began. Unlike `#items`, it includes watches whose buffer is full. */
+  /**
+   * All watches and lock waiters, each with the `Cluster.generation` (count of cluster switches) in which it began. Unlike
+   * `#items`, it includes watches whose buffer is full.
+   */
   readonly #all = new Map<PolledItem, number>()
   readonly #items = new PolledItems()
   readonly #idleConnections = Array.from({ length: CONNECTIONS_MAX }, (_, index) => index)
@@ -54,7 +57,7 @@ export class WatchPoller {
   /** True while the newest poll is in flight and covers every waiting item. */
   #isCovered = false
   #isScheduled = false
-  /** The `Cluster.generation` of the last response. */
+  /** The value of `Cluster.generation` (the count of cluster switches) at the last response. */
   #generation = 0
   readonly #closing = new AbortController()
   #closeError: Error | null = null
@@ -184,8 +187,8 @@ export class WatchPoller {
     const items = this.#items
     const { served, isPutOff } = this.#checkNamed(poll, response)
     const isInHistory = afterRevision >= response.oldestRevision && afterRevision <= response.newestRevision
-    // Use the response for the kept watches only if no later poll has been confirmed. A later poll may have added watches that
-    // this one lacked.
+    // Apply the response to the watches that the coordinator's session remembers only if no later poll has been confirmed. A
+    // later poll may have added watches to the session that this poll lacked.
     const servesKept = response.hasSession && isInHistory && sequence > session.baseSequence
     if (servesKept && session !== items.session)
       for (const item of session.kept) if (!('key' in item) && !items.session.kept.has(item)) served.add(item)
@@ -200,7 +203,13 @@ export class WatchPoller {
     return isPutOff
   }
 
-  /** Fails the watches that the poll listed and that the response cannot serve. */
+  /**
+   * Checks the response for each watch that the poll listed. A watch that the response cannot serve fails, with two exceptions:
+   * - It is skipped if it has advanced since the poll, or is no longer listed in polls.
+   * - Its failure is put off if its revision is too old, but the response to an earlier poll may still advance it.
+   *
+   * @returns The watches that the response serves, and whether a failure was put off.
+   */
   #checkNamed(poll: Poll, response: Response): { served: Set<PolledWatch>; isPutOff: boolean } {
     const denied = new Set(response.deniedWatches)
     const served = new Set<PolledWatch>()

@@ -140,8 +140,8 @@ export class BatchOutcomes {
   }
 
   /**
-   * Resolves the records that a response names as duplicates, and sends the others again. A record that repeats an ID of its own
-   * batch is sent after them, and is named then.
+   * Resolves the records that a response names as duplicates, and sends the other records again. A record that repeats the ID of
+   * an earlier record in the same batch is resent after those records, and the broker then reports it as a duplicate.
    *
    * @returns False if the response is about something else, or the batch cannot be divided.
    */
@@ -151,8 +151,8 @@ export class BatchOutcomes {
       return false
     let duplicates = batch
     if (named.size < batch.recordCount) {
-      // The batch is not in the log: the leader would have recognized an earlier attempt that it has, and rejects one
-      // that is still in transit.
+      // The batch is certainly not in the log. If the leader had appended an earlier attempt, it would have recognized this one
+      // as a retry. It will also reject any attempt that is still in transit.
       batch.mayBeInLog = false
       const parts = splitBatch(batch, this.#ports.pool, this.#ports.codecs, (index) => !named.has(index))
       queue.replace(batch, parts[0], parts[1])
@@ -272,7 +272,8 @@ export class BatchOutcomes {
   }
 
   fail(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
-    // A caller's list of batches may include a successor that has failed with its predecessor.
+    // Skip a batch that has already failed because the batch that it was to follow has failed. The caller's list of batches may
+    // still include it.
     if (batch.predecessorFailure !== null && !queue.batches().includes(batch)) return
     const successors = successorsOf(queue, batch)
     const unsent = new Set(successors.length === 0 ? [] : queue.unsent())

@@ -84,7 +84,7 @@ export function dueMsOf(notBefore: Date | number): number | ClientError {
   )
 }
 
-/** Replaces the record's own headers of these names. */
+/** Adds the job's headers (its ID, name and not-before time) to a record. They replace any headers of the record that have the same keys. */
 export function withJobHeaders(input: RecordInput, { headers }: JobOptions): RecordInput {
   const own = input.headers?.filter(({ key }) => headers.every((header) => header.key !== key))
   return { ...input, headers: own === undefined ? headers : [...own, ...headers] }

@@ -10,7 +10,7 @@ export interface KeyRoute {
   readonly partition: number
   /** The table does not have the key, so the default partitioner chose the partition. */
   readonly isNew: boolean
-  /** For a new key, the number of partitions among which it chose. Otherwise 0, as before the table is ready. */
+  /** For a new key, the partition count that the partitioner used. It is 0 for a known key, and before the table is ready. */
   readonly partitionCount: number
   /** The minimum timestamp of the new record. With an earlier one, tables would prefer the key's record in another partition. */
   readonly timestampMin: number
@@ -18,7 +18,10 @@ export interface KeyRoute {
 
 export interface KeyRouter {
   readonly topic: string
-  /** The routes of the rows that were returned with this offset and are still known, the latest first. */
+  /**
+   * Lists the routes (partition choices) that the table's `row` method has returned for this key with this `nextOffset`, the
+   * latest first. Old routes may have been forgotten.
+   */
   listIssued(key: Uint8Array, nextOffset: number): readonly KeyRoute[]
   findCurrent(key: Uint8Array): KeyRoute | null
   /** Called when a leader reports more partitions than a route was computed with. */
@@ -27,7 +30,10 @@ export interface KeyRouter {
 
 const routers = new WeakMap<Cluster, Set<KeyRouter>>()
 
-/** @returns A function that removes it. */
+/**
+ * Registers a table as a source of routes for the client's producers.
+ * @returns A function that unregisters it.
+ */
 export function addKeyRouter(cluster: Cluster, router: KeyRouter): () => void {
   const own = routers.get(cluster) ?? new Set()
   routers.set(cluster, own.add(router))

@@ -71,7 +71,11 @@ export class PartitionQueue {
   notBeforeMs = 0
   /** The error that last prevented or rejected a send to this partition; null after an acknowledgement. */
   trouble: Error | null = null
-  /** The `Cluster.generation` to which the identity belongs. @internal */
+  /**
+   * Identifies the cluster that issued the producer ID: the value of `Cluster.generation`, which counts the client's switches to
+   * another cluster.
+   * @internal
+   */
   generation = 0
 
   constructor(topic: string, partition: number) {
@@ -162,7 +166,7 @@ export class PartitionQueue {
       if (this.#isBroken) return null // `needsIdentity` becomes true once nothing is in flight.
       if (this.#inFlight.length > 0 && options.nowMs >= this.#knownUntilMs) return null
     } else if (this.#inFlight.length > 0 && batch.expectedOffset !== NO_CONDITION) {
-      return null // Without sequence numbers, the broker would append it after rejecting its predecessor.
+      return null // Do not pipeline this batch: without sequence numbers, the broker would append it even after rejecting the batch before it.
     }
     if (batch !== this.open || options.isFlushing) return batch
     if (options.lingerMs === 0) return this.#inFlight.length === 0 ? batch : null
@@ -230,8 +234,8 @@ export class PartitionQueue {
   }
 
   /**
-   * The leader has appended a part of a split batch, so it has not appended the whole. The later parts have not been sent yet,
-   * and may be renumbered if one of them fails.
+   * Called when the leader has appended one part of a split batch, which proves that it had not appended the original batch. The
+   * later parts have not been sent yet, so they are not in the log, and may be renumbered if one of them fails.
    *
    * @internal
    */
@@ -240,8 +244,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Marks the numbering as broken, because the broker has lost the producer's sequence state. The partition restarts at sequence
-   * 0 when possible.
+   * Marks the sequence numbering as broken, because the broker has lost the producer's sequence state or has fenced the producer.
+   * The partition restarts at sequence 0 when possible.
    */
   lostTrack(): void {
     this.#isBroken = true

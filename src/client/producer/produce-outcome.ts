@@ -37,7 +37,7 @@ const NOT_IN_LOG: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'UNSUPPORTED_FOR_MESSAGE_FORMAT',
 ])
 
-/** After these, the client looks for the leader again. */
+/** The errors after which the client looks up the partition's leader again. */
 const ABOUT_LEADER: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'FENCED_LEADER_EPOCH',
   'KAFKA_STORAGE_ERROR',

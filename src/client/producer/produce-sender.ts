@@ -246,7 +246,8 @@ export class ProduceSender {
       this.#cluster.metadata.updateSoon('no leader')
       return Math.min(queue.notBeforeMs, expiresAtMs)
     }
-    // The new route may have shown that the cluster was reset.
+    // Check the schema IDs again. Looking up the partition's leader may have revealed a new topic ID, which suggests that the
+    // cluster was wiped and restarted.
     if (!this.#schemaIds.mayProduce()) return expiresAtMs
     const { target } = route
     const ready = target.link.ready

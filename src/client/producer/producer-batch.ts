@@ -124,7 +124,10 @@ export class ProducerBatch {
   token = NO_CONDITION
   /** The keys of its records, if they have key conditions. @internal */
   keys: Set<string> | null = null
-  /** The smallest partition count by which a table placed one of its keys, or 0. @internal */
+  /**
+   * The smallest partition count that a `Table` used to choose the partition of one of the batch's keys, or 0.
+   * @internal
+   */
   partitionCount = 0
   /** `CHECKS_ID` if each of its records was sent with an `id`, and `CHECKS_NAME` if each has a name. @internal */
   duplicateChecks = 0

@@ -22,7 +22,10 @@ const NO_TRANSACTION_TIMEOUT_MS = 0x7fff_ffff
 export class IdentitySource {
   readonly #cluster: Cluster
   #current: ProducerIdentity | null = null
-  /** The `Cluster.generation` of `#current`. */
+  /**
+   * Identifies the cluster that issued `#current`: the value of `Cluster.generation`, which counts the client's switches to
+   * another cluster.
+   */
   #generation = 0
   #acquiring: Promise<void> | null = null
   readonly #closing = new AbortController()

@@ -238,7 +238,7 @@ export class RecordAccumulator<K, V> {
   /** Fails the unsent records whose schema IDs belong to the previous cluster, together with their batches. */
   protected failStale(findStaleId: FindStaleId): void {
     const slots = [...this.#slots.values()]
-    // The waiting records come first, because a failed batch lets them in.
+    // Fail the records that wait for buffer space first. Failing a batch frees space, and would let those records enter a new batch.
     for (const { line } of slots) for (const { records } of line) failStaleRecords(records, findStaleId)
     const batches = slots
       .flatMap(({ queues }) => queues)
@@ -591,7 +591,7 @@ export class RecordAccumulator<K, V> {
   async #settlement(): Promise<void> {
     const outcomes: Promise<unknown>[] = []
     for (const { line, queues } of this.#slots.values()) {
-      // The senders receive the rejections.
+      // Ignore the rejections here. The callers of `send` receive them.
       for (const { outcome } of line) outcomes.push(outcome.catch(() => undefined))
       for (const queue of queues) {
         for (const batch of queue.batches())

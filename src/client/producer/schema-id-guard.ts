@@ -3,8 +3,8 @@
  * another cluster, no batch is sent until each serializer has found its schema in the new registry. Control plane.
  *
  * Records are recognized by their bytes, so that this also covers a serializer that the application has wrapped or calls itself.
- * Such a serializer may be another client's, so a serializer in use is offered to every guard of the process. A guard takes it up only
- * if its own cluster has replaced the one that issued the ID.
+ * Such a serializer may belong to another client, so every guard (one per client) in the process is told of each serializer in
+ * use. A guard checks that serializer only if its own cluster has replaced the one that issued the ID.
  *
  * Invariant: the serializers change their IDs in the same turn in which the unsent records with the old IDs fail.
  */
@@ -28,7 +28,7 @@ export interface Issuer {
 /** The ID that the serializers of one schema write. */
 export interface SchemaIdHolder {
   readonly id: number
-  /** Null for a registry with a URL. */
+  /** The cluster that issued the ID. Null if the ID comes from an external registry, given by URL. */
   readonly issuer: Issuer | null
   /** Makes the holder call `SchemaIdGuard.offer` at its next use. */
   offerAgain(): void
@@ -50,7 +50,7 @@ interface Checked {
   readonly id: number
   readonly issuer: Issuer | null
   readonly generation: number
-  /** -1 if the ID must be checked once in any case. */
+  /** The guard's `#resetCount` at that time, or -1 if the ID must be checked once in any case. */
   readonly resetCount: number
   /** The cluster for which the ID was valid. */
   readonly clusterId: string | null
@@ -63,7 +63,7 @@ const TOPICS_MAX = 10_000
 
 const guards = new IterableWeakMap<SchemaIdGuard, null>()
 const guardsByCluster = new WeakMap<Cluster, SchemaIdGuard>()
-/** The holders that every guard has been offered. */
+/** The schema ID holders (one per schema in use) that have already been announced to every guard of the process. */
 const offered = new IterableWeakMap<SchemaIdHolder, null>()
 
 export class SchemaIdGuard {
@@ -72,18 +72,18 @@ export class SchemaIdGuard {
   readonly #cluster: Cluster
   /** One for each schema that the client's serializers have used. */
   readonly #holders = new Map<SchemaIdHolder, Checked>()
-  /** The holders whose check waits for their next use. */
+  /** The schema ID holders whose check is postponed until a serializer uses them again. */
   readonly #deferred = new Map<SchemaIdHolder, Checked>()
-  /** Other clients' holders, which this client may or may not use. */
+  /** The schema ID holders of other clients' serializers, which this client's producers may or may not use. */
   readonly #offers = new IterableWeakMap<SchemaIdHolder, Checked>()
   /** The clusters that the client has written to. */
   readonly #clusterIds = new Set<string | null>()
-  /** The issuers that have had an address in common with the client's cluster. */
+  /** The clusters that issued a schema ID, and that have had a broker address in common with the client's cluster. */
   readonly #knownIssuers = new WeakSet<Issuer>()
   readonly #topicIds = new Map<string, string>()
-  /** How often a topic has had a new ID. That is the only sign of a reset that keeps the cluster ID. */
+  /** How often a topic has had a new ID. That is the only sign that the cluster was wiped and restarted under the same cluster ID. */
   #resetCount = 0
-  /** The `Cluster.generation` for which no holder needs a check, or -1. */
+  /** The `Cluster.generation` (count of cluster switches) for which all schema IDs have been checked, or -1 if a check is needed. */
   #generation = -1
   #checking: Promise<void> | null = null
 
@@ -92,9 +92,10 @@ export class SchemaIdGuard {
   }
 
   /**
-   * Tells every guard that the holder is in use.
+   * Tells the guard of every client in the process that the holder's schema ID is in use.
    *
-   * @param isDisconnected - Whether its client has lost its connection or is closed, and so may have missed a reset.
+   * @param isDisconnected - Whether its client has lost its connection or is closed, and so may not have noticed that the cluster
+   * was wiped and restarted.
    */
   static offer(holder: SchemaIdHolder, isDisconnected: boolean): void {
     offered.set(holder, null)
@@ -133,7 +134,8 @@ export class SchemaIdGuard {
 
   /** @param generation - The `Cluster.generation` in which the holder got its ID. */
   add(holder: SchemaIdHolder, generation: number): void {
-    // After a reset that the client has not noticed yet, unsent records still have the earlier ID.
+    // Keep the ID that was recorded earlier. If the cluster was wiped and restarted without the client noticing yet, unsent
+    // records still have that ID.
     const { id } = this.#holders.get(holder) ?? holder
     this.#takeUp(holder, { ...this.#stateOf(holder), id, generation })
   }
@@ -142,7 +144,8 @@ export class SchemaIdGuard {
   addSerializer(serialize: object): void {
     const holder = (serialize as { readonly [SCHEMA_ID_HOLDER]?: SchemaIdHolder })[SCHEMA_ID_HOLDER]
     if (holder === undefined || this.#holders.has(holder) || this.#deferred.has(holder)) return
-    // It is checked once even in the same cluster, which may have been reset before this client knew it.
+    // Check the schema ID once even if this cluster issued it. The cluster may have been wiped and restarted before this client
+    // first connected.
     const last = this.#offers.get(holder) ?? this.#stateOf(holder)
     this.#takeUp(holder, last.issuer === null ? last : { ...last, resetCount: -1 })
   }
@@ -181,7 +184,7 @@ export class SchemaIdGuard {
   async #checkAll(candidates: readonly Due[]): Promise<void> {
     const { generation, clusterId } = this.#cluster
     const resetCount = this.#resetCount
-    // The caller may be a producer that is in the middle of choosing its batches.
+    // Yield first, because the caller may be a producer that is in the middle of choosing its batches.
     await Promise.resolve()
     const due = this.#deferUnused(candidates, generation)
     const results: (() => number | null)[] = []
@@ -239,7 +242,11 @@ export class SchemaIdGuard {
     this.#generation = -1
   }
 
-  /** Whether the client has left the issuer, or has had a broker at one of its addresses. Two running clusters can have the same ID. */
+  /**
+   * Whether the client's cluster is, or has replaced, the cluster that issued a schema ID: the client has left that cluster, or
+   * has had a broker at one of its addresses. An equal cluster ID is not enough, because two running clusters can have the same
+   * ID.
+   */
   #follows(issuer: Issuer | null): boolean {
     if (issuer === null) return false
     const { clusterId, nodes } = this.#cluster
@@ -252,7 +259,8 @@ export class SchemaIdGuard {
   #hasMoved(last: Checked): boolean {
     const { generation, clusterId } = this.#cluster
     if (last.issuer?.clusterId !== clusterId && this.#follows(last.issuer)) return true
-    // A registry that served another cluster before the move is a central one.
+    // After a switch to another cluster, check the ID only if it came from the cluster that the client has left. An ID from any
+    // other cluster belongs to a central registry, which the switch does not affect.
     return last.generation !== generation && last.issuer?.clusterId === last.clusterId
   }
 }

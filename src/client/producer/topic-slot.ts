@@ -23,7 +23,10 @@ export class TopicSlot<K, V> {
   isLookingUp = false
   /** A lookup is finding out whether the batches beyond `partitionCount` can ever be sent. @internal */
   isCheckingCount = false
-  /** Records whose waiting deadline is at most this were queued before a refresh that showed a partition to be missing. */
+  /**
+   * A metadata refresh has confirmed that a partition is missing. Sends whose waiting deadline is at most this value were queued
+   * before that refresh, and need no further one.
+   */
   verifiedDeadlineMs = -Infinity
 
   constructor(name: string) {

@@ -101,7 +101,10 @@ export class FetchSlots {
   #othersUntilMs = 0
   /** The sessions whose brokers may have ordinary (non-suspect) records ready. */
   readonly #withOthers = new Set<Session>()
-  /** What each broker has last reported as `urgency`, and until when that counts. It has no entry for a broker with nothing ready. */
+  /**
+   * The most urgent priority that each broker has last reported as ready, and until when that report counts. A broker with
+   * nothing ready has no entry.
+   */
   readonly #urgencies = new Map<Session, { readonly urgency: number; readonly untilMs: number }>()
   #pauseMs = FIRST_PAUSE_MS
   #pauseEndMs = 0

@@ -43,7 +43,7 @@ export class ShareMembership {
   readonly #coordinator: GroupCoordinator
   readonly #topics: readonly string[]
   readonly #host: ShareHost
-  /** The `Cluster.generation` and the topic IDs of the last assignment that had partitions. */
+  /** The `Cluster.generation` (count of cluster switches) and the topic IDs at the last assignment that had partitions. */
   #generation: number
   #topicIds: ReadonlySet<string> = new Set()
   /** Whether the member was fenced since that assignment. */
@@ -128,8 +128,8 @@ export class ShareMembership {
   }
 
   /**
-   * Tells the host if the cluster may have been reset. A cluster that was reset can have the same cluster ID. It then
-   * shows only by fencing the member, and by assigning topics with new IDs.
+   * Notifies the worker if the cluster may have lost the group, as after being wiped and restarted. Such a cluster can keep its
+   * cluster ID. The only signs are then that the member is fenced, and that the assigned topics have new IDs.
    */
   async #checkForReset(assignment: readonly TopicIdPartitions[], signal: AbortSignal): Promise<void> {
     const { generation } = this.#coordinator.cluster

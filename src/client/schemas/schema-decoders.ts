@@ -25,7 +25,7 @@ export class SchemaDecoders {
   readonly #cluster: Cluster
   readonly #load: (id: number, options: SchemaCallOptions) => Promise<Decode>
   #entries = new Map<number, Entry>()
-  /** The `Cluster.schemaGeneration` of the entries. */
+  /** The `Cluster.schemaGeneration` at which the cached decoders were fetched. It changes when schema IDs may have changed their meaning. */
   #generation = 0
   /** The decoders from the previous cluster. They serve the IDs that the present registry lacks. */
   #previous: ReadonlyMap<number, Entry> = new Map()

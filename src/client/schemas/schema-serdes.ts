@@ -118,7 +118,8 @@ export class SchemaSerdes {
       'CLIENT_BAD_ARGUMENT',
     )
     const guard = SchemaIdGuard.of(this.#cluster)
-    // Let older serializers update their IDs first, so that this serializer's records are not mistaken for theirs.
+    // First let the existing serializers look up their schema IDs again, if the cluster has changed. Otherwise a record of this
+    // new serializer could be mistaken for one with an outdated ID.
     const checking = guard.check()
     if (checking !== null) await abortable(checking, `Cannot use schema ${id}`, options.signal)
     const holder = this.#holderOf(options, schema, source)

@@ -1,6 +1,6 @@
 /**
- * The schema ID that the serializers of one schema write. When the client moves to another cluster, a `SchemaIdGuard` has it look up the
- * schema's ID there.
+ * The schema ID that the serializers of one schema write. When the client moves to another cluster, a `SchemaIdGuard` makes this
+ * object look up the schema's ID there.
  *
  * Invariant: once the new registry is known to lack the schema, nothing is serialized until the schema is registered there.
  */

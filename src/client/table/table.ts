@@ -74,7 +74,10 @@ export class Table<K = string, V = ConsumedBytes> {
   readonly #rows = new Map<string, Row<K, V>>()
   /** Aborts when the table fails or closes. Every later call throws its reason. */
   readonly #ending = new AbortController()
-  /** The routes that `row` has returned, by offset and key. Each entry is a list, because two partitions can be at the same offset. */
+  /**
+   * The routes (partition choices) that `row` has returned, by offset and key. A send with `keyUnchangedSince` uses them to find
+   * the key's partition. Each entry is a list, because two partitions can be at the same offset.
+   */
   readonly #issued = new RecentMap<readonly KeyRoute[]>(ISSUED_BYTES_MAX)
   /** The recently deleted keys. They are remembered, because another partition may still deliver an older value for them. */
   readonly #tombstones = new RecentMap<Version>(TOMBSTONE_BYTES_MAX)

@@ -1,8 +1,9 @@
 /**
  * Appends the batches of a backup or a mirror at the offsets that they carry.
  *
- * The request names the log end offset that it continues. If the log is longer, the extra batches must be a prefix of the
- * request's, left by an earlier attempt. So a retry appends nothing twice, and another producer's records are noticed.
+ * The request states the log end offset that the sender expects. If the log is longer, its extra batches must come from an
+ * earlier attempt, and so be a prefix of the request's batches. So a retry appends nothing twice, and another producer's records
+ * are noticed.
  */
 import { outcomeOf, SUCCESS, type Outcome } from '../../controller/operation.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'

@@ -1,6 +1,6 @@
 /**
- * This broker's part in a consistent cut, which any broker may drive. It holds commits in its transaction shards, and marks the
- * partitions that it leads.
+ * This broker's part in a consistent cut (see cuts.ts), which any broker may drive. On the driver's request, this broker delays
+ * new commits in the transaction shards that it leads, and records the cut's position (a mark) in the partitions that it leads.
  */
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -49,7 +49,8 @@ export class CutParticipant {
         throw error
       }
     })
-    // The first failure is reported at once, so that the driver ends the other holds.
+    // Report the first shard's failure without waiting for the other shards, so that the broker driving the cut can release their
+    // held commits early.
     const failure = await new Promise<string | null>((resolve, reject) => {
       const reported = outcomes.map(async (outcome) => {
         const cause = await outcome

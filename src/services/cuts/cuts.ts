@@ -40,7 +40,10 @@ export const HOLD_COMMITS: PeerCall<'HoldCommits', { readonly cuts: Cuts }> = {
   handle: ({ cuts }, request) => cuts.participant.holdCommits(request),
 }
 
-/** The call that marks partitions. Its timeout is short enough that two phases that both time out still fit into one hold. */
+/**
+ * The call that asks leaders to record the cut's position in their partitions. A cut can make two rounds of these calls while
+ * commits are held, so the timeout is short enough for both rounds to time out before the hold expires.
+ */
 export const MARK_PARTITIONS: PeerCall<'MarkPartitions', { readonly cuts: Cuts }> = {
   api: 'MarkPartitions',
   connection: 'cut',
@@ -80,7 +83,10 @@ export interface Hold {
   readonly metadataOffset: number
 }
 
-/** The topics to mark. Each phase starts when the previous one is complete. */
+/**
+ * Returns the topics of a cut, grouped into phases. The partitions of one phase are marked (their end offsets are recorded) only
+ * after the previous phase is complete.
+ */
 export type CutPhases = (image: ClusterImage) => readonly (readonly string[])[]
 
 export interface CutOptions {
@@ -111,7 +117,10 @@ export interface CutsParts extends ParticipantParts {
 }
 
 export class Cuts {
-  /** Called on each leader in the turn of the mark, for cuts with `uploads`. The cut may still fail. The callee releases the mark. */
+  /**
+   * For a cut with `uploads`, called on each partition's leader in the same event-loop turn in which the leader records the cut's
+   * position (the mark). The cut may still fail afterwards. The callback must release the mark.
+   */
   onMarked: (partition: Partition, mark: Mark) => void = (_, mark) => mark.release()
   readonly participant: CutParticipant
   readonly #ports: { readonly clock: Clock; readonly random: Random }
@@ -168,7 +177,10 @@ export class Cuts {
     }
   }
 
-  /** Ends the holds and pins of a cut, in the background. Any that it fails to reach expire by themselves. */
+  /**
+   * Aborts a cut in the background: tells the brokers to release its held commits and its compaction pins. On a broker that
+   * cannot be reached, both expire by themselves.
+   */
   abandon(cutId: string, owner: string): void {
     const image = this.#parts.image()
     const onFailure = (error: unknown): void => {
@@ -179,7 +191,10 @@ export class Cuts {
     if (owner !== '') this.#updatePins(cutId, owner, MarkStep.UNPIN).catch(onFailure)
   }
 
-  /** Extends the leases of a cut's pins. @returns The partitions whose leaders confirm that their pins were never lost. */
+  /**
+   * Extends the leases of a cut's pins, which keep compaction from removing the cut's records.
+   * @returns The partitions whose leaders confirm that their pins were never lost.
+   */
   renew(cutId: string, owner: string): Promise<Pick<CutPartition, 'topicId' | 'partition'>[]> {
     return this.#updatePins(cutId, owner, MarkStep.RENEW)
   }

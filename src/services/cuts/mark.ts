@@ -33,7 +33,10 @@ export class Mark {
     this.#pin = partition.log.compaction.pin(this.stableOffset)
   }
 
-  /** Whether this broker has led and kept the pin since the mark. Check it after reading the records. */
+  /**
+   * Whether this broker has been the leader, and has held back compaction, without interruption since the mark was taken. Check
+   * this after reading the records.
+   */
   get isValid(): boolean {
     return this.#pin.isValid && this.#partition.isLeader && this.#partition.leaderEpoch === this.leaderEpoch
   }

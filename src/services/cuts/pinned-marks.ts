@@ -1,6 +1,6 @@
 /**
- * Keeps the marks of compacted partitions that clients are still reading, by cut. Each mark holds back compaction. Expired marks
- * are removed when a cut begins.
+ * Keeps the marks (a consistent cut's positions, see mark.ts) of compacted partitions that clients are still reading, grouped by
+ * cut. Each mark holds back compaction. Expired marks are removed when a cut begins.
  */
 import type { Mark } from './mark.ts'
 

@@ -46,7 +46,7 @@ export const takeCutApi = anyBroker<'TakeCut', CutServices>(
   },
   handleTakeCut,
   {
-    // Holds and pins have budgets of their own (src/services/cuts/).
+    // The held commits and compaction pins of a cut are limited by their own budgets (src/services/cuts/).
     limits: BY_STATE,
     retryError: 'REQUEST_TIMED_OUT',
     isReadOnly: false,
@@ -66,7 +66,7 @@ async function handleTakeCut(
       ...EMPTY,
       ...outcomeOf('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.TIERED_STORAGE)),
     }
-  // Rejecting unknown topics also bounds the memory of a hold.
+  // Rejecting unknown topics also bounds the size of the topic list that is kept in memory while commits are held.
   const missing = request.topics.find((topic) => !image.topicsByName.has(topic))
   if (missing !== undefined)
     return { ...EMPTY, ...outcomeOf('UNKNOWN_TOPIC_OR_PARTITION', `topic ${nameOf(missing)} does not exist`) }
@@ -90,7 +90,7 @@ async function runStep(
   const topics = [...new Set(request.topics)]
   switch (step) {
     case CutStep.HOLD: {
-      // A cut of no topics needs no permission, so it must take no hold.
+      // A cut of no topics needs no permission, so it must not hold back any transaction's commit.
       if (topics.length === 0) return { metadataOffset: currentImage().endOffset }
       const hold = await cuts.hold(topics, false, isTenant ? owner : '')
       return { cutId: hold.id, metadataOffset: hold.metadataOffset }

@@ -41,8 +41,8 @@ import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'
  */
 const LOAD_WAIT_MS = 1000
 /**
- * The time after which a batch's lookups start no further log read, in ms. The duplicates confirmed by then reject the batch, and
- * the producer resends the other records.
+ * The time limit for the log reads that confirm a batch's duplicates, in ms. After it, no further read starts: the batch is
+ * rejected with the duplicates confirmed so far, and the producer resends the other records.
  */
 const LOOKUPS_MS = 1000
 /** How long a batch waits for one slow read, such as from the bucket, in ms. The read's result is kept for the producer's retry. */
@@ -174,7 +174,10 @@ export class Deduplication implements DeduplicationPort {
     return this.#budget.describe(nodeId, image().brokers.size > 1, clock.wallTimeMs())
   }
 
-  /** The first offset that the next leader would need, which retention by time must spare. */
+  /**
+   * The first offset that a new leader would read to rebuild the deduplication window. Time-based retention must not delete
+   * records from this offset on.
+   */
   async firstNeededOffset(partition: Partition): Promise<number> {
     await this.prepare(partition)
     const window = this.#open(partition)

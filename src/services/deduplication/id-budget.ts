@@ -1,9 +1,9 @@
 /**
  * The memory for the IDs of all partitions that a broker leads, and the health findings about it.
  *
- * A topic may use as much memory as remains free, so a busy topic always leaves some for other topics. The partitions of which
- * the broker is the preferred leader and those that it has taken over are counted apart, so a failover does not take a topic past
- * its limit.
+ * A topic's usage may not exceed the memory that is still free, so a busy topic always leaves some for other topics. The
+ * partitions of which the broker is the preferred leader and those that it has taken over are counted apart, so a failover does
+ * not take a topic past its limit.
  */
 import { humanCount } from '../../base/human-count.ts'
 import type { AppendNote } from '../../broker/produce/deduplication-port.ts'

@@ -48,7 +48,10 @@ export async function* readStoredIds(
   }
 }
 
-/** Makes one read from `offset` on, for the IDs at the `wanted` offsets. @throws As `readStoredIds`. */
+/**
+ * Reads the log once, starting at `offset`, and returns the deduplication IDs of the records at the `wanted` offsets.
+ * @throws The same errors as `readStoredIds`.
+ */
 export function lookUpIds(
   ports: IdPorts,
   partition: Partition,

@@ -44,7 +44,7 @@ export class KeyIndex {
   bytes = 0
   readonly #bytesMax: number
   readonly #blocks = new Map<LogGeneration, Block[]>()
-  /** The log generation of every block, oldest block first. This is the order of eviction. */
+  /** The version of the partition's log (`LogGeneration`) that each block indexes. The oldest block comes first, and is evicted first. */
   readonly #generationByBlock = new Map<Block, LogGeneration>()
 
   constructor(bytesMax = BYTES_MAX) {

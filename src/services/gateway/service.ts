@@ -32,7 +32,7 @@ export const gatewayService: ServiceDefinition<GatewayParts, unknown, never> = {
     hasPath: isGatewayPath,
     respondAtGate: (parts, ...request) => respondAsGateway(parts?.http.gateway ?? null, ...request),
   },
-  // The gateway needs no step in a quorum recovery or a restore. Those operations can roll back counters, so that an ID
+  // A quorum recovery or a restore needs no action from the gateway. Those operations can roll back counters, so that an ID
   // or an epoch could be issued twice. The gateway has no such counter.
   recovery: 'issues no numbers',
   create(env, node) {

@@ -78,7 +78,7 @@ export class GroupCoordination {
     return this.#coordinators.coverage
   }
 
-  /** Applies a metadata change. Call it for each change, in the event-loop turn in which the change takes effect. */
+  /** Applies a metadata change. Call it for each change, in the same event-loop turn in which the new metadata image takes effect. */
   apply(delta: ImageDelta): void {
     this.#coordinators.apply(delta)
     for (const shard of this.#coordinators.shards()) shard.topicsChanged(delta)
@@ -134,7 +134,10 @@ export class GroupCoordination {
     }
   }
 
-  /** The committed offsets and the positions of share groups that fit within the limit on metrics. */
+  /**
+   * Yields the committed offsets of consumer groups, and then the positions of share groups, that are included in the metrics
+   * (see `isReported` for the limits).
+   */
   *reportedPositions(): IterableIterator<CommittedPosition | SharePosition> {
     let count = 0
     for (const positions of [this.#committed(), this.sharePlaces()]) {

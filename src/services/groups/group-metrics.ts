@@ -57,7 +57,7 @@ export function groupFamilies(
     const labels = labelsOf({ consumergroup: groupId, partition, topic })
     committed.push({ labels, value: offset })
     const end = findPartition(topic, partition)?.highWatermark
-    // A truncated log can end before the committed offset.
+    // Clamp the lag at 0, because a truncated log can end before the committed offset.
     if (end !== undefined) lags.push({ labels, value: Math.max(0, end - offset) })
   }
   let reportedCount = committed.length

@@ -42,7 +42,8 @@ export const keyRules: Rules<KeyApi, KeyServices> = {
       ...request,
       maxWaitMs: deniedWatches.length > 0 ? 0 : request.maxWaitMs,
       watches: watches.filter((_, index) => isAllowed[index]),
-      // Replace a denied claim with the empty key, which no claim has, so that it is reported as lost.
+      // Replace the key of each lock claim that the client may not read with the empty key. No claim has that key, so the
+      // response reports the claim as lost.
       claims: claims.map((key) => (checkKey(access, 'READ', key) ? key : '')),
     })
     const { current } = access

@@ -1,7 +1,8 @@
 /**
  * MirrorBatches (API key 1101): appends batches to mirrored topics as RestoreBatches does, or describes the ends of their logs.
  *
- * Each entry names the generation of the topic's mirror state, so a mirror that has missed a switch or a truncation writes nothing.
+ * Each entry names the generation of the topic's mirror state, a counter that rises when that state changes. So a mirror that has
+ * missed a switchover or a truncation writes nothing.
  */
 import type { ApiDeclaration } from '../../broker/handlers/api-declaration.ts'
 import { BY_REQUEST } from '../../broker/handlers/api-limits.ts'
@@ -22,7 +23,10 @@ import { appendAtOffsets, timeoutOf } from '../cuts/append-at-offsets.ts'
 type Entry = RequestOf<'MirrorBatches'>['partitions'][number]
 type Result = Omit<ResponseInputOf<'MirrorBatches'>['partitions'][number], 'topic' | 'partition'>
 
-/** The most marker and filler batches to skip while searching backwards for the last batch with data. */
+/**
+ * The most batches without data to skip while searching backwards for the last batch with data. Such batches are transaction
+ * markers and fillers (empty batches that cover a gap in the offsets).
+ */
 const TAIL_BATCHES_MAX = 64
 /** The most partitions described concurrently. Each description reads one batch, which can be of any size. */
 const DESCRIPTIONS_AT_ONCE = 8

@@ -19,7 +19,7 @@ const manageMirrorsApi = anyBroker<'ManageMirrors'>(
     limits: BY_STATE,
     retryError: 'REQUEST_TIMED_OUT',
     isReadOnly: false,
-    // Audit only state changes. Advancing to a new cut is routine, and changes no state.
+    // Audit only changes of a topic's mirror state. Recording the next consistent cut is routine, and leaves the state unchanged.
     audit: ({ changes }, { errorCode, topics }) =>
       errorCode === 0
         ? topics

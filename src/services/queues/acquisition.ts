@@ -94,7 +94,8 @@ export class Acquisition {
     if (this.#isComplete() || this.#window.deliverable === null) return null
     if (this.#request.takesSuspects) return this.#window.findSuspect(this.#offset)
     const offset = this.#window.findReadOffset(this.#offset)
-    // A batch that was admitted only in part must not be taken twice.
+    // Return only an offset at or after the scan position. Otherwise a batch that was admitted to the window only in part would
+    // be processed twice.
     return offset !== null && offset >= this.#offset ? offset : null
   }
 
@@ -158,7 +159,10 @@ export class Acquisition {
     return true
   }
 
-  /** The offset at which acquisition stops. Suspects have no such limit: they are delivered a few at a time, so they split few ranges. */
+  /**
+   * The offset at which acquisition stops, which limits how many ranges acknowledgements can split. It does not apply to suspects
+   * (records that may have crashed a worker), because only a few are delivered at a time.
+   */
   #endOffset(): number {
     return this.#request.takesSuspects ? Infinity : this.#window.deliveryEndOffset
   }

@@ -1,8 +1,9 @@
 /**
  * The batches from which a share partition delivers a few records at a time, so that each is read and decompressed once. Data plane.
  *
- * All caches of a broker share one budget. Beyond it, the largest batch keeps only the half of its records that is due first.
- * Evicting whole batches would not do: with delays in random order, every batch holds one of the next records.
+ * All caches of a broker share one memory budget. When it is exceeded, the largest batch keeps only the half of its records that
+ * is due first.
+ * Evicting whole batches would not work: if the delays are in random order, every batch holds a record that is due soon.
  *
  * Invariant: it holds only committed records of one leader epoch, so no entry is ever wrong.
  */

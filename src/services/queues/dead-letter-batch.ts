@@ -35,7 +35,7 @@ export interface DeadLetterBatch {
   readonly batch: Uint8Array
   /** The source offset of each record in the batch, ascending. */
   readonly spans: readonly OffsetSpan[]
-  /** The size of the batch that held the last original; Infinity if none was copied. */
+  /** The size of the source batch that held the last copied record; Infinity if no record was copied. */
   readonly originalBytes: number
 }
 

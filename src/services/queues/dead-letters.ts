@@ -106,7 +106,10 @@ export class DeadLetters {
       this.#consumers = [{ principal, clientHost, clientId }, ...this.#consumers].slice(0, CONSUMERS_MAX)
   }
 
-  /** Starts copying if there are failed records, and a consumer whose rights apply. */
+  /**
+   * Starts copying failed records to the dead-letter topic. Does nothing until a consumer is known whose permissions can
+   * authorize the write.
+   */
   start(): void {
     if (this.#consumers.length === 0) return
     if (this.#isBusy || this.#isClosed || this.#owner.window.ranges.deadLetterCount === 0) return

@@ -77,8 +77,8 @@ export class DeliveryGate {
   }
 
   /**
-   * Measures the time between two grants of permits while the limit holds jobs back. Returns the shorter of the last two
-   * measurements, so that a single pause causes no burst.
+   * Measures the time between two grants of permits while the rate limit holds jobs back. Returns the shorter of the last two
+   * measurements: a longer time earns more permits, and a single pause must not cause a burst.
    */
   #measureCycle(nowMs: number): number {
     const before = this.#lastCycleMs

@@ -1,4 +1,7 @@
-/** ListJobs, FindJobs, CancelJob and ChangeJobs, on the partition's leader. All need the rights of a worker. Control plane. */
+/**
+ * ListJobs, FindJobs, CancelJob and ChangeJobs, on the partition's leader. All need READ on the group and on the topic, as a
+ * worker does. Control plane.
+ */
 import { READ_ONLY, type ApiDeclarations, type Forwarding } from '../../broker/handlers/api-declaration.ts'
 import { BY_REQUEST, BY_STATE, type RetainedItem } from '../../broker/handlers/api-limits.ts'
 import { toLeader } from '../../broker/handlers/routes.ts'
@@ -212,7 +215,8 @@ async function withPartition(
   const source = await shares.load(groupId, partition, null)
   if (!(source instanceof SharePartition))
     return responseOf({ ...source, error: source.cause ?? source.error })
-  // A successful commit proves that the loaded state is current. The offsets may have been reset since it was loaded.
+  // Commit first, to confirm that the delivery state in memory is still current. An operator may have reset the group's offsets
+  // since it was loaded from the coordinator.
   const error = await source.commit()
   if (error !== 'NONE') return responseOf({ error, message: null })
   return use(source).catch((thrown: unknown) => {

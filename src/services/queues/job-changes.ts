@@ -21,7 +21,10 @@ export interface JobSource extends ReadAheadSource {
   readonly stableEndOffset: () => number
   /** Like `read`, but reads beyond the stable end offset, up to the high watermark. */
   readonly readUnstable: ReadBatches
-  /** Applies the replacements of named jobs. @returns False if the names are still being read. */
+  /**
+   * Cancels the jobs that a newer job of the same name has replaced.
+   * @returns False if the job names are still being read from the log.
+   */
   readonly applyNames: () => Promise<boolean>
 }
 

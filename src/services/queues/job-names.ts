@@ -37,8 +37,8 @@ const READ_BYTES = { sparse: 65_536, dense: 1_048_576 }
 /** The pause after a failed read, in ms. */
 const RETRY_MS = 1000
 /**
- * The delay that is applied repeatedly to withhold a job, in ms. The current leader ends it early, but a new leader cannot tell
- * it from any other delay, and waits it out.
+ * A job is withheld from delivery (while it or its replacement must wait) by delaying it repeatedly by this many ms. The current
+ * leader ends the delay early when the job may run. A new leader cannot tell it from any other delay, and waits until it ends.
  */
 const WITHHOLD_MS = 2000
 
@@ -91,7 +91,7 @@ export class JobNames {
   readonly #newest = new Map<string, NameEntry>()
   /** The unfinished jobs that a newer record replaces, by offset. */
   readonly #replaced = new Map<number, { name: string; dueMs: number; replacementOffset: number }>()
-  /** When the delay of each withheld job ends, by offset. */
+  /** The jobs that are withheld from delivery until a replacement by name is complete: for each offset, when the job's delay ends. */
   readonly #withheld = new Map<number, number>()
   #bytes = 0
   #sweepAtCount = SWEPT_COUNT_MIN
@@ -182,7 +182,8 @@ export class JobNames {
   }
 
   /**
-   * Cancels the replaced jobs that can be cancelled, and withholds the others and their replacements.
+   * Cancels the jobs that a newer job of the same name has replaced. If a job cannot be cancelled yet, delivery of that job and
+   * of its replacement is delayed.
    *
    * @returns Whether the window has changed.
    */
@@ -307,7 +308,8 @@ export class JobNames {
         const dueMs = notBeforeOf(headers) ?? 0
         const job = this.#owner.window.findJob(offset, dueMs)
         if (job === null) continue
-        // The earlier jobs that a replacement replaced are finished and not read, so its first offset is unknown (0).
+        // Register the job under its name. If it is a replacement, its `firstOffset` is unknown (0), because the earlier jobs
+        // that it replaced are finished and are not read again.
         if (isReplaced(job))
           this.#replaced.set(offset, { name: nameText(name), dueMs, replacementOffset: offset })
         else this.#add(nameText(name), { offset, timestamp, dueMs }, isReplacement(headers) ? 0 : offset)

@@ -118,8 +118,8 @@ export class NamedAppends implements JobNamesPort {
 }
 
 /**
- * Whether the loaded states are still current. If the queue's offsets were reset since the load, the job that holds a name would
- * never run.
+ * Whether the share partitions' delivery states in memory are still current. If the queue's offsets were reset since a state was
+ * loaded, the job that seems to hold a name might never run.
  */
 async function areCurrent(sources: readonly SharePartition[]): Promise<boolean> {
   return (await Promise.all(sources.map((source) => source.commit()))).every((error) => error === 'NONE')

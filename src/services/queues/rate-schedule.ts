@@ -38,7 +38,7 @@ export class RateSchedule {
     { rateLimit, rateLimitIntervalMs }: Pick<ShareConfig, 'rateLimit' | 'rateLimitIntervalMs'>,
     nowMs: number,
   ): { count: number; waitMs: number } {
-    // The group has no rate limit here, so the leader's metadata is newer or older than this broker's.
+    // This broker sees no rate limit for the group, so its metadata differs from that of the requesting leader. Grant nothing.
     if (rateLimit === 0) return { count: 0, waitMs: 0 }
     const spacingMs = rateLimitIntervalMs / rateLimit
     const turnCount = (ms: number): number =>
@@ -46,9 +46,11 @@ export class RateSchedule {
         ? Math.ceil(Math.min(ms, TURN_MS_MAX) / spacingMs)
         : Math.max(1, Math.floor(TURN_MS / spacingMs))
     const last = this.#last
-    // Take back unused permits only from the last turn. An earlier turn's time cannot be reused, because later turns are already granted.
+    // Take back unused permits only if the requester got the last turn (time slot). The time of an earlier turn cannot be reused,
+    // because later turns are already granted.
     if (last.ownerId === ownerId) last.count = Math.max(0, last.count - unusedCount)
-    // Cap the last turn's permits, because it may have been granted under a higher limit.
+    // Compute when the next turn (time slot) starts. Cap the number of permits counted for the last turn, because that turn may
+    // have been granted under a higher rate limit.
     const startMs = Math.max(
       nowMs - TURN_MS,
       last.startMs + Math.min(last.count, turnCount(last.cycleMs)) * spacingMs,

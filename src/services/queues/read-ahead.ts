@@ -1,4 +1,7 @@
-/** Admits records to a delivery window without locking any: for a rate limit, or to move a job that no worker has reached. */
+/**
+ * Admits records to a delivery window without locking any. This is needed to count the ready records for a rate limit, or to
+ * reschedule a job that no worker has reached yet.
+ */
 import type { ShareConfig } from '../../metadata/config-share.ts'
 import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
 import { admitBatch } from './acquisition.ts'

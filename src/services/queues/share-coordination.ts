@@ -126,7 +126,10 @@ export class ShareCoordination {
     return schedule.take(request, this.configOf(groupId), this.#ports.clock.monotonicMs())
   }
 
-  /** The topics that a share group reads. @returns Null if its coordinator cannot tell. */
+  /**
+   * The IDs of the topics that a share group reads.
+   * @returns Null if the group's coordinator is unavailable.
+   */
   async topicIdsOf(groupId: string): Promise<string[] | null> {
     const { groups, calls } = this.#parts
     // Prefer a locally loaded shard. It knows the topics even while it cannot commit, when the call below would fail.

@@ -123,8 +123,8 @@ function servedTargets(call: ShareCall, targets: readonly Target[]): readonly Ta
 }
 
 /**
- * The index of the most urgent priority that has records ready. A partition that was tried and found empty does not count, or the
- * worker would neglect its other brokers for it.
+ * The index of the most urgent priority that has records ready. A partition in which this fetch has found no record does not
+ * count. Otherwise the worker would keep favouring this broker and neglect the other brokers.
  */
 function urgencyOf(lists: readonly (readonly Target[])[]): number {
   const isReady = ({ source, failure, isEmpty }: Target): boolean =>
@@ -247,8 +247,9 @@ async function fetchRecords(
       (isProbe && servedTargets(call, targets).some(({ source }) => source?.mayHaveRecords === true))
     const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
     if (hasNews || !canWait) return targets
-    // Return at once if other records wait for this member, because its acknowledgement would queue behind this fetch. Once the
-    // worker has been told, it does not long-poll here.
+    // Return at once if other records are blocked behind a record that this member holds. The member's acknowledgement would
+    // otherwise queue behind this fetch on the connection. This is needed only once: after the response has told the worker, it
+    // stops long-polling this broker.
     const isOurs = request.workerState !== WORKER_STATES.unknown
     if (isOurs && session.isAwaited !== true && isAwaited(session, targets)) return targets
     // After the deadline, make one last attempt that ignores `minBytes`.
@@ -285,7 +286,8 @@ async function loadTargets({ services, context, session }: ShareCall): Promise<T
     const source = each instanceof SharePartition ? each : null
     const isFailed = !(each instanceof SharePartition) && each.error !== 'COORDINATOR_NOT_AVAILABLE'
     const target = wanted[position]!
-    // The group's offsets may have been reset since the last member left. A commit detects that, and closes the share partition.
+    // On the session's first use of a share partition, commit its state to check that it is current. If the group's offsets were
+    // reset after the last member left, the commit fails and closes the share partition.
     if (!target.isChecked) void source?.commit()
     target.isChecked ||= source !== null
     const wakeCount = source?.wakeCount ?? 0

@@ -77,7 +77,8 @@ export class ShareLinks {
   }
 
   /**
-   * Returns the state as its next owner will get it: without any offsets that the log lost in an accepted data loss.
+   * Returns a copy of the stored state as the next partition leader would get it: without the offsets that the log lost in an
+   * accepted data loss.
    *
    * @returns Null if the leader does not respond.
    */

@@ -49,7 +49,10 @@ import { readAhead } from './read-ahead.ts'
 import { OffsetRuns } from '../../bytes/offset-runs.ts'
 import { listJobs, type JobPage, type JobQuery } from './job-list.ts'
 
-/** How often an idle share partition checks that it still owns the state, and how long it stays in memory unused. In ms. */
+/**
+ * How often an idle share partition checks that the coordinator still regards it as the owner of the stored state, and how long
+ * it stays in memory unused. In ms.
+ */
 const CHECK_INTERVAL_MS = 30_000
 /** Locks and delays that end this close together share one pass over the window, in ms. */
 const TIMER_STEP_MS = 10
@@ -250,7 +253,10 @@ export class SharePartition {
     return this.#window.ranges.all.filter((range) => range.memberId === memberId)
   }
 
-  /** Whether the member's next acknowledgement may free a record of the same key. */
+  /**
+   * Whether another record is blocked behind a record of the same key that this member holds, so that the member's
+   * acknowledgement may release it.
+   */
   awaits(memberId: string): boolean {
     const { order } = this.#window
     if (order === null || !this.#gate.isOpen()) return false
@@ -460,8 +466,8 @@ export class SharePartition {
 
   async #acquireWithinLimit(request: AcquireRequest): Promise<Acquisition> {
     if (this.#gate.isOpen() && this.#options.config().rateLimit === 0) return this.#acquire(request)
-    // Take permits only for records that are ready. A permit wasted on a marker or a delayed record would cost another partition
-    // its turn.
+    // Request rate limit permits only for records that are ready for delivery. A permit wasted on a transaction marker or a
+    // delayed record would reduce the rate left for other partitions.
     const recordsMax = await this.#gate.take(this.#gate.isOpen() ? await this.#countReady(request) : 0)
     const acquisition = await this.#acquire({ ...request, recordsMax, isLimitExact: true })
     this.#gate.spend(acquisition.recordCount)
@@ -709,7 +715,8 @@ export class SharePartition {
   /** Starts the background work that the window needs now. */
   #followUp(): void {
     if (this.#isClosed) return
-    // Expire now, so that the next round of due records shares a write with the locks that ended the previous round.
+    // End due locks and delays now. If the locks just taken have used up the due records from the delay spans, the next due
+    // records are then stored in the same write as those locks.
     const hasExpired = this.#window.expire()
     if (this.names.enforce() || hasExpired) {
       void this.commit()

@@ -6,9 +6,9 @@ export type Release = () => void
 
 export interface RegistryBudgets {
   readonly state: StateBudget
-  /** Reserves memory for a request. Returns null if the restricted user's share for requests in progress is used up. */
+  /** Reserves memory for a request. Returns null if the user has used up its share of the memory for requests in progress. */
   takeForRequest(user: string, bytes: number): Release | null
-  /** Reserves memory for a response. Returns null if the restricted user's share for unread responses is used up. */
+  /** Reserves memory for a response. Returns null if the user has used up its share of the memory for unread responses. */
   takeForResponse(user: string, bytes: number): Release | null
 }
 

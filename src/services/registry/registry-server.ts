@@ -58,7 +58,7 @@ export interface RegistryServerParts extends Pick<
   readonly coordination: SchemaCoordination
 }
 
-/** A request that has a route and is authorized. */
+/** A request that matches a route and has been authorized. */
 interface Admitted {
   readonly call: RegistryCall
   readonly route: RegistryRoute
@@ -184,7 +184,10 @@ export class RegistryServer {
     }
   }
 
-  /** Runs a restricted user's slow requests one at a time, both on the broker that forwards them and on the leader. */
+  /**
+   * Runs the slow requests of a restricted user (one to whom per-user limits apply) one at a time, both on the broker that
+   * forwards them and on the leader.
+   */
   #inTurn(
     request: Admitted,
     turns: SerialQueue | null,

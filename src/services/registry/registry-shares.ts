@@ -10,7 +10,10 @@ import type { UnsentResponses } from '../../broker/limits/unsent-responses.ts'
 
 export interface RegistryShareParts {
   readonly state: StateAccounts
-  /** Keyed by user; the empty name stands for unrestricted clients. */
+  /**
+   * The kind of retained state under which the registry is accounted, keyed by user. The empty name stands for clients without
+   * per-user limits.
+   */
   readonly kind: ChargedStateKind<string>
   readonly requests: SharedBudget
   readonly responses: SharedBudget

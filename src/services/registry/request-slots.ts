@@ -1,6 +1,6 @@
 /**
- * Bounds the registry's requests in progress on one broker, with their bodies, and gives each restricted user a limited share and
- * its own queue.
+ * Bounds the number and the body sizes of the registry's requests in progress on one broker. Each restricted user (one to whom
+ * per-user limits apply, see docs/reference/limits.md) gets a limited share and its own queue.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
@@ -23,7 +23,7 @@ export class RequestSlots {
   }
 
   /**
-   * @param user - Null for an unrestricted client.
+   * @param user - Null for a client without per-user limits.
    * @param work - Gets the queue in which the user's slow requests wait for each other.
    * @throws {RegistryError} `THROTTLED`.
    */

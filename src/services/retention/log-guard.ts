@@ -48,7 +48,8 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
     // Skip holds for a tiered log: evicting a local segment that the bucket has deletes no record.
     if (log.config.keepsUncopied === true || !this.#holds.appliesTo(log.topic))
       return this.#confirm(log, apply)
-    // The first pass only finds what has expired, so that no request is awaited on the log's maintenance queue.
+    // The first pass deletes nothing, and only finds how far records have expired. The holds are then requested outside the log's
+    // maintenance queue, so that a slow request does not block that queue.
     let expiredEndOffset = 0
     const applyBelow = (offset: number): Promise<number> =>
       this.#confirm(log, (clusterBounds) =>
@@ -105,7 +106,8 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
   #opinionsOn(log: PartitionLog): readonly TopicOpinion[] {
     const partition = this.#partitionOf(log)
     if (partition?.isLeader === true) return this.#witnesses.opinionsOn(log.topic)
-    // A follower normally deletes only after its leader. If there is no leader, a committed size limit must still free the disk.
+    // A follower normally deletes records only after its leader has. If the partition has no leader, apply the size limit from
+    // the committed configs, so that the disk does not fill up.
     return partition?.leaderId === null ? this.#witnesses.committedOpinionOn(log.topic) : []
   }
 

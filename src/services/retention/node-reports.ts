@@ -53,7 +53,7 @@ export class NodeReports {
   #missedIds: readonly number[] = []
   #round: Promise<void> | null = null
   #reusedUntilMs = -Infinity
-  /** Ends the running round if it waits for nothing more. */
+  /** Ends the current round of requests if no awaited response is outstanding. */
   #review: () => void = () => undefined
   #isClosed = false
 

@@ -41,7 +41,7 @@ export class Retention implements RetentionPort {
   readonly #witnesses: Witnesses
   readonly #confirmedSize: ConfirmedSize
   readonly #heldInBucket = new WeakSet<object>()
-  /** The kinds of state whose expiry this node has checked. */
+  /** The kinds of expiring state, such as restore points, for which this node has run an expiry check. */
   readonly #checked = new Set<ExpiringState>()
   #slowestClockOffsetMs = -Infinity
   #cancelRefresh: Cancel = () => undefined
@@ -131,9 +131,9 @@ export class Retention implements RetentionPort {
   }
 
   /**
-   * Whether this node's own value for a setting differs from that of every other node. A settings file can be outvoted only after
-   * another quorum voter has reported, so a sole voter's file always stands. So does the run-time config of a sole dedicated
-   * controller.
+   * Whether this node's own value for a setting differs from that of every other node. A value from the settings file counts as
+   * outvoted only after another quorum voter has reported, so a sole voter is never outvoted. Nor is the run-time config of a
+   * sole dedicated controller.
    */
   isOutvoted({ name, layer, image }: OwnSetting): boolean {
     const { nodeId, quorumVoters, isDedicatedController } = this.#node.config
@@ -198,8 +198,8 @@ export class Retention implements RetentionPort {
   }
 
   /**
-   * The time for timestamps on stored state. If this node's clock is far behind the others, their time is used, or two correct
-   * brokers would consider the state old and expire it.
+   * The wall-clock time to use for timestamps on stored state. If this node's clock is far behind those of the other nodes, their
+   * time is used. Otherwise two brokers with correct clocks would consider the new state old, and expire it.
    */
   #stampMs(): number {
     const ownMs = this.#ownClock.wallTimeMs()

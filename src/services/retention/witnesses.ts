@@ -73,8 +73,9 @@ export class Witnesses {
   }
 
   /**
-   * The opinions on a topic's retention: those of the current witnesses (or, without any, the last confirmed size), plus that of
-   * the committed configs alone.
+   * Returns the opinions on a topic's retention, each of which is a clock and a config by which records may be deleted. There is
+   * one for each witness (another node that confirms deletions) with a recent report. Without such a witness, the last confirmed
+   * size limit takes their place. A further opinion is based on the committed configs alone.
    */
   opinionsOn(topic: string): TopicOpinion[] {
     const { brokers, controllerMs } = this.#select()
@@ -85,12 +86,15 @@ export class Witnesses {
     }))
     const committed = this.committedOpinionOn(topic).map(({ config }) => ({ config, nowMs: controllerMs }))
     const current = opinions.filter(({ nowMs }) => nowMs > -Infinity)
-    // Do not fall back on the confirmed size if a witness has newer configs, which may retain more.
+    // Do not fall back on the last confirmed size limit if another broker has applied newer configs, because those may retain more.
     const isAlone = current.length === 0 && !brokers.some(({ id }) => this.#reports.isAhead(id))
     return [...(isAlone ? this.#confirmedOpinionOn(topic) : current), ...committed]
   }
 
-  /** The smallest default size that this broker and a witness both allow now. Null for no limit, undefined without a witness. */
+  /**
+   * The smallest default retention size that both this broker and a witness (another broker that confirms deletions) allow now.
+   * Null for no limit, undefined without a witness.
+   */
   agreeOnSize(): SizeAgreement | null | undefined {
     const { config, image } = this.#parts
     const current = this.#select().brokers.filter(({ id }) => this.#reports.timeOf(id) > -Infinity)
@@ -112,7 +116,10 @@ export class Witnesses {
     return limited.sort((a, b) => a.sizeBytes - b.sizeBytes || a.witnessId - b.witnessId)[0] ?? null
   }
 
-  /** The opinion based on the stored size agreement. A config committed since the agreement can raise that size, but cannot lower it. */
+  /**
+   * The retention to apply without a witness (another broker that confirms deletions): the default size limit last agreed with
+   * one (confirmed-size.ts). A config committed since the agreement can raise that limit, but cannot lower it.
+   */
   #confirmedOpinionOn(topic: string): TopicOpinion[] {
     const { agreement } = this.#confirmed
     if (agreement === null || (!agreement.deletesByDefault && this.isPolicyLocal(topic))) return []
@@ -131,8 +138,8 @@ export class Witnesses {
   }
 
   /**
-   * The opinion that needs no witness's response: a committed size limit. It does not apply if every known witness has a policy
-   * without `delete`.
+   * The retention that needs no response from another node: a size limit from the committed configs. It does not apply if every
+   * known witness (another broker that confirms deletions) has a cleanup policy without `delete`.
    */
   committedOpinionOn(topic: string): TopicOpinion[] {
     const { brokers } = this.#select()
@@ -176,8 +183,9 @@ export class Witnesses {
   }
 
   /**
-   * Selects the witnesses. A broker that is down still vouches for its last reported settings, if a dedicated controller confirms
-   * the time. A node on this host vouches for the time only if the cluster has no other host.
+   * Selects the witnesses, the other nodes whose reports can confirm a deletion. The last reported settings of a broker that is
+   * down still count, if a dedicated controller confirms the time. The clock of a node on this host counts only if the cluster
+   * has no other host.
    */
   #select(): { readonly brokers: readonly Witness[]; readonly controllerMs: number } {
     const { config, image } = this.#parts

@@ -1,4 +1,7 @@
-/** Serves ManageBucket on the active controller: lists and pins restore points, ends a conflict, and releases earlier generations. */
+/**
+ * Serves ManageBucket on the active controller. Its actions list and pin restore points, resolve a conflict between two clusters
+ * that use the bucket, and release the objects kept from earlier generations (periods of ownership of the bucket) for deletion.
+ */
 import type { Controller } from '../../controller/controller.ts'
 import { outcomeOf, Rejection, SUCCESS } from '../../controller/operation.ts'
 import type { Clock } from '../../env/index.ts'
@@ -97,8 +100,8 @@ async function setPin(parts: ActionParts, found: Points, id: string, isPinned: b
 }
 
 /**
- * Removes the branch markers, and the restore points that are kept only for a branch or for unrestored topics. The next sweeps
- * delete their objects.
+ * Removes the branch markers, which protect the objects of earlier owners from deletion. Also removes the restore points that are
+ * kept only for such a marker, or for topics that were never restored. Later cleanups (sweeps) delete their objects.
  */
 async function release({ bucket, controller, keeper }: ActionParts, found: Points): Promise<Described> {
   const { generation } = controller.image.bucketClaim!

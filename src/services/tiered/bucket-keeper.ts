@@ -1,4 +1,7 @@
-/** The work on the bucket that the active controller does for the cluster: claim, heartbeat, restore points and deletion. Control plane. */
+/**
+ * The work on the bucket that the active controller does for the cluster: it claims ownership, writes heartbeats, stores restore
+ * points and deletes unused objects. Control plane.
+ */
 import { backoffMs } from '../../base/backoff.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Controller } from '../../controller/controller.ts'
@@ -61,9 +64,12 @@ export class BucketKeeper {
   readonly #running = new Set<ProblemKind>()
   /** The controller epoch that the fields below belong to. */
   #epoch = -1
-  /** The newest restore point of the generation. In the next point, partitions that are behind reuse their entries from it. */
+  /**
+   * The newest restore point that the bucket's current owner has stored. If a partition's upload is behind, the next point reuses
+   * the partition's entry from this point.
+   */
   #previous: StoredPoint | null = null
-  /** The last two points that this controller stored in one generation. */
+  /** The last two restore points that this controller stored. Both are from the same generation (period of ownership of the bucket). */
   #own: { readonly key: string; readonly generation: number }[] = []
   /** Until when a client counts as waiting for a restore point. This and the next two times use the monotonic clock. */
   #requestEndMs = 0
@@ -128,7 +134,10 @@ export class BucketKeeper {
     )
   }
 
-  /** Reviews this cluster's claim on the bucket. Call it after each read of the owner object. */
+  /**
+   * Reviews this cluster's claim on the bucket. Call it after each read of the owner object, the object in the bucket that names
+   * the cluster that may write.
+   */
   onView(view: TimedView): void {
     if (this.findRefusal() === null) this.#inBackground('bucket', () => this.bucketLease.review(view))
   }
@@ -209,8 +218,8 @@ export class BucketKeeper {
     this.#inBackground('cleanup', () => this.#queue.run(() => this.#sweep(isWanted)))
     this.#failure = describeLag(stored, controller.image)
     if (this.#failure !== null) {
-      // Retry soon, since a leader change passes quickly. Back off further unless a client is waiting, because a backlog lasts
-      // and each point costs uploads.
+      // Schedule a retry. The first retry comes soon, because the cause may be a brief leader change. Unless a client is waiting,
+      // later retries back off further, because an upload backlog lasts long and each attempt causes more uploads.
       const isRequested = clock.monotonicMs() < this.#requestEndMs
       const maxMs = isRequested ? RETRY.maxMs : 2 * config.remoteUploadDelayMs
       this.#nextPointMs = Math.min(this.#nextPointMs, retryAtMs(maxMs))

@@ -1,11 +1,13 @@
 /**
- * Claims the bucket for the cluster, and proves with each heartbeat that no copy of the cluster uses it (docs/development/faults.md
- * O6, O8). Runs on the active controller. Control plane.
+ * Claims the bucket for this cluster, and checks with each heartbeat that no clone of the cluster (one started from a copy of its
+ * disks) uses the bucket too (docs/development/faults.md O6, O8). Runs on the active controller. Control plane.
  *
- * Two copies that start from the same state both pass the first check. They then overwrite each other's
- * heartbeat, so at least one reads a heartbeat that is not in its own history. That copy stops writing and watches: if the
- * other copy's heartbeat continues, it records a conflict, and otherwise it continues alone in a new
- * generation. The other copy deletes nothing during its first heartbeats, which covers the watch period.
+ * Two clones that start from the same state both pass the first ownership check. They then overwrite each other's heartbeat
+ * object, so at least one reads a heartbeat that it did not write. That clone stops writing and watches the heartbeat:
+ * - If the heartbeats continue, it records a conflict.
+ * - If they stop, it continues alone in a new generation (period of ownership).
+ *
+ * The other clone deletes nothing during its first heartbeats, which last longer than the watch.
  */
 import type { SerialQueue } from '../../base/serial-queue.ts'
 import type { Controller } from '../../controller/controller.ts'
@@ -53,8 +55,8 @@ interface Run {
   readonly id: string
   heartbeatCount: number
   /**
-   * Set while watching for a rival, after the bucket was found ahead of this cluster in `generation`. It stays set even if a late
-   * write by this cluster overwrites the evidence.
+   * Set while this cluster watches for a running rival, because the bucket held a heartbeat or restore point of `generation` that
+   * this cluster did not write. It stays set even if a delayed write by this cluster overwrites that heartbeat.
    */
   watch: {
     readonly generation: number
@@ -73,7 +75,10 @@ export class BucketLease {
     this.#parts = parts
   }
 
-  /** Whether the newest heartbeat and restore point were found in this cluster's history. */
+  /**
+   * Whether this cluster has verified that it wrote the bucket's newest heartbeat and restore point itself. Always true below the
+   * feature level that records this history.
+   */
   get isCurrent(): boolean {
     return !this.#hasHistory || (this.#run.heartbeatCount > 0 && this.#run.watch === null)
   }
@@ -105,13 +110,17 @@ export class BucketLease {
     await this.#watch(run, view, claim)
   }
 
-  /** @returns Null if this controller is no longer active, or the generation has ended. */
+  /**
+   * Commits the next tick: the counter in the metadata that identifies each heartbeat and restore point as this cluster's.
+   * @returns Null if this controller is no longer active, or `generation` is no longer the cluster's generation of bucket ownership.
+   */
   advance(generation: number): Promise<Tick | null> {
     return this.#parts.controller.decide(advanceClaim, { runId: this.#run.id, generation })
   }
 
   /**
-   * Makes this cluster the owner of a generation, with a new owner ID. Call it from the serial queue.
+   * Makes this cluster the bucket's owner for a generation (a numbered period of ownership), with a new owner ID. Call it from
+   * the serial queue.
    *
    * @returns Whether this cluster is now the owner.
    * @throws {ObjectStoreError}
@@ -126,8 +135,8 @@ export class BucketLease {
   }
 
   /**
-   * Starts a new generation after `owner`'s, and keeps all earlier objects for the cluster with the other history. Call it from
-   * the serial queue.
+   * Makes this cluster the owner of the generation (period of ownership) after `owner`'s. All earlier objects are protected from
+   * deletion, because a clone of this cluster has also used them. Call it from the serial queue.
    *
    * @param isChosen - Whether an operator chose this cluster, in which case the other claimants withdraw.
    * @returns Whether it succeeded.
@@ -162,7 +171,7 @@ export class BucketLease {
     return true
   }
 
-  /** The highest generation that has a restore point, or 0. */
+  /** The highest generation (period of ownership of the bucket) that has a restore point, or 0. */
   async lastGeneration(): Promise<number> {
     return (await listRestorePoints(this.#parts.bucket.store)).names.at(-1)?.generation ?? 0
   }
@@ -182,7 +191,8 @@ export class BucketLease {
     const { controller } = this.#parts
     if (controller.epoch !== run.epoch) return
     const tick = await this.advance(claim.generation)
-    // Send a heartbeat even without a new tick: a controller whose disk is full commits nothing, but its cluster is still running.
+    // Send a heartbeat even if the tick counter could not be advanced in the metadata. A controller whose disk is full commits
+    // nothing, but its cluster is still running.
     if (tick === null && !(controller.isActive && controller.epoch === run.epoch)) return
     await this.#sendHeartbeat(tick?.claim ?? claim)
     if (tick !== null) run.heartbeatCount++
@@ -228,7 +238,8 @@ export class BucketLease {
     if (owner !== null) {
       if (claim?.generation === 0) await this.#confirm(claim, owner)
     } else if ((await this.lastGeneration()) > 0) {
-      // Do not claim such a bucket: the sweeper would delete everything in it as unused.
+      // The bucket has restore points, but no object that names its owner. Do not claim it, because the cleanup would delete
+      // everything in it as unused.
       const message = `Cannot use ${bucket.store.url}: it has restore points but no owner object. Put the objects in owners/ back, or run "millrace restore --from-bucket" on a new cluster`
       throw new ObjectStoreError('OBJECT_NOT_FOUND', message)
     } else if (!dependsOnBucket(controller.image)) await this.takeOver(1)

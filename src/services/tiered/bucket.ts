@@ -1,6 +1,10 @@
 /**
- * This broker's connection to the bucket. It reads the owner object and the heartbeat periodically, and writes only while a recent
- * read named this cluster (docs/development/faults.md O6). That also stops a broker that was given another bucket than the other brokers.
+ * This broker's connection to the bucket. `check` reads the owner object (which names the cluster that may write) and the
+ * heartbeat; remote-storage.ts calls it periodically.
+ *
+ * Writes through `store` succeed only while a recent check has named this cluster as the owner (docs/development/faults.md O6).
+ * That also stops a broker that is configured with a different bucket than the other brokers. bucket-lease.ts bypasses this guard
+ * through `unguarded`.
  */
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError, type ObjectStore } from '../../env/object-store.ts'
@@ -20,7 +24,7 @@ import type { RemoteSettings } from '../../broker/config/remote-settings.ts'
 import type { RemoteProblems } from './problems.ts'
 
 const PERIOD_MS = { min: 500, max: 5000 }
-/** The length of the write lease, in periods. It starts when a read that confirms ownership starts. */
+/** How long a successful ownership check allows writes, in check periods. The time counts from the start of the check's reads. */
 const LEASE_PERIODS = 3
 export const DEFAULT_DIRECTORY = 'remote-storage'
 
@@ -51,7 +55,10 @@ export class Bucket {
   #isSyncing = false
   #view: BucketView = { owner: null, heartbeat: null }
   #readAtMs = -Infinity
-  /** The ID of the newest controller run when a read last confirmed that this cluster owns the bucket. */
+  /**
+   * The ID of the newest run (one process's time as the active controller) in the metadata when a read last confirmed that this
+   * cluster owns the bucket.
+   */
   #confirmedRunId: string | undefined
 
   /** @param directory - The data directory. */
@@ -89,13 +96,17 @@ export class Bucket {
 
   #standingIn(view: BucketView): OwnershipState {
     const claim = this.#metadata.image().bucketClaim
-    // A heartbeat can appear in the bucket before its tick reaches this broker's metadata, so accept any tick of the confirmed
-    // run. A cloned cluster soon starts its own run, which ends this exception.
+    // A heartbeat can appear in the bucket before this broker's metadata has its tick (sequence number). So accept any tick from
+    // the controller run for which ownership was last confirmed. A cloned cluster soon starts a run of its own, to which this
+    // exception does not apply.
     const isConfirmed = this.#confirmedRunId !== undefined && claim?.runs?.at(-1)?.id === this.#confirmedRunId
     return standingOf(view, isConfirmed ? { ...claim, tick: Infinity } : claim)
   }
 
-  /** Reads the owner object and the heartbeat. @throws {ObjectStoreError} */
+  /**
+   * Reads the owner object (which names the cluster that may write) and the heartbeat from the bucket.
+   * @throws {ObjectStoreError}
+   */
   async check(): Promise<TimedView> {
     const startMs = this.#env.clock.monotonicMs()
     try {

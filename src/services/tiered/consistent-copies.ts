@@ -1,11 +1,13 @@
 /**
- * Makes a restore point consistent although some partitions were not uploaded up to its cut in time (docs/development/faults.md
- * O7). Pure.
+ * Makes a restore point consistent although some partitions are late: they were not uploaded up to the point's cut in time
+ * (docs/development/faults.md O7). Pure.
  *
- * The previous point is consistent. Any later transaction has left its producer ID, past that point's offsets, in every partition
- * that it wrote to. Partitions that share such an ID are linked. If every partition linked to a late partition keeps its previous
- * entry, each transaction is in all of its partitions or in none. Group offsets also keep their previous entries, because the
- * destination of a consumer's output is unknown.
+ * A late partition is held back, which means that it keeps its entry from the previous restore point. The previous point is
+ * consistent, so only transactions since then can be split. Each of them has left its producer ID after the previous point's
+ * offsets in every partition that it wrote to. Partitions that share such an ID are linked. Holding back every partition that is
+ * linked to a late one keeps each transaction in all of its partitions or in none.
+ *
+ * Group offsets are held back too, because it is unknown to which partitions a consumer wrote its output.
  */
 import { groupBy } from '../../base/group-by.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -143,7 +145,8 @@ function chooseCopies(
   // A copy that was restored after the previous point, and has not changed since, is still consistent.
   const isAsRestored = log !== undefined && isInherited(log)
   const older = isSameCopy ? earlier : isAsRestored ? committed! : empty
-  // Only a tiered copy can be used between cuts; the copy of a compacted log may be incomplete then.
+  // Also keep the newest copy, even if it is inconsistent. Without a copy at the cut, use the last committed copy, but only for a
+  // tiered log: the copy of a compacted log may be incomplete between cuts.
   const hasMore = log?.isTiered === true && log.endOffset > (older === empty ? 0 : older.log.endOffset)
   const newest = copy ?? (hasMore ? committed! : null)
   const isSafe = copy === null && newest !== null && !isLinked

@@ -39,8 +39,8 @@ export async function rebuildManifest(
   const { store, nowMs } = ports
   const found = await findSegments(store, remote, { nowMs: nowMs(), ...(known && { known }) })
   const segments: Part[] = []
-  // Duplicate possible orphans under a new name. A sweep based on the earlier manifest may be deleting them now, but it leaves
-  // objects of later versions alone.
+  // Store each segment that the old manifest may not have listed again under a new name. A cleanup based on the old manifest may
+  // be deleting such objects now, but it leaves objects of later manifest versions alone.
   for (const segment of found.segments)
     segments.push(found.possibleOrphans.has(segment) ? await duplicate(ports, segment) : segment)
   const gaps: Gap[] = []

@@ -82,7 +82,7 @@ export interface UploaderPorts extends RetentionParts {
   ) => Promise<void>
 }
 
-/** The upload that this partition must finish for a restore point's cut. */
+/** The upload that this partition must finish for a restore point. `mark` is the partition's position in the point's consistent cut. */
 export interface MarkedUpload {
   readonly mark: Mark
   /** The stable offset of the previous cut. */
@@ -126,8 +126,8 @@ export class PartitionUploader {
   }
 
   /**
-   * Finds the next upload step. Call it only while this broker leads the partition. @returns The step, or null if there is
-   * nothing to do. The step rejects if it cannot be completed.
+   * Finds the next upload step, a unit of work such as uploading some segments and committing them. Call it only while this
+   * broker leads the partition. @returns The step, or null if there is nothing to do. The step rejects if it cannot be completed.
    */
   findStep(): (() => Promise<void>) | null {
     const step = this.#chooseStep()
@@ -196,7 +196,8 @@ export class PartitionUploader {
   async #check(remote: RemoteLogImage): Promise<void> {
     const { manifests, clock } = this.#ports
     const segments = await manifests.readAfresh(remote.directory, remote.manifest)
-    // Treat an inherited compacted copy as lost, because the cluster that wrote it may have deleted some of its objects.
+    // Treat the manifest as lost if the copy of a compacted log was taken over from an earlier owner of the bucket and not
+    // rewritten since. That cluster may have deleted some of the copy's objects.
     if (!remote.isTiered && isInherited(remote)) this.#isManifestLost = true
     this.#hasGap = segments.some((part) => isGap(part) && part.endOffset > remote.startOffset)
     if (remote.isTiered && (this.#hasGap || isInherited(remote))) await this.#rebuild(remote, segments)
@@ -285,7 +286,7 @@ export class PartitionUploader {
         const find = (retentionMs: number): Promise<number> =>
           manifests.findExpiredEnd(log.directory, manifest, { ...expiry, retentionMs }, excessBytes)
         const expiredEnd = await find(expiry.retentionMs)
-        // A hold stops retention by time, but not retention by size.
+        // A hold (such as for a queue's unfinished jobs) stops retention by time, but not retention by size.
         const allowedEnd = expiredEnd > heldOffset ? Math.max(heldOffset, await find(Infinity)) : expiredEnd
         endOffset = Math.max(endOffset, allowedEnd)
       }
@@ -343,7 +344,8 @@ export class PartitionUploader {
       { log: next.log, manifest: { ...next.manifest, isPartial, startedMs } },
       names,
     )
-    // Do not publish if the mark no longer holds back compaction: values may have been removed in favour of records after the cut.
+    // Do not commit the copy if compaction was not held back the whole time since the cut. Compaction may then have removed
+    // values in favour of records after the cut.
     if (!mark.isValid) return
     await this.#publish(remote, manifest, stored)
     marked.hasStarted = true
@@ -385,7 +387,8 @@ export class PartitionUploader {
     ) {
       const names = this.#namesFor(remote, this.#randomToken())
       const isInDropped = droppedBatchTest(mark.dropped)
-      // Keep the abort markers of dropped transactions. Without them, a consumer would also skip the producer's next transaction.
+      // Leave out the batches of transactions that were open or aborted at the cut, but keep their markers. Without an abort
+      // marker, a consumer would also skip the producer's next transaction.
       const isDropped = (batch: Uint8Array): boolean =>
         isInDropped(batch) && !isControl(attributesAt(batch, 0))
       while (Math.max(cut.log.endOffset, this.partition.log.logStartOffset) < mark.endOffset)
@@ -463,7 +466,8 @@ export class PartitionUploader {
     this.#ports.manifests.forget(logKey(previous.directory, previous.manifest))
     this.#isManifestLost = false
     this.#names = null
-    // Report the replaced objects to the sweeper. It finds objects that a restore point uses by itself, when that point expires.
+    // Report the objects that the new manifest no longer lists to the sweeper, which deletes unused objects. Objects that a
+    // restore point uses need no report: the sweeper finds them when that point expires.
     const kept = new Set(partsOf(manifest).map(({ name }) => name))
     const isReplaced = ({ name, endOffset }: Part): boolean =>
       !kept.has(name) &&

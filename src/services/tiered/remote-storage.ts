@@ -195,7 +195,7 @@ export class RemoteStorage {
     return {
       remoteBytes: remoteLog?.sizeBytes ?? 0,
       uploadLagBytes,
-      // A rehearsal cluster never uploads, so it has no upload lag.
+      // A rehearsal cluster (a read-only trial restore) never uploads, so it has no upload lag.
       uploadLagMs: this.bucket.standing === 'rehearsal' ? 0 : Math.round(this.uploads.lagMsOf(partition)),
     }
   }
@@ -253,8 +253,8 @@ export class RemoteStorage {
   }
 
   /**
-   * Tells the log whether its copy in the bucket can be relied on. An inherited copy cannot, because another cluster may have
-   * deleted its objects; the leader first replaces them from the disk.
+   * Tells the log whether its copy in the bucket can be relied on. A copy that was taken over from an earlier owner of the bucket
+   * cannot, because that cluster may have deleted its objects. The leader first replaces those objects from its disk.
    */
   #confirmCopy({ log, remoteLog }: Partition): void {
     if (remoteLog?.isTiered === true) log.export.confirmCopy(this.#isConfirmed && !isInherited(remoteLog))

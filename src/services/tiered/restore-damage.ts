@@ -34,7 +34,11 @@ interface Inspected {
 
 type Findings = (Inspected & { readonly name: string; readonly original: SavedCopy })[]
 
-/** @param checked - An earlier result, which is reused if it is still the newest restore point. @throws {Rejection | ObjectStoreError} */
+/**
+ * Chooses the restore point to restore from.
+ * @param checked - The result of an earlier call, which is reused if its restore point is still the newest.
+ * @throws {Rejection | ObjectStoreError}
+ */
 export async function chooseSource(
   manifests: Manifests,
   request: Request,

@@ -85,8 +85,9 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
       copyKindOf(topic, own) ?? (hasCopy && mayBeCompacted(topic, own, parts.retention) ? 'compacted' : null)
     )
   }
-  // Whether partitions may be behind. The first point of a later generation must be complete: that generation starts with data,
-  // and has no previous point to fall back on.
+  // Whether the restore point may be stored with partitions whose uploads are behind. Such partitions fall back on the previous
+  // point. The first point after a change of the bucket's owner (generation above 1) has no previous point although the cluster
+  // already has data, so it must be complete.
   const allowsLag =
     isVersionFinalized(parts.image(), VersionLevel.BUCKET_HISTORY) && (previous !== null || generation === 1)
   const isRequired = (topic: string): boolean =>
@@ -139,7 +140,10 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
   return { ...content, key, generation, timestampMs }
 }
 
-/** The newest readable point of a generation. @throws {ObjectStoreError} */
+/**
+ * The newest readable restore point of a generation (one period of ownership of the bucket).
+ * @throws {ObjectStoreError}
+ */
 export async function readNewestPoint(store: ObjectStore, generation: number): Promise<StoredPoint | null> {
   const { names } = await listRestorePoints(store)
   for (const name of names.filter((each) => each.generation === generation).reverse()) {

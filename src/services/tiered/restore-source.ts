@@ -43,7 +43,7 @@ export interface RestoreSource extends RestorePointName {
   readonly isOwn: boolean
   /** Whether this cluster may have had, and deleted, topics with the saved IDs. */
   readonly mayHaveUsedIds: boolean
-  /** Whether the generation has records that this restore does not use. */
+  /** Whether the same generation (period of ownership of the bucket) has newer records, which this restore does not use. */
   readonly leavesNewer: boolean
   readonly image: ClusterImage
   /** The default topic configs of the saved cluster. Empty if it was below feature level 5. */
@@ -130,7 +130,7 @@ export async function findSource(
       const wanted = new Set(request.topics)
       const topics = read.all.filter(({ saved }) => wanted.has(saved.name) && !isInternalTopic(saved.name))
       // A topic restored under another name does not count as the deleted topic. The two can share objects, because each writes
-      // in its own era (writer epoch).
+      // its new objects under its own range of manifest versions (see `writerEpochOf`).
       const isInUse =
         isOwn && isVersionFinalized(current, VersionLevel.BUCKET_HISTORY) ? isUnderItsName : isRestored
       for (const { saved } of topics.filter(isInUse)) restoredIds.add(saved.id)

@@ -114,7 +114,8 @@ export class Restorer {
     const isProbe = request.validateOnly && request.withSchemas
     if (!isOwner && !request.isRehearsal && !request.isForced && !isProbe) await this.#checkStopped(owner)
     if (!request.validateOnly && (!isOwner || (request.isForced && !source.isOwn))) {
-      // Wait out the previous owner's lease, because an earlier attempt may have taken the bucket without waiting.
+      // If this cluster already owns the bucket, wait until the previous owner's permission to write has expired. An earlier
+      // attempt may have taken over the bucket without completing that wait.
       if (isOwner) await sleep(clock, silenceMsFor(await readHeartbeat(bucket.store)))
       else await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
       // Choose again: the previous owner may have stored a newer restore point, and deleted objects of the older one.
@@ -189,7 +190,10 @@ export class Restorer {
       refuse('this cluster has tiered topics in another bucket. Restore into a new cluster')
   }
 
-  /** Commits the record that makes this cluster a rehearsal. From then on it never writes to the bucket, whatever its credentials allow. */
+  /**
+   * Commits the record that makes this cluster a rehearsal (a read-only trial restore). From then on it never writes to the
+   * bucket, whatever its credentials allow.
+   */
   async #beginRehearsal(): Promise<void> {
     const { controller, keeper, random } = this.#parts
     const from = controller.image.bucketClaim
@@ -208,7 +212,8 @@ export class Restorer {
       nowMs: clock.wallTimeMs(),
     })
     const positions = await this.#readPositions(source, request)
-    // A restore next to the original topics must not reconfigure the groups that read the originals.
+    // Select the groups whose configs are restored. Select none if the topics are restored under a prefix or from this cluster's
+    // own restore point, because the existing groups must not be reconfigured.
     const positioned =
       request.prefix === '' && !source.isOwn ? [...positions.positions, ...positions.queues] : []
     const withheldUsers =
@@ -267,7 +272,8 @@ export class Restorer {
     const { bucket, clock, keeper } = this.#parts
     const { url } = bucket.store
     const leaseMs = isForced ? silenceMsFor(await readHeartbeat(bucket.store)) : 0
-    // Without an owner object, the restore points still show which generations were used.
+    // Take over the bucket with a generation (ownership number) above all earlier ones. If the object that names the owner is
+    // missing, the names of the restore points still show which generations were used.
     const generation = Math.max(owner?.generation ?? 0, await keeper.bucketLease.lastGeneration()) + 1
     if (!(await keeper.bucketLease.takeOver(generation))) throw keeper.rejectClaim(`restore from ${url}`)
     if (isForced) await sleep(clock, leaseMs)

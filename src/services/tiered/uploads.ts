@@ -39,7 +39,10 @@ const LANE_COUNT = 3
  */
 const FREE_BYTES_MAX = 1.25 * OBJECT_BYTES
 const BACKOFF = { initialMs: 100, maxMs: 5000 }
-/** A cut is abandoned when one of its uploads has failed for this long, because its marks block compaction. */
+/**
+ * A restore point's cut is abandoned when one of its uploads has kept failing for this long, because the cut blocks compaction
+ * until it ends.
+ */
 const FAILING_MS_MAX = 20_000
 /**
  * The limits on a PollUploads response. Producers that do not fit are reported as unknown, and replaced objects that do not fit
@@ -60,7 +63,7 @@ export interface UploadsParts extends Pick<UploaderPorts, 'commit' | 'nowMs' | '
 
 interface Task {
   readonly uploader: PartitionUploader
-  /** The mark of the newest cut. It waits here until the uploader has finished with the previous mark. */
+  /** The partition's position (mark) in the newest cut. It waits here until the uploader has finished the upload for the previous cut. */
   nextMark: Mark | null
   /** The stable offset of the uploader's last mark. */
   markedOffset: number
@@ -145,7 +148,8 @@ export class Uploads {
     }
     const task = this.#taskOf(partition)
     const { marked } = task.uploader
-    // Let a compacted log finish its current mark first. If its copy started over with each new mark, a large one would never finish.
+    // Let a compacted log finish the upload for its current cut before it starts on the new one. If its copy started over with
+    // each new cut, a large copy would never finish.
     const continues =
       kind === 'compacted' && marked?.copy === null && marked.mark.isValid && task.failure === null
     if (continues) task.nextMark?.release()
@@ -204,7 +208,7 @@ export class Uploads {
     this.#isStopped = true
   }
 
-  /** Why a partition's upload will not reach its mark, or null if it still can. */
+  /** Why a partition's upload will not reach its position in the cut (its mark), or null if it still can. */
   #findFailure({ uploader, failure, nextMark }: Task): string | null {
     const { marked, partition } = uploader
     const name = `${partition.topic}-${partition.index}`
@@ -266,7 +270,10 @@ export class Uploads {
     task.uploader.marked = task.nextMark = null
   }
 
-  /** Advances and renews a task's marks. A mark blocks compaction, so it is renewed only while its upload can proceed. */
+  /**
+   * Moves a task on to its next mark (position in a cut), and renews the leases of its marks. A mark blocks compaction, so it is
+   * renewed only while its upload can proceed.
+   */
   #updateMarks(task: Task): void {
     const { uploader, nextMark } = task
     if (uploader.marked?.copy === null && !uploader.marked.mark.isValid) {
@@ -303,7 +310,8 @@ export class Uploads {
       const isBacklog = isLeading && hasBacklog(task)
       if (isBacklog && this.#backlogCount >= BACKLOG_STEPS_MAX) continue
       this.#waiting.delete(task)
-      // A rehearsal cluster never uploads. Its only step is to finish loading restored logs.
+      // A rehearsal cluster (a read-only trial restore) does not own the bucket and never uploads. Its only work here is to
+      // finish downloading restored logs.
       const step =
         isLeading && (isOwned || partition.remoteLog?.isLoading === true) ? task.uploader.findStep() : null
       if (step !== null) this.#run(task, step, isBacklog).catch(this.#parts.onDefect)
@@ -392,7 +400,8 @@ function hasMissedCut(task: Task | undefined): boolean {
   const marked = task?.uploader.marked
   if (task === undefined || marked?.copy !== null) return false
   const { remoteLog, log } = task.uploader.partition
-  // Offsets cannot tell for a compacted log, because its copy's end offset goes back when the copy starts over.
+  // For a compacted log, a newer cut that is already waiting shows that the upload missed its cut. Offsets cannot show that,
+  // because the copy's end offset goes back when the copy starts over.
   if (log.config.isCompacted) return task.nextMark !== null
   return Math.max(remoteLog?.endOffset ?? 0, log.logStartOffset) < marked.previousOffset
 }

@@ -1,4 +1,7 @@
-/** Declarations of the transaction APIs. A forwarded request without a response gets an error that clients retry. */
+/**
+ * Declarations of the transaction APIs. If a forwarded request gets no response, the client gets an error that it retries.
+ * DescribeProducers is the exception: this broker then handles it locally.
+ */
 import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { writeMarkers } from './marker-writes.ts'
@@ -54,7 +57,7 @@ type TransactionApi =
 
 const UNAVAILABLE = 'COORDINATOR_NOT_AVAILABLE'
 
-/** Transactional ids are split among their coordinators just as groups are. */
+/** Splits DescribeTransactions among the coordinators of its transactional IDs, in the same way as a request for several groups. */
 const describeFanOut: FanOut<'DescribeTransactions'> = byCoordinator({
   groupIds: ({ transactionalIds }) => transactionalIds,
   restrict: ({ transactionalIds }, isIncluded) => ({ transactionalIds: transactionalIds.filter(isIncluded) }),

@@ -97,8 +97,8 @@ export class RetentionSurvey {
 }
 
 /**
- * Decides whether a change shortens retention. The change is safe if at least two machines report that it does not.
- * A reset to the default is also unsafe if the default is shorter on two machines.
+ * Decides whether a change shortens retention. The change is safe if at least two machines report that it does not. If the change
+ * removes the config, it is nevertheless unsafe when the default is shorter on two machines.
  */
 function judge(reports: readonly Report[], key: string, value: string | null): ConfigStep {
   const steps = reports.map(({ machine, entries }) => {

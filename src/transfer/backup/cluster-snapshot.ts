@@ -106,7 +106,8 @@ export async function snapshotCluster(
   const rangesByTopic = groupBy(point.ranges, ({ topic }) => topic)
   const names = options.topic === undefined ? [...rangesByTopic.keys()].sort() : [...new Set(options.topic)]
   const omissions = findOmissions(point, new Set(names))
-  // At this point only a queue's state can be missing. Its partition has a leader again, so another attempt may succeed.
+  // Fail this attempt if the backup would be incomplete. At this point only a queue's state can be missing. The queue's partition
+  // has a leader again, so another attempt may succeed.
   if (omissions.length > 0 && options.allowPartial !== true) throw new CutLost(omissions[0])
   for (const omission of omissions) await reporter.note(`The backup is partial: ${omission}`)
   const positions = point.positions.flatMap(({ groups }) => groups)

@@ -11,7 +11,7 @@ import type { BackupReader } from './backup-reader.ts'
 import { total, type SavedGroup, type SavedTopic } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
 
-/** The size of a batch header, plus a filler batch for an offset gap before the batch. */
+/** The size of two batch headers: one for the batch, and one for a filler (an empty batch that covers an offset gap) before it. */
 const BATCH_OVERHEAD_BYTES = 122
 
 export interface VerifiedTopic {

@@ -112,8 +112,8 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
 }
 
 /**
- * Whether the target keeps its own version of an ACL because of a switch. The ACLs of a switched topic are no longer mirrored.
- * For other ACLs that the topic's applications may need, only new grants are mirrored.
+ * Whether a change to an ACL must not be mirrored, because topics were switched to the target. The ACLs of a switched topic are
+ * no longer mirrored. For other ACLs that the topic's applications may need, only new grants are mirrored.
  */
 function isUpToTarget({ from, to }: Change<Acl>, switched: Switched): boolean | Promise<boolean> {
   const acl = (to ?? from)!
@@ -220,7 +220,10 @@ function locksOut(acl: Acl, self: string): MirrorFinding {
   }
 }
 
-/** Rejects the changes that would allow something that one of `denials`, which the target lacks, forbids. */
+/**
+ * Rejects the changes that would grant access that one of `denials` forbids. `denials` are DENY entries that the source has and
+ * the target lacks.
+ */
 function withhold(changes: readonly Change<Acl>[], denials: readonly Acl[]): Refusals {
   const refusals: Refusals = new Map()
   for (const change of changes.filter(widens)) {

@@ -33,7 +33,8 @@ export function stateCopiers(options: StateOptions): KindCopier[] {
 function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCopier {
   const { accept = [] } = options
   const follower = mirror.open(options)
-  // Run rounds one at a time, because concurrent rounds would overwrite each other's ledger.
+  // Run rounds one at a time, because concurrent rounds would overwrite each other's changes to the ledger (the record of what
+  // the mirror has copied).
   const rounds = new SerialQueue(ROUNDS_MAX)
   const inherited = new Set<string>()
   const explain = (error: unknown): MirrorFinding[] => {

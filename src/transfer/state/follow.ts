@@ -32,7 +32,7 @@ export type Refusals = Map<string, MirrorFinding>
 
 /** The source's and the target's items of one kind, as read in one round. */
 export interface Items<Item> {
-  /** The name of the ledger section for these items. */
+  /** The name of the section for these items in the ledger, which records what the mirror has copied (mirror-ledger.ts). */
   readonly section: string
   readonly source: ReadonlyMap<string, Item>
   readonly target: ReadonlyMap<string, Item>
@@ -40,7 +40,10 @@ export interface Items<Item> {
   readonly isPartial?: boolean
   /** True if an empty `source` is known to result from deletions, not from data loss. */
   readonly isEmptyTrusted?: boolean
-  /** True if the items are stored outside the source cluster, so that the cluster's founding ID proves nothing about them. */
+  /**
+   * True if the items are stored outside the source cluster. The cluster's founding ID (a random ID from its first start) then
+   * cannot show whether they were lost.
+   */
   readonly isOutsideSource?: boolean
   isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
   /** Describes the item in a finding, such as `user "alice"`. */
@@ -75,7 +78,10 @@ const CHANGES_AT_ONCE = 32
 /** The maximum number of findings listed for one section in one round. Further findings are only counted. */
 const FINDINGS_MAX = 100
 
-/** @param inherited - The sections for which this process has already looked for a ledger of the reverse mirror. */
+/**
+ * @param inherited - The sections for which this process has already looked for the ledger (the record of copied items) of a
+ * mirror in the opposite direction.
+ */
 export async function follow<Item>(
   round: Round,
   items: Items<Item>,
@@ -206,16 +212,17 @@ async function readEvidence<Item>(
   const isSuccessor = inherits && (await ledger.inherit(current))
   const hasFounding = round.isSourceMillrace && items.isOutsideSource !== true
   const founding = hasFounding ? await readFounding(round.source, round.signal) : null
-  // A source that has since mirrored the target is accepted as its successor. If that source replaces a different one, its copy may
-  // be incomplete, so its identity counts as unknown.
+  // Determine which source cluster the ledger's items came from. A source that has since mirrored the target is accepted in place
+  // of the recorded source. If the recorded source was a different cluster, the new source's copy may be incomplete, so its
+  // identity counts as unknown.
   const isFirstOrSame = (ledger.source ?? founding) === founding
   const known = !isSuccessor || founding === null ? ledger.source : isFirstOrSame ? founding : undefined
   return { section: items.section, founding, accepted, known }
 }
 
 /**
- * Splits the differences into changes to copy (`followed`) and changes that a switch leaves to the target (`left`). Ignores items
- * that only the target ever had.
+ * Splits the differences into changes to copy (`followed`), and changes that are not copied because a topic that was switched to
+ * the target depends on the item (`left`). Ignores items that only the target ever had.
  */
 async function splitDifferences<Item>(
   round: Round,
@@ -223,8 +230,8 @@ async function splitDifferences<Item>(
   ledger: MirrorLedger,
 ): Promise<Record<'followed' | 'left', Change<Item>[]>> {
   const differing = differences(items).filter(({ id, to }) => to !== null || ledger.has(id))
-  // List the switched topics after the source's items were read, so that deletions made after a switch are never seen without
-  // that switch.
+  // List the switched topics after the source's items were read. If an item was deleted on the source after a switch, the list
+  // then includes that switch, and the deletion is not copied.
   const topics = differing.length === 0 ? [] : ((await round.listSwitched?.()) ?? [])
   if (topics.length === 0) return { followed: differing, left: [] }
   const switched = new Switched(round, topics)

@@ -36,8 +36,8 @@ export async function storeContinuation(round: Target, series: Series, issued: n
 }
 
 /**
- * Estimates the continuation point for a failover before the first copy. If the source once took over from the target, it
- * continued within two steps of the target's own number.
+ * Estimates the number at which the target must continue the series, for a failover before the first copy. If the source once
+ * took over from the target, it continued at most `2 * series.step` above the target's own number.
  */
 export function guessContinuation(round: Target, series: Series, ownNumber: number): Promise<number> {
   return storeContinuation(round, series, Math.min(series.max, ownNumber + 2 * series.step))

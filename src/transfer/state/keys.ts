@@ -139,8 +139,8 @@ async function pass(
     ),
     subjectOf,
     findWinner,
-    // Trust an empty store only if it has seen writes. A store that lost its contents starts at revision 0 or at a multiple of
-    // the margin.
+    // Trust an empty store only if it has seen writes. A store that lost its contents starts again at revision 0, or at a
+    // multiple of `REVISION_MARGIN`.
     isEmptyTrusted: revision !== null && revision % REVISION_MARGIN > 0,
     async confirmGone(keys) {
       if (revision === null) return []

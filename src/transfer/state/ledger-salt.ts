@@ -1,4 +1,7 @@
-/** The secret salt that stops readers of a ledger from confirming a guessed key name. Each cluster has one salt, which never changes. */
+/**
+ * The secret salt for the digests in a mirror's ledger (its record of copied items). The salt stops readers of the ledger from
+ * confirming a guessed key name. Each cluster has one salt, which never changes.
+ */
 import { MIRROR_SALT_KEY } from '../../base/mirror-keys.ts'
 import type { Client } from '../../client/client.ts'
 import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'

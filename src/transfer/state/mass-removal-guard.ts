@@ -1,8 +1,10 @@
 /**
  * Decides whether items that are missing on the source were deleted on purpose or lost. Pure.
  *
- * A source whose founding ID matches the ledger's is the same cluster. Without that proof, a mass removal is held and `doubted` is stored
- * in the ledger. It must be stored, because a cluster that restarted empty fills up again, and the same removals would soon look minor.
+ * The founding ID is a random ID from a cluster's first start. If the source's founding ID matches the one in the mirror's
+ * ledger, the source is still the same cluster. Without that proof, a mass removal is not copied, and `doubted` is stored in the
+ * ledger. The doubt must be stored, because a cluster that restarted empty fills up again, and the same removals would soon look
+ * minor.
  */
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { digestOf } from './mirror-ledger.ts'
@@ -11,9 +13,12 @@ const DOUBTED = 'doubted'
 
 export interface SourceEvidence {
   readonly section: string
-  /** The ledger's `source`. */
+  /** The source's founding ID as the mirror's ledger recorded it, or `doubted`. */
   readonly known: string | undefined
-  /** The source's founding ID. It is read after the source's items, so the items cannot come from a later cluster than the ID. */
+  /**
+   * The source's founding ID (a random ID from its first start). It is read after the source's items, so the items cannot come
+   * from a later cluster than the ID.
+   */
   readonly founding: string | null
   readonly accepted: readonly string[]
 }
@@ -53,7 +58,7 @@ export function judgeRemovals(
   { token, count, copiedCount, isSourceEmpty }: Removals,
 ): { readonly hold: MirrorFinding | null; readonly source: string | undefined } {
   const isProven = founding === known
-  // A source that has lost its founding ID may be a new cluster, which has none just after its first start.
+  // A source that no longer reports a founding ID may be a new cluster, because a cluster has no such ID just after its first start.
   const hasLostFounding = founding === null && known !== undefined && known !== DOUBTED
   const isMass = count > 1 && (isSourceEmpty || (!isProven && 2 * count > copiedCount))
   if (count === 0 || !(isMass || hasLostFounding || known === DOUBTED) || accepted.includes(token))

@@ -40,7 +40,10 @@ export function digestOf(value: string | Uint8Array): string {
 }
 
 export class MirrorLedger {
-  /** The founding ID of the source that the items came from, or `doubted`. `save` stores it. */
+  /**
+   * The founding ID (a random ID from a cluster's first start) of the source that the items came from, or `doubted` while a mass
+   * removal is held. `save` stores it.
+   */
   source: string | undefined
   readonly #round: Round
   readonly #section: string

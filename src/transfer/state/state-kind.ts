@@ -14,7 +14,7 @@ export interface StateKind<Item = unknown, Saved = unknown> {
   readonly name: string
   /** Lists the items, and creates nothing in the cluster. Empty if the cluster does not have this kind. */
   list(client: Client, options: AdminOptions): Promise<readonly Item[]>
-  /** Ledgers store IDs and digests, so neither may change between releases. */
+  /** Identifies the item. Mirrors store IDs and digests in their ledgers (mirror-ledger.ts), so neither may change between releases. */
   idOf(item: Item): string
   /** A digest of the item's value, which is equal for an item and its copy. */
   digestOf(item: Item): string

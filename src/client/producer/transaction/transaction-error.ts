@@ -26,8 +26,8 @@ const TRANSIENT: ReadonlySet<string> = new Set([
 ])
 
 /**
- * INVALID_PRODUCER_EPOCH is absent: a partition cannot distinguish a timeout from a newer producer, so the abort
- * decides.
+ * The error codes that make the producer unusable. INVALID_PRODUCER_EPOCH is not listed: a partition returns it both after a
+ * transaction timeout and for a fenced producer, so the response to the abort decides which it was.
  */
 const FATAL: ReadonlySet<string> = new Set([
   'CLIENT_CLOSED',

@@ -91,8 +91,8 @@ export class TransactionManager<K, V> {
     try {
       if (current?.state === 'committing') await current.commit()
     } catch (error) {
-      // The unknown outcome is that of the previous transaction, not the caller's.
-      // A cluster that the client has left cannot reveal it any more.
+      // Do not report the unknown outcome as that of the caller's transaction, because it belongs to the previous transaction. If
+      // the client has since moved to another cluster, the outcome can no longer be determined.
       if (
         error instanceof TransactionError &&
         error.kind === 'unknown' &&

@@ -81,7 +81,10 @@ export class TransactionSession {
   readonly #closing = new AbortController()
   #groupCoordinator: GroupCoordinator | null = null
   #identity: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
-  /** The `Cluster.generation` of `#identity`; null before the first epoch. */
+  /**
+   * Identifies the cluster that issued `#identity`: the value of `Cluster.generation`, which counts the client's switches to
+   * another cluster. Null before the first epoch.
+   */
   #generation: number | null = null
   /** The last identity in each cluster, oldest first. */
   readonly #identities = new Map<string | null, ProducerIdentity>()

@@ -203,7 +203,7 @@ export class GroupRegistry {
   }
 }
 
-/** Whether the log has no record of the group, and the group has no member that could cause one. */
+/** Whether the group can be dropped from memory: it has no members, its state is Empty, and the log has no record of it. */
 function isBlank(group: ClassicGroup): boolean {
   return group.isEmpty && group.stateName === 'Empty' && group.tombstones().length === 0
 }

@@ -110,7 +110,8 @@ export class GroupShard {
 
   constructor(given: GroupContext) {
     this.#time = new RetentionClock(given.clock)
-    // Groups use the retention clock for timestamps, because the time at which a group became empty starts the retention of its offsets.
+    // Give the groups a wall clock that ignores forward jumps (retention-clock.ts). The retention of a group's offsets counts
+    // from the timestamp at which the group became empty.
     const context = { ...given, clock: this.#time.stampingClock() }
     this.#context = context
     this.#groups = new GroupRegistry(context)

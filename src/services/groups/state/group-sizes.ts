@@ -6,7 +6,10 @@ import type { CoordinatorRecord } from './records/coordinator-record.ts'
 export const GROUP_BYTES = { simple: 896, share: 1536, withMembers: 3072 } as const
 /** The estimated memory that a record costs besides its value, such as a member's session or index entries. */
 const RECORD_BYTES = 384
-/** The estimated memory of a share state update. It is small, because updates are merged into the snapshot in slot 0. */
+/**
+ * The estimated memory of a share state update record. It is small, because replay merges an update into the partition's snapshot
+ * instead of keeping it.
+ */
 const UPDATE_BYTES = 128
 /** The most bytes of memory that one byte of packed cancellation marks expands to. */
 const MARK_FACTOR = 16

@@ -19,7 +19,7 @@ import type { RetentionClock } from '../../../coordinator/retention-clock.ts'
 import type { ConfirmExpiry } from '../../../base/expiry.ts'
 import { scheduleExpiryCheck } from '../../../coordinator/expiry-check.ts'
 
-/** The number of groups checked in one event-loop turn. That takes a few ms if each has 100 offsets. */
+/** The most groups checked in one event-loop turn. Checking that many takes a few ms if each has 100 offsets. */
 const GROUPS_PER_TURN = 200
 
 /** The most records in one write. That is about 100 KB, far below the topic's batch size limit. */

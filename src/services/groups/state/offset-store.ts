@@ -249,8 +249,8 @@ export class OffsetStore {
   ): OffsetRecord[] {
     const emptySinceMs = group?.emptySinceMs ?? 0
     const hasMembers = group !== null && !group.isEmpty
-    // The offsets of a redrive group never expire, or dead letters that were already handled would be redriven again. They are
-    // removed with the dead-letter topic.
+    // The offsets of a redrive group (which tracks the dead letters that were sent back to their queue) never expire, or dead
+    // letters that were already handled would be redriven again. They are removed with the dead-letter topic.
     const isPermanent = isRedriveGroup(groupId)
     const records: OffsetRecord[] = []
     for (const [topic, partitions] of this.#groups.get(groupId) ?? []) {
@@ -285,8 +285,8 @@ export class OffsetStore {
   ): ErrorName | null {
     if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
-    // A redrive group's metadata is exempt from the limit: it lists the dead letters that were handled out of order, which can be
-    // thousands.
+    // A redrive group (which tracks the dead letters that were sent back to their queue) is exempt from the metadata limit. Its
+    // metadata lists the dead letters that were handled out of order, which can be thousands.
     const lengthMax = isRedriveGroup(groupId) ? Infinity : metadataBytesMax
     if (metadata !== null && isTooLarge(metadata, lengthMax)) return 'OFFSET_METADATA_TOO_LARGE'
     if (isTransactional === true && this.#pending.bytes + recordCount * OFFSET_BYTES > this.#bytesMax)

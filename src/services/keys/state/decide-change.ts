@@ -28,7 +28,7 @@ export interface DecisionInputs {
   /** Finds a lease. Returns null once the lease is past its deadline. */
   readonly findLease: (id: number) => LiveLease | null
   readonly holdsLock: (token: number) => boolean
-  /** The current store time (key-expiry.ts). */
+  /** The current store time: the total time in ms for which the key store's coordinators have run (key-expiry.ts). */
   readonly nowMs: number
 }
 

@@ -1,8 +1,8 @@
 /**
  * The most recent changes, for watches. It is rebuilt from the log, so a watch can resume at the next coordinator. Pure.
  *
- * Invariant (docs/development/faults.md K4): it has every change after `oldestRevision`. Compaction leaves revisions that lack
- * records, and records that lack their revision; the history starts after the last of those.
+ * Invariant (docs/development/faults.md K4): it has every change after `oldestRevision`. In a compacted log, some revisions lack
+ * part of their records, and some records lack their revision record. The history starts after the last such incomplete revision.
  */
 import type { Entry, KeyRecord } from './key-record.ts'
 import { entryBytes } from './key-store.ts'

@@ -103,8 +103,9 @@ export class KeyShard {
   }
 
   /**
-   * After a recovery, skips the revisions that the lost writes can have used, which also ends the history. Call it before each
-   * request. Responses wait for this write as for any other.
+   * After a cluster recovery, which may have lost acknowledged writes, raises the revision past all revisions that those writes
+   * can have used. That also clears the change history for watches. Call it before each request. Responses wait for this write as
+   * for any other.
    *
    * @returns False while the log refuses the write; the shard must then serve nothing.
    */
@@ -278,7 +279,10 @@ export class KeyShard {
     return committed
   }
 
-  /** Writes one revision. Waiting polls wake in this turn, so the batch's commit also serves as their read barrier. */
+  /**
+   * Writes one revision. The waiting WatchKeys polls are woken in the same event-loop turn. They must not reveal uncommitted
+   * state, and the commit of this batch is all that they need to wait for.
+   */
   async #commit(
     records: readonly KeyRecord[],
     revision = this.store.revision + 1,

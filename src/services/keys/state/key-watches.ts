@@ -66,7 +66,8 @@ export class KeyWatches {
   ): { readonly response: Response; readonly hasNews: boolean } {
     const { history, claimState } = this.#store
     const newestRevision = this.#store.revision()
-    // A watch that has waited missed nothing, even if the history has moved past its start meanwhile.
+    // If no change up to `quietRevision` affected the waiting watches, they have missed nothing, even if the history has since
+    // dropped the revisions at which they started.
     const isCovered = quietRevision >= history.oldestRevision && quietRevision > 0
     const oldestRevision = isCovered ? 0 : history.oldestRevision
     const isValid = ({ afterRevision }: { readonly afterRevision: number }): boolean =>

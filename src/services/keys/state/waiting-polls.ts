@@ -1,8 +1,8 @@
 /**
  * The WatchKeys requests that wait for a change.
  *
- * A client has one poll for all its watches. To change them it sends the next poll on another connection, because responses
- * are ordered; that ends the earlier one, and frees its connection.
+ * A client has one such request (a poll) for all its watches. To change the watches, it sends a new poll on another connection,
+ * because responses on one connection are ordered. The new poll ends the earlier poll, which frees the first connection.
  */
 import { PrefixIndex } from '../../../base/prefix-index.ts'
 import type { Clock } from '../../../env/index.ts'
@@ -42,7 +42,10 @@ export class WaitingPolls {
     return this.#watchCount
   }
 
-  /** Ends the client's earlier poll. @returns False if a later one has overtaken this one. */
+  /**
+   * Ends the same client's earlier poll, which this poll replaces.
+   * @returns False if a poll with a higher sequence number has already arrived.
+   */
   supersede({ pollId, sequence }: RequestOf<'WatchKeys'>): boolean {
     const known = this.#byId.get(pollId)
     if (known !== undefined && known.sequence > sequence) return false

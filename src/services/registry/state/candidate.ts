@@ -49,8 +49,8 @@ export interface Candidate extends Pick<SchemaInput, 'metadata' | 'ruleSet'> {
 const INVALID = 'Cannot use the schema: '
 
 /**
- * @param purpose - A `new` schema gets the checks that stored and imported ones are exempt from, unless the subject has it already.
- *   One that cannot be parsed is accepted for an `import`, and otherwise only if the subject has it.
+ * @param purpose - Selects the checks. A `new` schema gets stricter checks than stored and imported schemas, unless the subject
+ * already has it. A schema that cannot be parsed is accepted for an `import`, and otherwise only if the subject already has it.
  */
 export async function parseCandidate(
   state: RegistryState,

@@ -168,7 +168,10 @@ export function planComparison(
   }
 }
 
-/** @returns The findings for the newest version that has any. */
+/**
+ * Checks the candidate's compatibility with the planned versions.
+ * @returns The incompatibilities with the newest version that has any; empty if the candidate is compatible with all.
+ */
 export async function compare(
   { source, unchecked }: Candidate,
   plan: ComparisonPlan,
@@ -195,8 +198,8 @@ function withVersion(metadata: string | null, version: number): string | null {
 }
 
 /**
- * Finds an existing ID for the same schema. A stored ID keeps its numbering of Protobuf messages, so a subject with the other
- * numbering cannot start sharing it.
+ * Finds an existing ID for the same schema. Each ID has a fixed numbering of nested Protobuf messages (subject-numbering.ts), so
+ * a subject that uses the other numbering cannot start sharing that ID.
  */
 function findId(
   state: RegistryState,
@@ -222,7 +225,8 @@ function toStored(candidate: Candidate, input: Registration, isImport: boolean):
   const { type } = candidate.source
   const { owner, missingUpgrade } = input
   const { hash, normalHash } = missingUpgrade === null ? parsed : parsed.former
-  // An imported schema states its own numbering of Protobuf messages.
+  // Choose how nested Protobuf messages are numbered (subject-numbering.ts). An imported schema specifies its numbering. Other
+  // schemas use the text numbering from feature level 4 on.
   const numbersByText = input.isImport ? input.messageIndexes === 'text' : missingUpgrade === null
   const hasChoice = parsed.hasTwoNumberings ?? (unchecked !== undefined && type === 'PROTOBUF')
   const schema: StoredSchema = {
@@ -232,7 +236,8 @@ function toStored(candidate: Candidate, input: Registration, isImport: boolean):
     type,
     references,
     owner,
-    // An import is never exact: its source may have rounded numbers in the text, while clients still send the original.
+    // Never mark an imported schema as identified by its exact text. The source registry may have rounded numbers in the text,
+    // while clients still send the original text.
     isExact: missingUpgrade === null && !isImport ? true : undefined,
     unchecked,
     messageIndexes: numbersByText && hasChoice ? 'text' : undefined,

@@ -40,7 +40,7 @@ export class RegistryState {
   readonly modes = new Map<string | null, StoredMode>()
   /** Estimated heap size. */
   sizeBytes = 0
-  /** `sizeBytes` by owner. The empty name stands for unrestricted clients. */
+  /** `sizeBytes` by owning user. The empty name stands for clients without per-user limits. */
   readonly bytesByOwner = new Map<string, number>()
   /** The versions of each subject, ascending. No list is empty. */
   readonly #subjects = new Map<string, readonly SubjectVersion[]>()

@@ -23,7 +23,7 @@ import type { ParsedSchema } from '../../../schemas/schema-job.ts'
 import type { RecordCodec } from '../../../coordinator/record-codec.ts'
 
 export interface Owned {
-  /** The restricted user whose share of the registry's memory this entry counts against. */
+  /** The user whose share of the registry's memory this entry counts against. Absent if no per-user limits apply to the writer. */
   readonly owner?: string | undefined
 }
 

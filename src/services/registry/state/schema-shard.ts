@@ -19,7 +19,10 @@ export interface Decision<Result> {
   readonly assumedBytes?: number | undefined
 }
 
-/** The memory that the registry shares with the broker's other state. `owner` is undefined for unrestricted clients. */
+/**
+ * The memory that the registry shares with the broker's other state. `owner` is the user to charge, or undefined for a client
+ * without per-user limits.
+ */
 export interface StateBudget {
   /** The limit that would forbid the owner to store more after adding `assumedBytes`, or null if there is none. */
   findLimit(owner: string | undefined, assumedBytes: number): string | null
@@ -32,7 +35,7 @@ export interface SchemaShardOptions {
   readonly read: ShardRead
   /** The limit of `RegistryState.sizeBytes`. */
   readonly bytesMax: number
-  /** The percentage that a restricted user may take of the memory that other users leave free. */
+  /** The percentage that a user with per-user limits may take of the memory that other users leave free. */
   readonly userPercent: number
   readonly budget?: () => StateBudget
   /** See `RegistryState`. */
@@ -65,7 +68,7 @@ export class SchemaShard implements Shard<SchemaRecord> {
   }
 
   /**
-   * @param owner - The restricted user who asks, if any.
+   * @param owner - The requesting user, if per-user limits apply to it.
    * @throws {RegistryError | CoordinatorFailure}
    */
   async change<Result>(

@@ -1,6 +1,7 @@
 /**
- * How the producers and consumers of a subject number nested Protobuf messages (message-indexes.ts). Most of them do not ask the
- * registry, so a version with another numbering would make them confuse one message type with another.
+ * How the producers and consumers of a subject number nested Protobuf messages: by the schema's text or by its descriptor
+ * (message-indexes.ts). Most clients do not ask the registry for the numbering. If a new version used the other numbering, they
+ * would confuse one message type with another.
  */
 import type { Candidate, RunJob } from './candidate.ts'
 import { schemaOf, sourceOf } from './registry-queries.ts'
@@ -27,8 +28,8 @@ export async function findNumbering(
   for (const version of state.versionsOf(subject).toReversed()) {
     const schema = schemaOf(state, version)
     if (schema.type !== 'PROTOBUF') continue
-    // Keep the text numbering only if it makes a difference. Python's serializer sends a descriptor and counts map entries, so
-    // its records would otherwise be misread.
+    // The subject uses the text numbering. Keep it only if the two numberings differ for the new schema. Python's serializer
+    // sends a descriptor and counts map entries as messages, so its records would be misread under the text numbering.
     if (schema.messageIndexes === 'text') return parsed.hasTwoNumberings === true ? 'text' : null
     // The subject dates from before feature level 4, when there was one numbering.
     if (schema.isExact !== true && schema.prefersText !== true) fallback = 'descriptor'

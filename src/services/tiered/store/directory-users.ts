@@ -1,9 +1,14 @@
 /**
- * Decides which objects of one directory nothing uses, now or later (docs/development/faults.md O5).
+ * Decides which objects of one partition's directory in the bucket are unused, and will never be used again
+ * (docs/development/faults.md O5).
  *
- * A root is a manifest pointer whose objects must be kept. The basis is the older of the sweeper's two newest restore points. A
- * manifest adds only objects of its own version to those of its predecessor. So once the basis has passed an object's version, an
- * object that no root uses will never be used again. Each era (writer epoch) has its own writer, and is judged separately.
+ * Terms:
+ * - A root is a pointer to a manifest whose objects must be kept. Roots come from restore points and from the metadata.
+ * - The basis is the older of the sweeper's two newest restore points.
+ *
+ * Each object is written for one manifest version. A manifest lists only objects of its own version and objects that its
+ * predecessor listed. So once the basis has passed an object's version, an object that no root uses will never be used again.
+ * Each era (writer epoch) has its own writer and its own range of versions, and is judged separately.
  */
 import { writerEpochOf } from '../../../metadata/remote-logs.ts'
 import { isGap } from './find-segments.ts'
@@ -13,13 +18,16 @@ import type { Manifests, Part } from './manifests.ts'
 import { unlessLost } from './object-format.ts'
 
 export interface Users {
-  /** The roots in the older of the sweeper's two newest restore points. */
+  /** The roots (manifest pointers) in the older of the sweeper's two newest restore points. */
   readonly basis: readonly Root[]
-  /** The roots in later restore points, and in the cluster's metadata. */
+  /** The manifest pointers in restore points newer than that of `basis`, and in the cluster's metadata. */
   readonly later: readonly Root[]
-  /** The roots in all other kept restore points, oldest first. */
+  /** The manifest pointers in all other kept restore points, oldest first. */
   readonly older: readonly Root[]
-  /** The lowest version that may be deleted. Objects of lower versions belong to a kept branch. */
+  /**
+   * The lowest manifest version whose objects may be deleted. Lower versions are protected by a branch marker, because another
+   * cluster may use them.
+   */
   readonly firstVersion: number
   /** The highest era (writer epoch) that the cluster has assigned to a copy. */
   readonly lastEra: number
@@ -61,8 +69,8 @@ export class DirectoryUsers {
   }
 
   /**
-   * Lists the objects of an expired root that no other root may be using, each with its end offset. @returns Null if its manifest
-   * is lost.
+   * For a manifest pointer (root) of an expired restore point, lists the objects that no kept pointer may be using, each with its
+   * end offset. @returns Null if its manifest is lost.
    */
   async listReleased(expired: Root): Promise<[name: string, endOffset: number][] | null> {
     const { manifest: name, liveManifest, startOffset, version } = expired

@@ -41,7 +41,7 @@ export interface ListedPoint extends RestorePointName {
 export type KeepReason = 'pin' | 'newest' | 'branch' | 'deleted-topic' | 'retention' | 'unrestored'
 
 export interface KeepRules {
-  /** The generation of the bucket's current owner. */
+  /** The current generation: the number of the bucket's current period of ownership. */
   readonly generation: number
   /** The generation's restore points from this key on are kept as the newest. Default: the last two points. */
   readonly basisKey?: string | undefined
@@ -135,7 +135,10 @@ export function rootOf(log: RemoteLogImage, liveManifest = log.manifest): Root {
   return { version, manifest, startOffset, endOffset, isTiered, liveManifest }
 }
 
-/** Summarizes a restore point. To save memory, unchanged roots are shared with the previous point's summary. */
+/**
+ * Summarizes a restore point. To save memory, the manifest pointers (roots) that have not changed are shared with the previous
+ * point's summary.
+ */
 export function summarize(point: RestorePoint, previous: PointSummary | null): PointSummary {
   const copies = copiesOf(point)
   const roots = new Map<string, readonly Root[]>()

@@ -35,7 +35,7 @@ export function logKey(directory: string, name = ''): string {
   return `${LOGS}${directory}/${name}`
 }
 
-/** The lineage marks (lineage.ts) that follow the suffix in the names of new objects. */
+/** The tags that follow the suffix in the names of new objects, and record which history the objects belong to (lineage.ts). */
 export interface NameMarks {
   readonly all: string
   readonly manifest: string
@@ -72,7 +72,10 @@ export class ObjectNames {
   }
 }
 
-/** The parsers return null for a name that Millrace does not write. Such objects are left alone. */
+/**
+ * Parses a segment object's name. Like the other parsers here, it returns null for a name that Millrace does not write. Such
+ * objects are left alone.
+ */
 export function parseSegmentName(
   name: string,
 ): { readonly baseOffset: number; readonly version: number } | null {
@@ -90,7 +93,10 @@ export function parseVersion(name: string): number | null {
   return match === null ? (parseSegmentName(name)?.version ?? null) : Number(match[1])
 }
 
-/** Whether a copy was restored or has entered a new generation, and no manifest was written for it since. */
+/**
+ * Whether the copy still uses a manifest from an earlier writer: the copy was restored, or the bucket's ownership moved to a new
+ * generation, and no manifest was written for the copy since.
+ */
 export function isInherited({ manifest, version }: RemoteLogImage): boolean {
   return writerEpochOf(parseVersion(manifest) ?? version) < writerEpochOf(version)
 }

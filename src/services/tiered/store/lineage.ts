@@ -2,8 +2,9 @@
  * A manifest's lineage says which objects of a directory the manifest can have listed. The lineage is part of the manifest's
  * name, so it is known when the manifest is lost.
  *
- * A restored log shares its directory with the log that it came from and with other copies, and they hold different records at the
- * same offsets. So do the objects of a restore point, which leave out open transactions. Marks at the end of a suffix tell them apart:
+ * A restored log shares its directory with the log that it came from and with other restored copies. These logs can hold
+ * different records at the same offsets. The objects written for a restore point also differ, because they leave out open
+ * transactions. Marks (tags) at the end of an object name's suffix tell all these apart:
  *
  *   -cut_<token>               on every object that was written for one restore point
  *   -from_<version>[_<token>]  on a manifest, for each earlier era (writer epoch): the log's last manifest in that era
@@ -14,8 +15,8 @@ import { writerEpochOf } from '../../../metadata/remote-logs.ts'
 import { parseVersion, type NameMarks } from './layout.ts'
 
 /**
- * The most earlier eras recorded in a name, which keeps it well below the 255-byte limit of a file name. Objects of older eras
- * are not told apart.
+ * The most earlier eras (writer epochs) recorded in a manifest's name. The limit keeps the name well below the 255-byte limit of
+ * a file name. Objects of older eras are not told apart.
  */
 const ANCESTORS_MAX = 5
 

@@ -1,10 +1,11 @@
 /**
- * Which cluster may write to a prefix. Owner objects are numbered and created with a conditional write, so of two clusters that
- * claim a prefix at once, one wins. The highest number counts. A restore takes a prefix over by creating the next.
+ * Decides which cluster may write to a prefix of the bucket. An owner object names that cluster. Owner objects are numbered by
+ * generation, and the highest generation counts. They are created with a conditional write, so if two clusters claim a prefix at
+ * once, only one wins. A restore takes a prefix over by creating the next owner object.
  *
- * A copy of a cluster's disks has the same owner ID. Heartbeats and restore points therefore record their position in the
- * writer's history. A cluster whose metadata lacks that position knows that another cluster has used the bucket since the two
- * diverged.
+ * A clone, started from a copy of a cluster's disks, has the same owner ID. To detect clones, each heartbeat and restore point
+ * records its position in the writing cluster's history. If a cluster's metadata lacks that position, a clone has used the bucket
+ * since the two diverged.
  */
 import { ObjectStoreError, type ObjectStore } from '../../../env/object-store.ts'
 import type { BucketClaim } from '../../../metadata/remote-logs.ts'
@@ -20,7 +21,7 @@ export type HistoryPosition = Infer<{ readonly shape: typeof historyShape }>
 const OwnerObject = message('BucketOwner', FORMAT, {
   ownerId: uuid(),
   clusterId: string(),
-  runId: uuid({ tag: OWN_TAG_FIRST }), // for a generation that keeps the owner ID: the controller run that began it
+  runId: uuid({ tag: OWN_TAG_FIRST }), // the ID of the controller run that started this generation of ownership, if the owner ID stayed the same
   chosenGeneration: int32({ tag: OWN_TAG_FIRST + 1 }), // the last generation that an operator awarded to one of several competing clusters
 })
 const HeartbeatObject = message('BucketHeartbeat', FORMAT, {
@@ -72,8 +73,8 @@ export function standingOf({ owner, heartbeat }: BucketView, claim: BucketClaim 
 }
 
 /**
- * Whether a position belongs to this cluster's history. Positions in earlier generations always count, because nothing depends on
- * them any more.
+ * Whether this cluster's own history includes the position of a heartbeat or restore point, so that no clone wrote it. A position
+ * from an earlier generation (period of ownership) is always accepted, because nothing depends on it any more.
  */
 export function isInHistory(
   place: HistoryPosition | null,
@@ -115,7 +116,10 @@ export async function claimPrefix(
   return readOwner(store)
 }
 
-/** Stores a marker object, of which only the name matters: a conflict, a pin or a branch. */
+/**
+ * Stores a marker object, whose name alone carries the information: a conflict between clusters, a pinned restore point, or a
+ * branch (earlier objects that must be kept).
+ */
 export function writeMarker(store: ObjectStore, key: string, nowMs: number): Promise<void> {
   return store.put(key, [encodeObject(MarkerObject, { timestampMs: Math.floor(nowMs) })])
 }

@@ -153,7 +153,10 @@ export class RemoteReader {
   }
 }
 
-/** A filler block for offsets that were never copied. They occur at the end of a topic that was restored while its uploads were disabled. */
+/**
+ * Returns a block with a filler (an empty batch that covers offsets without records) for offsets that were never copied. Such
+ * offsets occur at the end of a topic that was restored while its uploads were disabled.
+ */
 function gapAt(baseOffset: number, endOffset: number): BlockLocation {
   const block = { bytes: fillerBatch(baseOffset, endOffset, -1), recordEndOffset: 0, aborted: [] }
   const read = (): Promise<Block> => Promise.resolve(block)

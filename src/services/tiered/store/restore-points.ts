@@ -61,7 +61,10 @@ export interface PointListing {
   readonly names: readonly RestorePointName[]
   /** The keys of the pinned points. */
   readonly pinned: ReadonlySet<string>
-  /** The generations with a branch marker, ascending. Nothing that was written in or before these generations is deleted. */
+  /**
+   * The generations (periods of ownership of the bucket) that have a branch marker, ascending. The marker protects everything
+   * written in or before its generation from deletion.
+   */
   readonly branches: readonly number[]
 }
 
@@ -84,7 +87,10 @@ export function branchKey(generation: number): string {
   return RESTORE_POINTS + padded(generation) + BRANCH
 }
 
-/** Keeps everything that was written up to a generation, until an operator releases it. */
+/**
+ * Writes a branch marker, which protects everything written up to a generation (period of ownership of the bucket) from deletion
+ * until an operator releases it.
+ */
 export function keepBranch(store: ObjectStore, generation: number, nowMs: number): Promise<void> {
   return writeMarker(store, branchKey(generation), nowMs)
 }

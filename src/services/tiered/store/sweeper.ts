@@ -1,11 +1,12 @@
 /**
  * The only place that deletes the objects of logs: expired and superseded ones, those of deleted topics, and orphans of failed uploads.
  *
- * It judges by the two newest restore points that its own controller stored, and calls the older one the basis. A point that it merely
- * finds in the bucket may come from another history, so it can keep an object but never cause one to be deleted
- * (docs/development/faults.md O5).
+ * Deletions are based on the two newest restore points that this controller stored. The older of the two is called the basis. A
+ * point that the sweeper merely finds in the bucket may come from a clone of the cluster, so such a point can keep an object but
+ * never cause one to be deleted (docs/development/faults.md O5).
  *
- * Candidates come from expired points and from the leaders' reports. Listings find the rest: once a day, and after a failover.
+ * Candidates for deletion come from expired points and from the leaders' reports. A listing of the bucket finds all other unused
+ * objects, once a day and after a failover.
  * The last restore point of an earlier owner stays, with its objects, for the topics that have not been restored.
  */
 import { replaceRange } from '../../../base/arrays.ts'
@@ -43,7 +44,7 @@ export interface Sweep extends KeepRules {
 
 export class Sweeper {
   removedCount = 0
-  /** Whether the bucket had branch markers at the last sweep. */
+  /** Whether the last sweep found branch markers, which protect the objects of earlier owners from deletion. */
   keepsBranches = false
   readonly catalog: PointCatalog
   readonly #manifests: Manifests
@@ -145,7 +146,8 @@ export class Sweeper {
     const { key } = listed
     const point = await readRestorePoint(this.#store, key)
     const [saved, current] = [imageOf(point, `${this.#store.url}/${key}`), this.#image()]
-    // This cluster itself continued from that generation, so it has nothing left to restore from the point.
+    // This cluster stored the restore point itself, in an earlier generation of its ownership, so it has nothing to restore from
+    // the point.
     if (saved.bucketClaim?.ownerId === current.bucketClaim?.ownerId) return null
     const restoredIds = new Set<string>()
     const copies = groupBy(copiesOf(point), ({ topicId }) => topicId)

@@ -124,7 +124,8 @@ class MovingPoint {
       if (name === undefined) return null
       this.#name = name
       const url = `${this.#store.url}/${name.key}`
-      // Reuse the cached point only for the newest generation: an earlier cluster's point is rewritten as its topics are restored.
+      // Reuse the cached restore point only if it belongs to the bucket's latest owner (the newest generation). An earlier
+      // cluster's point is rewritten as its topics are restored.
       if (this.#last?.url === url && generation === names.at(-1)!.generation) return this.#last
       try {
         return (this.#last = { point: await readRestorePoint(this.#store, name.key), url })

@@ -11,9 +11,12 @@ import type { Cancel, Clock } from '../../../env/index.ts'
 import type { Transaction } from './transaction-record.ts'
 
 export const HOLD_MS_MAX = 5000
-/** The credit (time for which holds may delay commits) earned per ms in which no commit waits. */
+/** Holds draw on a time budget (credit) while they delay commits. The budget regains this many ms for each ms in which no commit waits. */
 const CREDIT_RATE = 0.25
-/** The least credit with which a new hold is accepted, in ms. With less, the hold would probably be broken early. */
+/**
+ * The least remaining time budget with which a new hold is accepted, in ms. With less, the budget would probably run out and
+ * break the hold early.
+ */
 const CREDIT_MS_MIN = 250
 const HOLDS_MAX = 64
 const HOLDS_PER_TENANT_MAX = 4

@@ -348,7 +348,10 @@ export class TransactionShard {
     this.#context.clock.endOfTurn(() => this.#advance(id))
   }
 
-  /** Takes the next step that needs no client, and schedules a retry if it fails. */
+  /**
+   * Does the next thing that the coordinator must do for a transaction without a client request, such as aborting it on timeout
+   * or completing it. Schedules a retry if that fails.
+   */
   #advance(id: string): void {
     const transaction = this.#table.find(id)
     if (!this.#isActive || transaction === undefined || isIdle(transaction)) return

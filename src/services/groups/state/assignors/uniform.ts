@@ -82,8 +82,8 @@ class Plan {
     const partitionCount = this.#owners.reduce((sum, { length }) => sum + length, 0)
     const share = Math.floor(partitionCount / memberCount)
     const shares = new Int32Array(memberCount).fill(share)
-    // Members that already exceed the smaller share get the larger share first, which moves one partition
-    // fewer.
+    // If the partitions do not divide evenly, some members get one extra partition. Prefer members that already own more than the
+    // base share, because each of them then gives up one partition fewer.
     let extraCount = partitionCount % memberCount
     for (const hasMore of [true, false]) {
       for (let member = 0; member < memberCount && extraCount > 0; member++) {
@@ -164,7 +164,8 @@ class Plan {
       this.#give(topic, partition, taker)
       takers.changed(giver)
       takers.changed(taker)
-      // The receiving member may also be in `givers`, where its entry has just become stale.
+      // Update the receiving member's entry in `givers` too. That member may also own partitions of the topic, and its load has
+      // just changed.
       givers.changed(taker)
       if (partitions.length === 0) givers.remove(giver)
       else givers.changed(giver)

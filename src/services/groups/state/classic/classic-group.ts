@@ -256,7 +256,8 @@ export class ClassicGroup implements Group {
       if (typeof found === 'string') return found
       if (generation !== life.generation) return 'ILLEGAL_GENERATION'
     } else if (!isTransactional) return 'UNKNOWN_MEMBER_ID' // Old versions of TxnOffsetCommit cannot name a member.
-    // The member has its generation but not yet its assignment, so it cannot have read anything.
+    // Reject a non-transactional commit in CompletingRebalance: the member has joined the new generation but has no assignment
+    // yet, so it cannot have read anything.
     return life.state === 'CompletingRebalance' && !isTransactional ? 'REBALANCE_IN_PROGRESS' : null
   }
 
@@ -270,7 +271,7 @@ export class ClassicGroup implements Group {
     return state === 'Empty' ? null : 'NON_EMPTY_GROUP'
   }
 
-  /** Renews a member's session. An offset commit proves liveness just as a heartbeat does. */
+  /** Renews a member's session. Called for an offset commit, which proves liveness just as a heartbeat does. */
   keepAlive(memberId: string): void {
     const member = this.#lifecycle.members.find(memberId)
     if (member !== undefined) this.#lifecycle.touch(member)

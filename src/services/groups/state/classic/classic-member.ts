@@ -68,7 +68,10 @@ export interface ClassicGroupState {
   >
   /** The last generation that was sent to members. */
   readonly generation: number
-  /** The last generation number that was allocated, whether or not it was sent to members. */
+  /**
+   * The highest generation number allocated so far. It can exceed `generation`, because a generation may become obsolete before
+   * it is sent to members.
+   */
   readonly numberTaken: number
   readonly protocolType: string
   readonly protocolName: string | null

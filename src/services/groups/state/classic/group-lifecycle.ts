@@ -58,7 +58,7 @@ export type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance
 export const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 
 /**
- * The minimum duration of a round, in ms. A member may request a timeout of 0, and a round that no member can
+ * The minimum timeout of a rebalance round, in ms. A member may request a timeout of 0, and a round that no member can
  * complete in time would restart forever.
  */
 const ROUND_MS_MIN = 1_000
@@ -106,11 +106,17 @@ export class GroupLifecycle {
 
   readonly #context: GroupContext
   readonly #sessions: MemberSessions
-  /** The last generation number that was allocated, whether or not it was sent to members. */
+  /**
+   * The highest generation number allocated so far. It can exceed `#generation`, because a generation may become obsolete before
+   * it is sent to members.
+   */
   #numberTaken = 0
   /** Whether the next generation is being written, or is waiting to be written again. */
   #isBeginning = false
-  /** The number of generations in this round that became obsolete while being written. */
+  /**
+   * The number of times in this rebalance that the members changed while the next generation was being written, so that it had to
+   * be written again.
+   */
   #missCount = 0
   #joinDeadlineMs = 0
   readonly #joinTimer: RoundTimer
@@ -239,7 +245,10 @@ export class GroupLifecycle {
     this.#sessions.startFor(memberId, timeoutMs)
   }
 
-  /** Drops a pending ID, and completes the round if that ID was the last one it waited for. */
+  /**
+   * Drops a pending member ID (one that was issued, but that no member has joined with yet). Completes the join phase if the
+   * rebalance was waiting only for that ID.
+   */
   removePending(memberId: string): void {
     if (!this.#pendingIds.delete(memberId)) return
     this.#sessions.drop(memberId)
@@ -266,8 +275,8 @@ export class GroupLifecycle {
   }
 
   /**
-   * Makes a member, whose claim may have changed, wait for the next generation. Starts a round if none is in
-   * progress.
+   * Makes a member's JoinGroup wait for the next generation, and starts a rebalance if none is in progress. The member's
+   * protocols and timeouts may have changed.
    */
   awaitNext(member: ClassicMember, waiter: Waiter<JoinGroupResponse>, reason: string): void {
     this.#changeCount++
@@ -309,12 +318,12 @@ export class GroupLifecycle {
     this.#takeOvers.add(member, answer)
   }
 
-  /** Removes a member, and begins or completes a round for the others. */
+  /** Removes a member, and starts a rebalance for the remaining members or re-checks whether the current one is complete. */
   remove(member: ClassicMember, reason: string): void {
     this.removeAll([member], () => reason)
   }
 
-  /** Removes members, and begins or completes one round for the others. */
+  /** Removes members, and starts a single rebalance for the remaining members or re-checks whether the current one is complete. */
   removeAll(members: readonly ClassicMember[], reasonOf: (member: ClassicMember) => string): void {
     for (const member of members) this.#drop(member, reasonOf(member))
     const [first] = members
@@ -323,7 +332,7 @@ export class GroupLifecycle {
     this.rebalance(`member ${first.id}${others} left: ${reasonOf(first)}`)
   }
 
-  /** Starts a round. If one is in progress, checks whether it is complete. */
+  /** Starts a rebalance. If one is in progress, checks whether all members have now rejoined. */
   rebalance(reason: string): void {
     switch (this.#state) {
       case 'Empty':
@@ -385,7 +394,8 @@ export class GroupLifecycle {
       for (const member of members) this.#sessions.failSync(member, 'REBALANCE_IN_PROGRESS')
     }
     this.#stopSyncRound()
-    // Members with a pending takeover already have a waiting JoinGroup, so they now count as having joined this round.
+    // A static member that has just replaced its previous process (a takeover) already has a waiting JoinGroup. That request now
+    // counts as its join for this rebalance.
     this.#takeOvers.clear()
     this.#missCount = 0
     this.#enter('PreparingRebalance')
@@ -405,7 +415,7 @@ export class GroupLifecycle {
     this.#completeIfAllJoined()
   }
 
-  /** How long a round may take, in ms: the longest rebalance timeout of any member. */
+  /** The timeout of a rebalance round, in ms: the longest rebalance timeout of any member, but at least `ROUND_MS_MIN`. */
   #roundMs(): number {
     return Math.max(ROUND_MS_MIN, this.#members.rebalanceTimeoutMs())
   }
@@ -617,7 +627,10 @@ export class GroupLifecycle {
     return this.#numberTaken
   }
 
-  /** Writes the group's current state with `change` applied. `done` is as in group-writer.ts. */
+  /**
+   * Writes the group's current state with `change` applied. `done` is called with null once the record is committed, or with an
+   * error (see `writeGroup`).
+   */
   #write(change: RecordChange, done: (error: ErrorName | null) => void): void {
     const { protocolType } = this
     const members = this.#members

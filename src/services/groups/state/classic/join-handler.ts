@@ -125,8 +125,8 @@ export class JoinHandler {
   }
 
   /**
-   * Handles the JoinGroup of a known member. It rejoins for the current round, because its protocols changed,
-   * or because it lost the response.
+   * Handles the JoinGroup of a known member. The member sends it to take part in the current rebalance, because its protocols
+   * changed, or because it lost the previous response.
    */
   #rejoin(
     member: ReadonlyMember,
@@ -193,8 +193,8 @@ export class JoinHandler {
       }
       const answer = generationAnswer(life, member)
       const canSkip = apiVersion >= SKIP_ASSIGNMENT_VERSION && id === members.leaderId
-      // A leader with an old client version gets its former ID as the leader ID. Otherwise it would compute
-      // an assignment for a generation that already has one.
+      // If the returning member is the leader, it must not compute another assignment for this generation. A recent client is
+      // told to skip the assignment. An older client gets its former member ID as the leader ID, so that it acts as a follower.
       life.answerTakeOver(
         member,
         waiter,

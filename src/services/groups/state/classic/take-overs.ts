@@ -68,7 +68,7 @@ export class TakeOvers {
       this.#isWriting = false
       if (this.#group.state !== 'Stable' || this.#group.generation !== generation) return
       for (const { member, answer, waiter } of batch) {
-        if (member.join !== waiter) continue // The member has retried or was replaced, so it waits for a later record.
+        if (member.join !== waiter) continue // The member has sent another JoinGroup or was replaced, so a later write completes its request.
         if (error === null) this.#sessions.answerJoin(member, answer)
         else this.#sessions.failJoin(member, error)
       }

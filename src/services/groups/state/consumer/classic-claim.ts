@@ -21,8 +21,8 @@ export interface ReadClaim {
   readonly topics: readonly string[]
   readonly rackId: string | null
   /**
-   * The union of the owned partitions that the member's strategies report. A surplus is revoked later,
-   * whereas a missing partition would be assigned to another member.
+   * The union of the partitions that the member reports as owned under each of its assignment strategies. Listing too many is
+   * safe, because they are revoked later. An omitted partition could be assigned to a second member.
    */
   readonly owned: readonly NamedPartitions[]
   /** The generation in which the member got those partitions, or -1 if it does not report one. */

@@ -231,8 +231,8 @@ export class ClassicMembers {
     if (typeof member === 'string') return Promise.resolve(heartbeatAnswer(member))
     this.touch(member)
     const ground = this.#host.ground()
-    // Check for topic changes here, because no other member may be there to do it. This member's own assignment changes only when
-    // it joins.
+    // Handle topic changes during this heartbeat, because the group may have no consumer-protocol member whose heartbeat would do
+    // so. This member's own assignment changes only when it rejoins.
     if (ground.isRefreshDue) {
       const decision = decideStep({
         ...ground,
@@ -354,8 +354,8 @@ export class ClassicMembers {
   }
 
   /**
-   * Whether the group's epoch has advanced past the member's. While the next target assignment is deferred,
-   * the member has no reason to rejoin.
+   * Whether the member must rejoin because the group epoch has advanced past its epoch. False if the member already has the
+   * latest target assignment and computing the next one is deferred.
    */
   #isBehind({ epoch }: ConsumerMember): boolean {
     const { state } = this.#host

@@ -18,7 +18,10 @@ export class GroupEvents {
     this.#state = state
   }
 
-  /** Logs the join and the rebalance that a step caused, if any. Call it after the decision's records were replayed. */
+  /**
+   * Logs the member's join and the rebalance that a heartbeat or JoinGroup caused, if any. Call it after the decision's records
+   * were replayed.
+   */
   stepApplied({ after, isNew, replacedId, rebalanceReason }: StepDecision): void {
     if (isNew || replacedId !== null) {
       this.#logger.info('Member joined the group', {

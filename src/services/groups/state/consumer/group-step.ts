@@ -30,7 +30,7 @@ import type { PatternVisibility } from './pattern-visibility.ts'
 /** Kafka reserves epoch 1 for a group that has no assignment yet. */
 const FIRST_MEMBER_EPOCH = 2
 
-/** The inputs of a step that do not depend on the member that makes it. */
+/** The group-wide inputs of `decideStep`, which are the same whichever member's request is being handled. */
 export interface StepEnvironment {
   readonly context: GroupContext
   readonly groupId: string
@@ -44,7 +44,7 @@ export interface StepEnvironment {
 }
 
 export interface StepInput extends StepEnvironment {
-  /** The member before this step. For a new or replacing member, it has no member-supplied data yet. */
+  /** The member's state before the request is applied. A new member, or one that replaces a static member, has no data from a request yet. */
   readonly base: ConsumerMember
   /** The static member that this member replaces, or null. */
   readonly replaced: ConsumerMember | null

@@ -12,7 +12,10 @@ import type { MemberDeadlines } from './member-deadlines.ts'
 
 /** The pause after computing a target assignment, as a multiple of its duration: assignments get about 5 % of the time. */
 const PAUSE_PER_ASSIGNMENT = 19
-/** How much pause time may accumulate before assignments are deferred, so that a few quick assignments in a row run at once. */
+/**
+ * Each computed target assignment adds to a required pause (`PAUSE_PER_ASSIGNMENT`). The next computation is deferred only if the
+ * outstanding pause exceeds this, in ms, so a few quick computations in a row are not delayed.
+ */
 const PAUSE_ALLOWANCE_MS = 500
 /** How long a group keeps its target assignment after the next one exceeded the batch size limit. */
 const TOO_LARGE_PAUSE_MS = 10_000

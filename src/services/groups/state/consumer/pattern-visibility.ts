@@ -14,13 +14,13 @@ export class PatternVisibility {
   readonly #byPattern = new Map<string, VisibleTopics | undefined>()
   readonly #versions = new Map<string, object>()
   /**
-   * The visible topics of the last restricted member that sent a heartbeat. After a failover, they apply to an expression until
-   * one of its own subscribers sends a heartbeat.
+   * The topics that may be described by the last member with limited permissions that sent a heartbeat. After a failover, each
+   * regular expression is filtered by these topics until one of its own subscribers sends a heartbeat.
    */
   #latest: VisibleTopics | undefined
 
   /**
-   * @param visible - Undefined for an unrestricted client.
+   * @param visible - The topics that the sender may describe; undefined if it may describe all.
    * @returns Whether the group must resolve its expressions again.
    */
   noteHeartbeat(pattern: string | null, visible: VisibleTopics | undefined): boolean {

@@ -1,14 +1,16 @@
 /**
- * Tracks a share partition's delayed records when there are too many to track individually. A span is a range of offsets with a
- * cursor called the cut, which is a (not-before time, offset) pair. The span's records that sort at or after the cut are still
- * waiting. The log holds the times, so a stored span has the same size for any number of records. The leader caches the times
- * within a budget, and reads a span from the log if its times are not cached. A due record enters the delivery window, and the
- * cut moves past it.
+ * Tracks a share partition's delayed records when there are too many to track individually. A delay span covers a range of
+ * offsets, and has a cursor called the cut: a (not-before time, offset) pair. A record of the span is still waiting if its own
+ * pair sorts at or after the cut. When a record becomes due, it enters the delivery window (delivery-window.ts), and the cut
+ * moves past it.
+ *
+ * The not-before times are already in the log, so a stored span omits them and has the same size for any number of records. The
+ * leader caches the times within a memory budget, and reads them from the log again if they are not cached.
  *
  * Invariants:
- * - Spans are ascending and disjoint. Only the last one can reach beyond the admitted offsets.
+ * - Spans are ascending and disjoint. Only the last one can reach beyond the offsets admitted to the window.
  * - A cut never moves back, and passes a waiting record only when that record enters the window.
- * - A record of a span is either waiting in it or known to the window, never both.
+ * - A record of a span is either waiting in the span or tracked by the window, never both.
  */
 import { byDueTime, DUE_TIME_BYTES, DueTimes, type DelayedRecord } from './due-times.ts'
 import { findSpan, sizeOf, type OffsetSpan } from './record-ranges.ts'
@@ -113,10 +115,12 @@ export class DelaySpans {
       return !isReady
     }
     if (dueMs <= nowMs) return false
-    // A future due time that is before the span's cut means that the wall clock has gone back, so end the span here.
+    // A record that is not due yet, but sorts before the span's cursor (its cut), shows that the wall clock has gone back. The
+    // span cannot represent such a record, so end the span at this offset.
     if (isCovered) this.endAt(offset)
     if (!mayStart) return false
-    // Also bound the length by the offsets covered so far. Splits add spans but no offsets, and must not make the next spans huge.
+    // Choose the new span's length. It grows with the number of spans, but is also bounded by the number of offsets that they
+    // cover. Splitting adds spans without adding offsets, and must not make later spans huge.
     const coveredCount = this.#spans.reduce((sum, each) => sum + sizeOf(each), 0)
     const length = Math.min(
       FIRST_SPAN_LENGTH * 2 ** Math.floor(this.#spans.length / SPANS_PER_DOUBLING),
@@ -164,7 +168,7 @@ export class DelaySpans {
   }
 
   /**
-   * Takes the earliest due records of all spans, and moves the spans' cuts past them.
+   * Takes the earliest due records of all spans, and moves each span's cursor (its cut) past them.
    *
    * @param isStrict - Whether a due span that has not been read holds back the later records of other spans.
    */
@@ -327,7 +331,10 @@ export class DelaySpans {
   }
 }
 
-/** Whether two spans may be merged. They must be within `JOIN_MAX`, and the later of their cuts must precede every waiting record of both. */
+/**
+ * Whether two spans may be merged. Their gap and their merged length must be within `JOIN_MAX`. The merged span has only one
+ * cursor (cut), the later of the two, so no waiting record of either span may sort before that cursor.
+ */
 function canJoin(first: DelaySpan, second: DelaySpan): boolean {
   const gap = second.startOffset - first.endOffset
   return (

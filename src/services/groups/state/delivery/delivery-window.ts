@@ -50,7 +50,7 @@ import { KeyOrder } from './key-order.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState
 
-/** The minimum size that the list of acquisitions reaches before ended ones are dropped. */
+/** The list `#acquisitions` is not pruned of ended locks until it has at least this many entries. */
 const ACQUISITIONS_MIN = 16
 
 /**
@@ -58,7 +58,10 @@ const ACQUISITIONS_MIN = 16
  * This bounds the size of a snapshot.
  */
 export const WAITING_RECORDS_MAX = 10_000
-/** The number of available ranges at which admission stops splitting more ranges around cancelled records. */
+/**
+ * Admitting records around a cancelled record splits a range in two. Such admission pauses while there are this many ranges of
+ * available records.
+ */
 const SPLIT_RANGES_MAX = 5000
 /**
  * From this many ranges on, a backoff's end is rounded to a multiple of 1/`BACKOFF_STEPS` of its duration, so that neighbouring
@@ -69,8 +72,8 @@ const BACKOFF_STEPS = 16
 /** The most delayed records tracked individually in ranges. Further delayed records wait in delay spans. */
 const TRACKED_DELAYS_MAX = 2000
 /**
- * The bounds on how many due records leave the delay spans in one round, which is otherwise the size of one fetch. Each round is
- * delivered before the next begins, so the earliest records go first.
+ * Due records move from the delay spans to the window in rounds. A round normally has as many records as the last fetch
+ * requested, within these bounds. Each round is delivered before the next begins, so the earliest records go first.
  */
 const ROUND_RECORDS = { min: 256, max: 4096 }
 /**
@@ -307,7 +310,8 @@ export class DeliveryWindow {
   }
 
   /**
-   * Cancels an unfinished record that is not locked. A record that is in no range needs a cancellation mark.
+   * Cancels an unfinished record that is not locked. A record that is in no range (it waits in a delay span, or is not admitted
+   * yet) needs a cancellation mark, which records its offset as cancelled.
    *
    * @returns False if the record needs a mark and there are too many marks.
    */
@@ -317,7 +321,8 @@ export class DeliveryWindow {
     this.#set(plainRange(spanOf(offset), needsMark ? CANCELLED : FINISHED))
     if (needsMark && offset < this.#nextOffset) this.spans.noteCancelled(findSpan(this.spans.all, offset)!)
     this.#counts.cancelledCount++
-    // Admit past the cancelled record. Without a worker nothing else would, and the record would hold back the start offset.
+    // If the cancelled record is the next one to admit, advance the window past it now. Only a worker's fetch would do that
+    // otherwise, so without workers the record would hold back the start offset.
     if (offset === this.#nextOffset) this.admit(this.#ranges.marks.skip(offset))
     return true
   }
@@ -554,7 +559,8 @@ export class DeliveryWindow {
   #promote(wallMs: number): boolean {
     const countMax = Math.min(ROUND_RECORDS.max, Math.max(ROUND_RECORDS.min, this.fetchRecordsMax))
     const taken = this.spans.takeDue(wallMs, countMax, this.order !== null)
-    // Packed cancellation marks stay until their delay span ends. Removing them one by one would split their runs and exceed the budget.
+    // If cancellation marks are stored packed (as runs of offsets), keep each mark until its delay span ends. Removing marks one
+    // by one would split the runs and exceed their size limit.
     const keepsMarks = this.#ports.allowsPacking?.() === true
     for (const [offset, isCancelled] of taken)
       if (!isCancelled || !keepsMarks)
@@ -635,8 +641,9 @@ export class DeliveryWindow {
   }
 
   #apply(range: RecordRange, { type, reason, isUnstarted, retryAfterMs }: Acknowledgement): void {
-    // An unstarted delivery counts only if the worker gave a reason, which blames the record, and there is a dead-letter topic. A
-    // record is thus never dropped for deliveries that did not start.
+    // A delivery that the worker returned without starting it normally does not count towards the delivery limit. It counts only
+    // if the worker gave a reason, which blames the record, and the queue has a dead-letter topic. A record is thus never dropped
+    // because of unstarted deliveries.
     const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
     if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
     else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
@@ -717,7 +724,8 @@ export class DeliveryWindow {
   #backOff(range: RecordRange, backoffMs: number): void {
     const dueMs = this.#endOfDelay(this.#ports.clock.monotonicMs(), backoffMs)
     this.#place({ ...range, state: DELAYED, dueMs })
-    // Mark the whole merged range as changed. Parts converted to wall-clock time separately would not merge in the stored state.
+    // Mark the whole merged range as changed, so that it is stored as one range. If its parts were stored separately, each due
+    // time would be converted to wall-clock time separately, and the stored parts would not merge.
     this.#changed.push(this.#ranges.at(range.startOffset))
   }
 
@@ -759,7 +767,10 @@ export class DeliveryWindow {
     return !this.#ranges.hasTooManyMarks
   }
 
-  /** Removes the cancellation marks in the span, with as few changes as its unfinished records allow. */
+  /**
+   * Removes the cancellation marks in the span. It changes each whole gap between unfinished records at once, which keeps the
+   * number of stored changes low.
+   */
   #unmark(span: OffsetSpan): void {
     const { marks } = this.#ranges
     if (marks.count === 0) return
@@ -768,8 +779,9 @@ export class DeliveryWindow {
   }
 
   /**
-   * The count that `WAITING_RECORDS_MAX` limits. A range in backoff counts as one only after the upgrade is finished, because a
-   * leader of the previous release has no `deliveryEndOffset`.
+   * The number of delayed or failed records that counts against `WAITING_RECORDS_MAX`. Once the cluster upgrade is finalized, a
+   * range in backoff counts as one record. Until then each of its records counts, because a leader of the previous release lacks
+   * the `deliveryEndOffset` limit on splitting ranges.
    */
   #waitingCount(): number {
     const mergedCount = this.#ports.allowsSpans?.() === true ? this.#ranges.mergedBackoffCount : 0

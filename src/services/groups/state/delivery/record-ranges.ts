@@ -2,8 +2,9 @@
  * The unfinished records of a share partition, as ranges of offsets. A finished record takes no memory, so the size depends on
  * the work in progress and not on the distance between the oldest and the newest record.
  *
- * Invariants: ranges are ascending, disjoint and not empty; equal neighbours are merged; none is `FINISHED`. Cancelled records are kept
- * apart as marks, so that no scan of the ranges has to pass them; no offset has both a range and a mark.
+ * Invariants: ranges are ascending, disjoint and not empty; equal neighbours are merged; none is `FINISHED`. The offsets of
+ * cancelled records are kept in a separate set, the cancellation marks, so that scans of the ranges need not pass over them. No
+ * offset has both a range and a mark.
  *
  * Data plane: a change costs a binary search and one splice.
  */
@@ -45,8 +46,8 @@ const STORED_REASONS_LENGTH_MAX = 65_536
  */
 export const CANCELLED_RECORDS_MAX = 5000
 /**
- * The limits on packed cancellation marks. `bytes` bounds a snapshot's size, and `runCount` the items in the request that writes
- * a copy of the state.
+ * The limits on cancellation marks in their packed (run-length encoded) form. `bytes` bounds the size of a snapshot. `runCount`
+ * bounds the number of items in a request that writes a copy of the state.
  */
 export const PACKED_MARKS_MAX = { bytes: 262_144, runCount: 200_000 }
 
@@ -165,7 +166,10 @@ export class RecordRanges {
     )
   }
 
-  /** Whether the marks use over 90 % of their budget. The remainder is reserved for jobs whose replacements are being committed. */
+  /**
+   * Whether the cancellation marks use over 90 % of their limit. The last 10 % is reserved for cancelling jobs that a newer job
+   * of the same name is replacing.
+   */
   get hasManyMarks(): boolean {
     const { packedBytes, runCount } = this.#marks
     return Math.max(packedBytes / PACKED_MARKS_MAX.bytes, runCount / PACKED_MARKS_MAX.runCount) > 0.9

@@ -107,7 +107,7 @@ export class ShareGroup {
     return [...new Set(topics)].filter((topic) => topic !== undefined)
   }
 
-  /** The state with which each partition continues when a member joins. */
+  /** Returns, for each partition of the topic, the delivery state from which delivery would continue if a member joined now. */
   statesIn(topic: TopicImage): StoredState[] {
     const firstNew = firstNewPartition(this.#entryOf(topic, topic.partitions.length))
     return topic.partitions.map(

@@ -223,12 +223,14 @@ export class ShareStates {
 }
 
 /**
- * The offset up to which a stored state is valid: the start of the next leader epoch. Later records were written after the state,
- * even if the state covers their offsets.
+ * Returns the offset up to which a stored delivery state still matches the partition's log. That is where the first leader epoch
+ * after the state's own epoch begins. Records from there on were written after the state was stored, so the state does not
+ * describe them, even if it covers their offsets.
  */
 function validEndOf(state: StoredState, { epochs, lossEpoch }: RequestOf<'OpenShareState'>): number {
-  // Do not truncate a state set by a reset. It may refer to a later epoch, because the coordinator's metadata can lag and an
-  // operator can seek beyond the end.
+  // Do not truncate a state that an offset reset created (it has no owner), unless the log has lost data since. Such a state can
+  // validly point into a later leader epoch: the coordinator's metadata may have been stale, or an operator may have chosen an
+  // offset beyond the log end.
   if (state.head.ownerId === ZERO_UUID && !state.predatesLoss(lossEpoch)) return Infinity
   return epochs.find(({ epoch }) => epoch > state.logEpoch)?.startOffset ?? Infinity
 }

@@ -32,7 +32,10 @@ const SNAPSHOT_SLOT = 0
 const UPDATES_MAX = 127
 /** A state with this few ranges is no larger than an update, so it is always written whole. */
 const SMALL_RANGE_COUNT = 4
-/** The most ranges in an update. A larger change is written as a snapshot, which packs its marks and so fits in a batch. */
+/**
+ * The most ranges in an update record. A larger change is written as a snapshot instead, which stores cancelled offsets in packed
+ * form and so fits in a batch.
+ */
 const UPDATE_RANGES_MAX = 10_000
 
 export class StoredState {
@@ -145,9 +148,9 @@ export class StoredState {
 
   /**
    * Exports the state for another cluster. A locked record becomes available, and its interrupted delivery does not count. A
-   * replaced job becomes finished.
+   * locked job that a newer job of the same name has replaced becomes finished.
    *
-   * @param mayPack - Whether the receiver reads packed marks.
+   * @param mayPack - Whether the receiver can read cancelled offsets in packed form.
    */
   toDelivery(mayPack: boolean): Required<QueueDelivery> {
     const { nextOffset, deadLetteredCount } = this.#head
@@ -192,7 +195,10 @@ export class StoredState {
     this.#highestSlot = Math.max(this.#highestSlot, slot)
   }
 
-  /** The record that applies changed ranges and replaces the head. @param mayPack - Whether `millrace.version` 6 is finalized. */
+  /**
+   * Builds the record that stores the changed ranges and the state's new header fields (`head`).
+   * @param mayPack - Whether `millrace.version` 6 is finalized.
+   */
   update(value: Omit<StateValue, 'marks'>, mayPack = false): StateRecord {
     const isSmall =
       this.#ranges.all.length + this.#ranges.marks.runCount + this.#spans.size <= SMALL_RANGE_COUNT
@@ -205,7 +211,10 @@ export class StoredState {
     return this.#record(SNAPSHOT_SLOT, { ...value, ranges: withStorableReasons(ranges), spans, marks })
   }
 
-  /** The record that restarts delivery at an offset and fences the owner. */
+  /**
+   * Builds the record that restarts delivery at an offset. It also clears the owner, which fences the partition leader that has
+   * the state open.
+   */
   reset(nextOffset: number, resetEpoch = NO_EPOCH): StateRecord {
     const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null, resetEpoch }
     return this.#record(SNAPSHOT_SLOT, {
@@ -218,7 +227,10 @@ export class StoredState {
     })
   }
 
-  /** The tombstones of all slots. Write them in one batch: a snapshot without its updates would bring finished records back. */
+  /**
+   * The tombstones for the state's snapshot and all its updates. Write them in one batch: a snapshot without its updates would
+   * bring finished records back.
+   */
   tombstones(): StateRecord[] {
     return Array.from({ length: this.#highestSlot + 1 }, (_, slot) => this.#record(slot, null))
   }
