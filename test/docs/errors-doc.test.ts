@@ -17,7 +17,7 @@ const ADVICE: Partial<Record<ErrorName, string>> = {
   GROUP_MAX_SIZE_REACHED:
     'Run fewer members, or raise the [limit](limits.md#budgets) that the message names.',
   INCONSISTENT_GROUP_PROTOCOL:
-    'Give all members an `assignor` in common, or use another group. See [classic groups](client-behaviour.md#classic-groups).',
+    'If the group is a queue, use `client.jobs` or another name. Otherwise give all members an `assignor` in common. See [classic groups](client-behaviour.md#classic-groups).',
   INVALID_CONFIG:
     'Correct the name or the value that the message gives. See [configuration](configuration.md).',
   INVALID_RECORD:
