@@ -88,7 +88,7 @@ export class ByteReader {
     const position = this.#take(8)
     const high = this.#int32At(position)
     const low = this.#int32At(position + 4)
-    if (high === low >> 31) return low // V8 stores a small integer without a heap allocation.
+    if (high === low >> 31) return low // Return a value that fits 32 bits as a small integer, which V8 stores without a heap allocation.
     const isUnsafe = high > SAFE_HIGH_MAX || high < ~SAFE_HIGH_MAX || (high === ~SAFE_HIGH_MAX && low === 0)
     if (isUnsafe && !this.allowsUnsafeIntegers) {
       this.position = position

@@ -20,17 +20,17 @@ import { uvarintSize, VARINT_BYTES_MAX, VARLONG_BYTES_MAX, writeUvarint, writeVa
 import { SizeLimitError } from './size-limit-error.ts'
 
 /**
- * The size of a slab, which holds about a hundred small responses. A larger one would save little, and a slow reader would keep
- * more memory alive.
+ * The size of the buffer that successive writers share (the slab). It holds about a hundred small responses. A larger one would
+ * save little, and a slow reader would keep more memory alive.
  */
 const SLAB_BYTES = 16 * 1024
-/** The size of each additional piece of a message with many small chunks. */
+/** The size of each additional output buffer that a message with many small chunks needs. */
 const PIECE_BYTES = 64 * 1024
-/** A slab with less free space than this is not worth reusing. */
+/** The least free space that the buffer shared by successive writers must have left to be reused. */
 const SLAB_ROOM_MIN = 256
 /**
- * Byte strings from this size on become pieces of their own. Copying 4 KiB costs some 50 ns; one more piece in a
- * gathered write costs more than that.
+ * A byte string of at least this size is output as a separate buffer, without being copied. Copying 4 KiB costs some 50 ns; one
+ * more buffer in a vectored write costs more than that.
  */
 export const CHUNK_BYTES_MIN = 4096
 
@@ -54,13 +54,13 @@ export class ByteWriter {
   #bytes: Uint8Array
   /** A `DataView` of `#bytes`. */
   #view: DataView
-  /** Where the open piece begins in `#bytes`. Invariant: start <= position <= bytes.length. */
+  /** The position in `#bytes` at which the output buffer being written begins. Invariant: start <= position <= bytes.length. */
   #start: number
   #position: number
-  /** Pieces that are closed. */
+  /** The finished output buffers ("pieces"), in order, or null if there are none yet. */
   #pieces: Uint8Array[] | null = null
   #piecesSize = 0
-  /** The calls of `sized` in progress, whose content must stay in the open piece. */
+  /** The number of `sized` calls in progress. While there are any, everything written must stay in the current output buffer. */
   #sizedDepth = 0
 
   constructor() {
@@ -183,9 +183,9 @@ export class ByteWriter {
   }
 
   /**
-   * Appends bytes: a large array becomes a piece of its own, and a small one is copied.
+   * Appends bytes. A small array is copied, and a large one is output as a separate buffer without a copy.
    *
-   * @param bytes - Must not be changed until the pieces have been sent.
+   * @param bytes - Must not be changed until the output has been sent.
    */
   chunk(bytes: Uint8Array): void {
     if (bytes.length < CHUNK_BYTES_MIN) {
@@ -219,7 +219,7 @@ export class ByteWriter {
     const extra = uvarintSize(size) - 1
     if (extra > 0) {
       this.#reserve(extra)
-      const start = this.#start + sizeAt + 1 // Computed again, because `#reserve` may have moved the piece.
+      const start = this.#start + sizeAt + 1 // The start is computed again because `#reserve` may have moved the bytes to a larger buffer.
       this.#bytes.copyWithin(start + extra, start, start + size)
     }
     writeUvarint(this.#bytes, this.#start + sizeAt, size)
@@ -247,7 +247,7 @@ export class ByteWriter {
     return this.#pieces ?? []
   }
 
-  /** Makes room for `size` bytes at the end of the open piece, moves past them and returns where they begin. */
+  /** Reserves `size` bytes at the end of the current output buffer, advances past them, and returns their start position. */
   #reserve(size: number): number {
     if (this.#position + size > this.#bytes.length) this.#grow(size)
     const position = this.#position
@@ -255,7 +255,7 @@ export class ByteWriter {
     return position
   }
 
-  /** Moves the open piece to a place at least twice as large, so that growing costs a constant per byte. */
+  /** Moves the bytes being written to a buffer at least twice as large, so that growing takes constant time per byte. */
   #grow(size: number): void {
     if (this.size > this.sizeMax) throw new SizeLimitError(this.sizeMax)
     const used = this.#position - this.#start

@@ -2,16 +2,16 @@
  * CRC-32C (Castagnoli), the checksum of record batches: polynomial 0x1EDC6F41, reflected, initial and final value
  * all ones (RFC 3720, section 12.1).
  *
- * The portable form (`crc-32`) always works. `env/node` installs a native one at load when the optional package
- * is there; it is several times as fast, but a call into it costs a fixed price, so short ranges stay in
- * JavaScript. Both give the same result, which the tests check.
+ * The portable implementation (`crc-32`) always works. `src/node/native.ts` installs a native one (a broker at load, a client at
+ * its first range of 256 bytes or more) if the optional package is there; it is several times as fast, but a call into it costs a
+ * fixed price, so short ranges stay in JavaScript. Both give the same result, which the tests check.
  */
 import ieee from 'crc-32'
 import portable from 'crc-32/crc32c.js'
 
 /**
- * Ranges of at least this many bytes go to the native form. Measured with Node 20 on x86-64: a native call costs 130 ns plus 0.09
- * ns per byte, and the portable code 40 ns plus 0.55 ns per byte, including `subarray`. They break even at 230 to 260 B.
+ * Ranges of at least this many bytes use the native CRC-32C implementation. Measured with Node 20 on x86-64: a native call costs
+ * 130 ns plus 0.09 ns per byte, and the portable code 40 ns plus 0.55 ns per byte, including `subarray`. They break even at 230 to 260 B.
  */
 const NATIVE_BYTES_MIN = 256
 
@@ -20,7 +20,10 @@ export type Crc32cFunction = (bytes: Uint8Array, seed: number) => number
 
 let native: Crc32cFunction | null = null
 
-/** Installs (or with null removes) a native form for long ranges. Process-wide: results do not depend on it. */
+/**
+ * Installs a native CRC-32C implementation for long ranges, or removes it if `crc` is null. This applies to the whole process,
+ * which is safe because both implementations give the same results.
+ */
 export function setNativeCrc32c(crc: Crc32cFunction | null): void {
   native = crc
 }

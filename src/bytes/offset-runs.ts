@@ -73,7 +73,7 @@ export class OffsetRuns {
     return this.has(offset) ? this.#bounds[this.#indexAbove(offset)]! : offset
   }
 
-  /** The parts of runs that lie in the span. */
+  /** The ranges of the set's offsets that lie within `[startOffset, endOffset)`. */
   within({ startOffset, endOffset }: OffsetSpan): OffsetSpan[] {
     const bounds = this.#bounds
     const found: OffsetSpan[] = []
@@ -97,8 +97,8 @@ export class OffsetRuns {
     const change = (isMember ? endOffset - startOffset : 0) - this.countWithin(span)
     if (change === 0 || endOffset <= startOffset) return
     const [first, end] = [this.#indexAbove(startOffset - 1), this.#indexAbove(endOffset)]
-    // An even index lies outside all runs, and an odd index inside one. Adding needs a new bound outside a run, and removing
-    // needs one inside.
+    // `#bounds` alternates between the starts and ends of offset ranges, so an even index lies outside all ranges and an odd
+    // index inside one. Adding offsets needs a new bound outside a range, and removing them needs one inside.
     const needsBound = (index: number): boolean => (index % 2 === 0) === isMember
     const added = [...(needsBound(first) ? [startOffset] : []), ...(needsBound(end) ? [endOffset] : [])]
     this.#digitCount -= this.#countDigits(first, end + 1)
@@ -143,7 +143,7 @@ export class OffsetRuns {
     return count
   }
 
-  /** The index of the first bound above the offset. */
+  /** The index in `#bounds` of the first range start or end that is above `offset`. */
   #indexAbove(offset: number): number {
     let [low, high] = [0, this.#bounds.length]
     while (low < high) {

@@ -18,7 +18,7 @@ export class SipHash {
   /** The last hash, as four 32-bit words. */
   readonly words = new Uint32Array(4)
   readonly #key: SipKey
-  /** v0 to v3, low half before high half. */
+  /** SipHash's four 64-bit state words, v0 to v3. Each is stored as its low 32 bits, then its high 32 bits. */
   readonly #state = new Int32Array(8)
 
   constructor(key: SipKey) {

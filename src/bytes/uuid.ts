@@ -22,7 +22,7 @@ for (let value = 0; value < ALPHABET.length; value++) VALUES[ALPHABET.charCodeAt
 const memo = new ByteMemo(encodeText)
 /** Caches the bytes of UUIDs that were written, because requests name the same topics repeatedly. It is cleared when full. */
 const written = new Map<string, Uint8Array>()
-/** The size limit of that cache, which then takes about 250 KiB. */
+/** The most UUIDs whose encoded bytes are cached. The full cache takes about 250 KiB. */
 const WRITTEN_COUNT_MAX = 1024
 
 /** The text of the 16 bytes at `position`, all of which must lie within `bytes`. */

@@ -109,7 +109,7 @@ export function readVarlong(bytes: Uint8Array, position: number, end: number): n
   const last = varintEnd(bytes, position, end, VARLONG_BYTES_MAX) - 1
   let magnitude = 0
   for (position = last; position > start; position--) magnitude = magnitude * 128 + (bytes[position]! & 0x7f)
-  // This is inexact only above 2^53, which the check below rejects anyway.
+  // This arithmetic loses precision only above 2^53, and the check below rejects such values.
   magnitude = magnitude * 64 + ((first & 0x7f) >>> 1)
   const value = (first & 1) === 0 ? magnitude : -magnitude - 1
   if (!Number.isSafeInteger(value)) {

@@ -3,7 +3,7 @@
 export interface CallContext<T> {
   /** Runs `work`. `get` returns `value` within `work` and every asynchronous call that it starts, at least until `work` has settled. */
   run<R>(value: T, work: () => R | Promise<R>): Promise<R>
-  /** As `run`, but `isAwaited` does not look for this work. */
+  /** As `run`, but `isAwaited` returns false within this work. */
   runUnmarked<R>(value: T, work: () => Promise<R>): Promise<R>
   get(): T | undefined
   /**

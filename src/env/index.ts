@@ -31,13 +31,13 @@ export interface Env {
   readonly schemaWorker?: WorkerThread
   /** Sends HTTP requests, as needed to reach an external schema registry. Absent on simulated machines. */
   readonly sendHttp?: SendHttp
-  /** Absent where there is no TLS. */
+  /** Loads TLS keystores and truststores. Absent in environments without TLS. */
   readonly loadKeystores?: LoadKeystores
-  /** Absent on simulated machines. */
+  /** Measures the process, such as its heap and event loop delay. Absent on simulated machines. */
   readonly monitor?: ProcessMonitor
-  /** Absent where a broker has no web console. */
+  /** Reads a file of the web console. Absent where a broker has no web console. */
   readonly readConsoleFile?: ReadConsoleFile
-  /** Absent where there is no tiered storage. */
+  /** Opens an object store, such as a bucket. Absent where there is no tiered storage. */
   readonly openObjectStore?: OpenObjectStore
 }
 

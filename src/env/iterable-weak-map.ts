@@ -36,5 +36,5 @@ export class IterableWeakMap<K extends object, V> {
   }
 }
 
-/** The fewest references for which a sweep is worthwhile. */
+/** The fewest weak references at which those to garbage-collected keys are removed. For fewer, the scan is not worthwhile. */
 const SWEEP_COUNT_MIN = 64

@@ -31,7 +31,7 @@ export class LengthPrefixDecoder {
   messageBytesMax: number
   readonly #onMessage: (message: Uint8Array) => void
   readonly #message: MessageAssembler
-  /** Bytes of the length seen so far, and their value. */
+  /** How many bytes of the 4-byte length prefix have arrived, and their value so far. */
   #prefixCount = 0
   #prefix = 0
   #isStopped = false
@@ -151,7 +151,10 @@ export function lengthPrefix(messageBytes: number): Uint8Array {
   return prefix
 }
 
-/** Writes the prefix at `position`, and returns where it ends. Only a SASL reply after SaslHandshake v0 is empty. */
+/**
+ * Writes a message's length prefix at `position`, and returns the position after it. The length is 0 only for a SASL reply after
+ * SaslHandshake v0.
+ */
 export function writeLengthPrefix(target: Uint8Array, position: number, messageBytes: number): number {
   if (!(messageBytes >= 0 && messageBytes < 2 ** 31))
     broken(`A message has from 0 to 2^31 - 1 bytes: got ${messageBytes}`)

@@ -26,7 +26,7 @@ const AT_ONCE_BYTES_MAX = 5 * 1024 * 1024
 const EMPTY = new Uint8Array(0)
 
 export class MessageAssembler {
-  /** If set, it replaces `allocate`. */
+  /** If set, message buffers come from this pool instead of from `allocate`. */
   pool: BufferPool | null = null
   readonly #allocate: (bytes: number) => Uint8Array
   /** The length of the message being received. `#buffer` holds its first `#received` bytes. */

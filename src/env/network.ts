@@ -144,8 +144,8 @@ export interface ListenOptions {
   readonly protocols: readonly PortProtocol[]
   readonly limits: ListenLimits
   /**
-   * Whether a socket or WebSocket that has sent nothing may stay open for `idleMs`. After `handshakeMs`, it is closed if
-   * connections run short.
+   * Whether a socket or WebSocket that has sent nothing may stay open for `idleMs` rather than only `handshakeMs`. After
+   * `handshakeMs`, it is still closed if the listener nears its connection limit.
    */
   readonly keepsUnusedConnections?: boolean
   /** How long an HTTP connection may stay idle between requests. Default: `limits.idleMs`. */
@@ -195,7 +195,7 @@ export const SHORT_MESSAGE_BYTES = 32 * 1024
  */
 export const SIGN_OF_LIFE_FRACTION = 0.25
 
-/** The memory of delivered messages that their owner still holds. */
+/** The memory budget for received requests that the broker has not yet finished with. */
 export interface RequestMemory {
   readonly limitBytes: number
   readonly usedBytes: number

@@ -117,5 +117,5 @@ export function isTlsFailure(reason: string): boolean {
   return reason.includes(TLS_FAILURE)
 }
 
-/** Part of the message of a connection that failed before it was opened, because of the client's own certificate or key. */
+/** The phrase in a connection error's message which shows that the client's own certificate or key is unusable. */
 export const CERTIFICATE_UNUSABLE = 'the client certificate is unusable'

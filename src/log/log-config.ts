@@ -81,7 +81,7 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
   fileDeleteDelayMs: 60_000,
   tailCacheBytes: 4 * MIB,
   producerIdExpirationMs: DAY_MS,
-  // Higher than the count at which a leader starts to reject new producers (`producer-budget.ts`).
+  // This limit is higher than the count at which a leader starts to reject new producers (`producer-budget.ts`).
   producerCountMax: 250_000,
 }
 

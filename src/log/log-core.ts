@@ -47,7 +47,10 @@ const MAINTENANCE_WAITING_MAX = 10_000
 /** From this queue depth on, a roll saves no producer snapshot: recovery can rebuild it (docs/development/faults.md D5). */
 const SNAPSHOT_QUEUE_DEPTH_MAX = 1_000
 
-/** The minimum size at which a partly trimmed active segment is rolled. A smaller one is not worth the new files and syncs. */
+/**
+ * The minimum size at which the active segment is rolled after some of its records were deleted by a move of the log start
+ * offset. A smaller segment is not worth the new files and syncs.
+ */
 const TRIMMED_ROLL_BYTES_MIN = 2 ** 20
 
 export type LogState =
@@ -79,7 +82,7 @@ export class LogCore {
   readonly writer: LogWriter
   /** @internal */
   readonly space: LogSpace | undefined
-  /** See `LogExport`. */
+  /** The offset up to which the log has been copied to tiered storage. See `LogExport`. */
   copiedEndOffset = 0
   /** On a follower, the leader's log start offset as reported with the latest fetched batches. @internal */
   leaderStartOffset = 0
@@ -255,8 +258,8 @@ export class LogCore {
   }
 
   /**
-   * Starts a leader epoch. All earlier batches count as exposed to followers, even if not yet written here, because followers may
-   * have received them from the previous leader.
+   * Starts a leader epoch. Followers are assumed to have all earlier batches, even those not yet written to disk here, because
+   * they may have received them from the previous leader.
    */
   startEpoch(epoch: number, startOffset: number): void {
     this.offsets.expose(startOffset)
@@ -372,7 +375,10 @@ export class LogCore {
     return encodeProducerSnapshot(producers, { topicId, partition, offset }, checksums)
   }
 
-  /** Call when segments were truncated, replaced or deleted. The next checkpoint updates the transaction indexes. */
+  /**
+   * Forgets the aborted transactions whose marker offsets match `isRemoved`. Call it when segments were truncated, replaced or
+   * deleted. The next checkpoint updates the transaction indexes.
+   */
   removeAborted(isRemoved: (markerOffset: number) => boolean): void {
     if (this.aborted.count === 0) return
     this.aborted.remove(isRemoved)

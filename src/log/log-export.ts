@@ -49,7 +49,10 @@ export class LogExport {
       .reduce((sum, next) => sum + next.sizeBytes, Math.round(sizeBytes * share))
   }
 
-  /** The batches in the segment of `offset` whose headers understate their timestamps. @throws {LogError | FileError} */
+  /**
+   * The batches, in the segment that holds `offset`, whose header `maxTimestamp` is lower than their largest record timestamp.
+   * @throws {LogError | FileError}
+   */
   async understatedAt(offset: number): Promise<readonly Understated[]> {
     const { segments, timestamps } = this.#core
     if (offset >= timestamps.trustedFromOffset) return []

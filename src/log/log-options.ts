@@ -45,7 +45,7 @@ export interface LogShared {
   readonly setAside: SetAsideStore
   /** @internal */
   readonly epochSaves: Lanes
-  /** Absent: every log syncs its own segments. */
+  /** The data directory's write-ahead journal. If absent, every log syncs its own segments. */
   readonly journal?: Journal
 }
 

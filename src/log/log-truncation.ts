@@ -42,7 +42,7 @@ export class LogTruncation {
   #rollback: { readonly fromOffset: number; readonly error: LogError } | null = null
   /** The monotonic time of the last disk-full warning. */
   #noSpaceLoggedAtMs = -Infinity
-  // The remaining fields carry unfinished steps from one attempt to the next.
+  // The fields below record the unfinished steps of a truncation, so that its next attempt can complete them.
   /** The recovery point was lowered in memory, and the checkpoint may not be saved yet. */
   #mustSaveRecoveryPoint = false
   /** Segments and snapshots that were removed in memory, and whose files may still exist. */
@@ -115,7 +115,7 @@ export class LogTruncation {
       if (rollback === null || state.kind === 'failed' || state.kind === 'closed') return
       this.#rollback = null
       try {
-        // An unfinished full truncation removes these records anyway.
+        // If a full truncation is unfinished, skip the rollback's own truncation: the full one removes the same records.
         await this.#withAppendsSuspended(
           () => (this.#isRestarting ? Promise.resolve() : this.#truncateAt(rollback.fromOffset, true)),
           true,

@@ -66,7 +66,7 @@ import type { RetentionBounds } from './cleanup/cleanup-guard.ts'
 
 export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryTruncation, TimestampedOffset }
 
-/** The tail cache limit of a follower that is being read. */
+/** The most bytes that a follower replica keeps in its tail cache (the newest batches, in memory) once it has a reader. */
 const FOLLOWER_CACHE_BYTES_MAX = 2 ** 20
 /** Limits of a log that is opened without `LogShared`. */
 const OWN_OPEN_FILES_MAX = 16
@@ -600,7 +600,7 @@ export class PartitionLog implements LogEvents {
       : tailCacheBytes
   }
 
-  /** Prefers to keep the batches from `offset` on in the tail cache, beyond the log's share. Infinity: none. */
+  /** Asks the tail cache to keep the batches from `offset` on, even beyond this log's share of the cache. Infinity cancels the request. */
   keepCachedFrom(offset: number): void {
     this.#core.cache.keptFromOffset = offset
   }
@@ -631,7 +631,10 @@ export class PartitionLog implements LogEvents {
     await this.#core.maintain('Cannot advance the recovery point of', () => checkpointLog(this.#core, true))
   }
 
-  /** Whether recovery can rebuild the producer state from an older snapshot with one small read. @internal */
+  /**
+   * Whether a checkpoint may skip the producer snapshot, because recovery could rebuild the state from an older snapshot with one
+   * small read. @internal
+   */
   get canDeferSnapshot(): boolean {
     return canDeferSnapshot(this.#core)
   }

@@ -525,9 +525,9 @@ type ApiOf<A extends ApiName | ApiKey> = A extends ApiName
     ? Apis[NameByKey[A]]
     : never
 
-/** What decoding a request yields, by name or number of the API. */
+/** The decoded request type of an API, given its name or key. */
 export type RequestOf<A extends ApiName | ApiKey> = Infer<ApiOf<A>['request']>
-/** What encoding a request accepts. */
+/** The type that the encoder accepts for a request of an API, given its name or key. */
 export type RequestInputOf<A extends ApiName | ApiKey> = InferInput<ApiOf<A>['request']>
 export type ResponseOf<A extends ApiName | ApiKey> = Infer<ApiOf<A>['response']>
 export type ResponseInputOf<A extends ApiName | ApiKey> = InferInput<ApiOf<A>['response']>

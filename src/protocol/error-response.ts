@@ -116,7 +116,7 @@ function carriesError(shape: Shape): boolean {
   )
 }
 
-/** Builds a struct with default values. Offsets, timestamps and producer IDs are set to -1. */
+/** Builds a response struct with default values. Offsets, timestamps and producer IDs are set to -1. */
 function blank(shape: Shape): Struct {
   const struct: Struct = {}
   for (const key in shape) {

@@ -28,20 +28,23 @@ export const REQUEST_ITEMS_MAX = 10_000
 export const RAISED_REVISION_MAX = 2 ** 52
 
 export const NO_LEASE = 0
-/** The lease ID with which a change refers to the lease that the same request grants. */
+/** The special lease ID with which a key change refers to the new lease that the same request grants. */
 export const GRANTED_LEASE = -1
-/** The revision with which a condition matches any revision. The revision of a missing key is 0. */
+/** The special revision that makes a key condition match any revision. The revision of a missing key is 0. */
 export const ANY_REVISION = -1
 
 /** The fencing token of a change request that does not depend on a lock. */
 export const NO_TOKEN = -1
-/** The `baseSequence` of a watch poll that uses no session. */
+/**
+ * The `baseSequence` of a WatchKeys request that lists all its watches itself, instead of continuing the set (session) that the
+ * broker keeps from earlier requests.
+ */
 export const NO_SESSION = -1
 
 /** ACLs and token scopes name a key as a topic with this prefix, which no real topic can have. */
 export const KEY_RESOURCE_PREFIX = '@keys/'
 
-/** The name of the lock that a claim is for. A claim on the lock `name` is the key `name/id`. */
+/** Returns the name of the lock that a claim key belongs to. A client queues for the lock `name` by writing the key `name/id`. */
 export function lockNameOf(claimKey: string): string {
   return claimKey.slice(0, claimKey.lastIndexOf('/'))
 }

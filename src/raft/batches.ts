@@ -75,7 +75,8 @@ export function leaderChangeBatch(
   foundingId: string = ZERO_UUID,
 ): Uint8Array {
   const writer = new ByteWriter()
-  // Kafka's tools decode version 0 only. Version 1, which the first release wrote, adds directory ids that nothing reads.
+  // Write version 0 of the leader change message, the only one that Kafka's tools decode. Version 1, which the first release
+  // wrote, adds directory IDs that nothing reads.
   const version = 0
   const value = {
     version,
@@ -134,7 +135,7 @@ function findLeaderChange(batch: Uint8Array): Infer<typeof LeaderChangeMessage> 
   if (!isControl(attributesAt(batch, 0))) return null
   const record = readControlRecord(batch)
   if (record?.type !== CONTROL_TYPES.LEADER_CHANGE || record.value === null) return null
-  // Both versions start with their version number.
+  // Every version of the leader change message starts with its version number, so read that first.
   const version = new ByteReader(record.value).int16()
   return decodeMessage(LeaderChangeMessage, version, new ByteReader(record.value))
 }

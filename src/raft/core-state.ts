@@ -64,7 +64,7 @@ export interface RaftSettings {
 export interface ClusterFacts {
   /** Whether every node can store the quorum's identity (founding.ts). */
   allowsFoundingId(): boolean
-  /** The nodes that would not find this leader by themselves, and so must be sent an announcement. */
+  /** The IDs of the nodes that would not find this leader by themselves, and so must be sent BeginQuorumEpoch. */
   unawareNodeIds(isRecovered: boolean): readonly number[]
   /** Whether the metadata is applied up to `endOffset`, and holds nothing that a client has created. Default: no. */
   isUnused?(endOffset: number): boolean
@@ -154,7 +154,7 @@ export type RaftEffect =
   | {
       readonly kind: 'installSnapshot'
       readonly id: SnapshotId
-      /** If not null, the snapshot must list at least one of these voters. */
+      /** If not null, the snapshot is installed only if its voter set includes at least one of these voters. */
       readonly requiredVoters: readonly Voter[] | null
     }
   /** Reports that the only voter lacks records that it has committed. */
@@ -170,14 +170,17 @@ export type RaftEffect =
     }
 
 export interface Ready {
-  /** Must be durable before any of the effects runs. Result: `persisted`. Null if unchanged. */
+  /**
+   * The epoch and vote to save durably before any of the effects runs, or null if they are unchanged. The driver reports the save
+   * with a `persisted` event.
+   */
   readonly persist: QuorumState | null
   readonly effects: readonly RaftEffect[]
 }
 
 type Unaddressed<M> = M extends RaftMessage ? Omit<M, keyof Envelope> : never
 
-/** A message without its envelope. */
+/** A Raft message without the fields that all messages share, such as the sender and the epoch. */
 export type Body = Unaddressed<RaftMessage>
 
 export class CoreState {
@@ -195,12 +198,12 @@ export class CoreState {
   lastLeader: LeaderContact | null = null
   /** The leader of this epoch according to any message, even if this node has not reached it. */
   reportedLeaderId: number | null = null
-  /** The endpoints of that leader, as another node reported them. */
+  /** The endpoints of the current epoch's leader, as another node reported them. */
   #reportedEndpoints: { readonly id: number; readonly endpoints: readonly Endpoint[] } | null = null
   nowMs: number
   /**
-   * The last batch that a sole voter wrote to this log, which the leader must also have. Null once that is verified, or if there
-   * is no such batch.
+   * The last batch in this log that was written while the quorum had a single voter. Any leader must also have that batch. Null
+   * once that is verified, or if there is no such batch.
    */
   soleVoterEnd: SoleVoterEnd | null
   /** Whether the log is being truncated or replaced. The node neither fetches nor becomes a candidate meanwhile. */
@@ -227,7 +230,10 @@ export class CoreState {
   readonly refusals = new Map<number, RefusalReason>()
   /** False while the leader's log is not known to continue this one. Such a leader is not reported as the controller. */
   isLeaderTrusted = true
-  /** The ID of the sole voter, if it has turned out to belong to another quorum. Fetches to it report that it has lost records. */
+  /**
+   * The ID of a single-voter quorum's voter, if it has turned out to belong to a different quorum than this log. Fetch requests
+   * to that voter tell it that it has lost records.
+   */
   staleVoterId: number | null = null
   /** While this log is empty: the nodes whose fetches have shown that they hold metadata. */
   readonly #nodesWithMetadata = new Set<number>()

@@ -91,7 +91,7 @@ export class Follower extends BaseRole {
     if (!this.#isAwaited(response)) return
     this.#request = null
     if (response.errorCode !== RAFT_ERRORS.NONE) {
-      // The leader has resigned, and its EndQuorumEpoch was lost.
+      // The node no longer leads: it has resigned, and its EndQuorumEpoch message did not arrive.
       if (response.errorCode === RAFT_ERRORS.NOT_LEADER) {
         this.#to.toUnattached(null)
         return

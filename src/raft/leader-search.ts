@@ -30,7 +30,8 @@ export class LeaderSearch {
     if (state.nowMs < this.#nextMs) return
     this.#nextMs = state.nowMs + state.settings.retryMs
     const { log, peers } = state
-    // A fetch is an acknowledgement, so it must not cover records that are unsynced or about to be truncated.
+    // Send no query while the log has records that are unsynced or about to be truncated, because a fetch would acknowledge them
+    // as durable.
     if (peers.length === 0 || state.isTruncating || log.durableEndOffset < log.endOffset) return
     const isUsable = this.#hint !== null && this.#hint !== state.self.id
     const id = isUsable ? this.#hint! : peers[state.random.below(peers.length)]!

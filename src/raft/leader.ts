@@ -71,8 +71,8 @@ export class Leader extends BaseRole {
   override onDisk(event: DiskEvent): void {
     const state = this.#state
     if (event.kind === 'rolledBack') {
-      // With a full disk this node can commit nothing, so another should lead. No follower has seen the rolled back
-      // records, because they were not durable.
+      // The disk is full, so this node can commit nothing and another should lead. No follower has seen the rolled back records,
+      // because they were not durable.
       const isFirstGone = event.fromOffset <= (this.#epochStartOffset ?? -1)
       if (isFirstGone || state.peers.length > 0) {
         this.resign()
@@ -95,7 +95,7 @@ export class Leader extends BaseRole {
     if (request.hasLostRecords && this.#state.peers.length === 0) throw staleVoterError(request.fromId)
     const replica = this.tracker.get(request.fromId, request.fromDirectoryId)
     replica.lastFetchMs = this.#state.nowMs
-    // A reordered older request must not replace the delayed one.
+    // Ignore a fetch that was sent before the one that is already waiting for this replica. The network may have reordered them.
     if (replica.waiting !== null && isOlder(request, replica.waiting.request)) return true
     replica.waiting = null
     if (request.endpoints.length > 0) replica.endpoints = request.endpoints
@@ -374,7 +374,7 @@ interface FetchDivergence {
   readonly snapshotEpoch: number
 }
 
-/** Whether both would be encoded identically in a voters record. */
+/** Whether `known` and `voter` would be encoded identically in a voters record. */
 function isSameEntry(known: Voter | null, voter: Voter): boolean {
   const { endpoints: before = [] } = known ?? {}
   const { endpoints: now = [] } = voter

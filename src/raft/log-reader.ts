@@ -86,7 +86,7 @@ export function readQuorumRecords(chunks: readonly Uint8Array[]): QuorumRecords 
   let founding: Founding | null = null
   for (let position = 0; position + BATCH_HEADER_BYTES <= bytes.length;) {
     const size = batchSizeAt(bytes, position)
-    if (size < BATCH_HEADER_BYTES || position + size > bytes.length) break // The append rejects it.
+    if (size < BATCH_HEADER_BYTES || position + size > bytes.length) break // Stop at a malformed batch. The log's append rejects it later.
     if (isControl(attributesAt(bytes, position))) {
       const batch = bytes.subarray(position, position + size)
       const set = findVoters(batch)
@@ -98,7 +98,7 @@ export function readQuorumRecords(chunks: readonly Uint8Array[]): QuorumRecords 
   return { voters, founding }
 }
 
-/** The changes from `startOffset` to the log end, committed or not. */
+/** Finds the voter set changes and the quorum ID in the log from `startOffset` to its end, committed or not. */
 export async function scanQuorumRecords(log: PartitionLog, startOffset: number): Promise<QuorumRecords> {
   const voters: VotersRecord[] = []
   let founding: Founding | null = null

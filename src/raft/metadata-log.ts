@@ -192,7 +192,7 @@ function logConfig(segmentBytes: number): LogConfig {
     ...DEFAULT_LOG_CONFIG,
     durability: 'disk',
     segmentBytes,
-    // Only snapshots allow deletion, never age or size.
+    // Disable retention by age and size: the metadata log is deleted only where snapshots cover it.
     retentionMs: -1,
     retentionBytes: -1,
     deletesOldSegments: false,

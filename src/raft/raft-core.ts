@@ -34,7 +34,7 @@ import { foreignLeaderError, staleVoterError } from './stale-voter.ts'
 import { Unattached } from './unattached.ts'
 import type { Voter } from './voter-set.ts'
 
-/** How long the first voter in ID order waits before it starts an election after its leader has exited, as a fraction of `retryMs`. */
+/** After the leader has exited, how long the voter with the lowest ID waits before it starts an election, as a fraction of `retryMs`. */
 const FIRST_CANDIDATE_DELAY = 0.25
 
 export type RaftEvent =
@@ -431,8 +431,8 @@ export class RaftCore {
     )
     state.leaderId = leaderId
     const { latest, latestOffset } = state.voters
-    // The leader needs no verification if this log has no voters record: then either nothing is committed, or a sole voter wrote
-    // the log, which the follower checks anyway.
+    // Decide whether the leader is already known to belong to this quorum. That is assumed if this log has no voters record: then
+    // either nothing is committed, or a sole voter wrote the log, which the follower checks separately.
     const isKnown =
       state.isFoundingCommitted ||
       state.committedOffset === 0 ||

@@ -177,7 +177,8 @@ export class RaftEffects {
           return
         }
       case 'markComplete':
-        // If this fails, the next start only catches up again. A failed disk reports itself through the log.
+        // Ignore a failure to clear the log's incomplete marker: the node then just catches up again after its next start. The
+        // log itself reports a failed disk.
         this.#enqueue('its log could not be marked complete', () =>
           this.#log.markComplete().catch(() => undefined),
         )
@@ -206,7 +207,7 @@ export class RaftEffects {
 
   async #sendRecords(effect: Extract<RaftEffect, { kind: 'sendRecords' }>): Promise<void> {
     const { to, message, startOffset, endOffset, maxBytes } = effect
-    // The log start offset has passed the request. The follower retries and is directed to the snapshot.
+    // The requested records were deleted meanwhile, so send no response. The follower retries and is directed to the snapshot.
     if (startOffset < this.#log.logStartOffset) return
     let slice
     try {

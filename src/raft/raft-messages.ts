@@ -196,7 +196,7 @@ export function encodeRaftMessage(
   writer.int8(key)
   writer.int8(VERSION)
   const body = recordChunks === null ? sent : { ...sent, records: recordChunks }
-  // `declared` is the declaration from which the type of `sent` was inferred.
+  // The encoding is type-safe, because the type of `sent` was inferred from the message schema `declared`.
   encodeMessage<Shape>(declared, VERSION, body, writer)
   return writer.finish()
 }

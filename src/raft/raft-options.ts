@@ -23,7 +23,7 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   /** Default: no other node is reachable. */
   readonly transport?: RaftTransport
   readonly settings?: Partial<RaftSettings>
-  /** Called once if a failed write or sync stopped the quorum, which puts the whole directory in doubt (D4). */
+  /** Called once if a failed write or sync has stopped the quorum. Other writes to the data directory may then be lost too (D4). */
   readonly onDeviceFailed?: (cause: FileError) => void
   /**
    * Whether every node can read voters records in Kafka's layout. Default: no.
@@ -34,7 +34,10 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   /** Whether the data directory was part of a quorum with other nodes, so that an empty metadata log must have lost its records. */
   readonly expectsMetadata?: boolean
   readonly segmentBytes?: number
-  /** Facts from the layers above. By default the quorum gets no identity, and a leader announces itself only to voters. */
+  /**
+   * What the quorum needs to know about the cluster's nodes and metadata. By default the quorum gets no unique ID (founding.ts),
+   * and a leader announces itself only to voters.
+   */
   readonly cluster?: ClusterFacts
   /** Called with the stored metadata before any message is sent or handled. If it rejects, so does `open`. @internal */
   readonly beforeStart?: (opened: OpenedMetadataLog, voters: readonly Voter[]) => Promise<void>

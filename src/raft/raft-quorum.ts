@@ -541,7 +541,7 @@ export class RaftQuorum implements MetadataQuorum {
     const result = this.#log.appendAsLeader(batch, readBatchHeader(batch), epoch)
     if (result.kind === 'rejected') {
       const message = `Cannot append metadata: the log rejected it with ${result.error}: ${result.message}`
-      // A log that has not failed rejects appends for a while after its disk was full.
+      // The append was rejected: either the quorum has failed, or the log is pausing appends after its disk was full.
       return Promise.reject(this.#failure ?? new QuorumError('QUORUM_ROLLED_BACK', message))
     }
     assert(result.kind === 'appended', 'A metadata batch was unexpectedly treated as a duplicate')

@@ -42,7 +42,7 @@ export class SnapshotReceiver {
       this.#part = { name, file: await this.#files.open(path, 'create'), size: 0 }
     }
     const part = this.#part
-    if (part?.name !== name || part.size !== position) return // A chunk of an aborted attempt.
+    if (part?.name !== name || part.size !== position) return // Ignore a chunk that belongs to an aborted snapshot transfer.
     await part.file.append([chunk])
     part.size += chunk.length
   }

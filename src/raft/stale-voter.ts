@@ -1,8 +1,8 @@
 /**
- * Detects a sole voter that has lost committed records (docs/development/faults.md M10). A sole voter that was restored from an
- * old copy, or lost its disk, still elects itself. An observer that holds more records reports this in its fetch. The voter then
- * stops, and a marker file keeps it from starting with that log again: each start would add records, until the observers could no
- * longer tell the two logs apart.
+ * Detects that the only voter of a single-voter quorum has lost committed records (docs/development/faults.md M10). A sole voter
+ * that was restored from an old copy, or lost its disk, still elects itself. An observer that holds more records reports this in
+ * its fetch. The voter then stops, and a marker file keeps it from starting with that log again: each start would add records,
+ * until the observers could no longer tell the two logs apart.
  */
 import type { FileSystem } from '../env/index.ts'
 import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'

@@ -18,7 +18,7 @@ export interface Replica {
   endOffset: number
   /** The monotonic time of its last request; -Infinity until it fetches in this epoch. */
   lastFetchMs: number
-  /** The last monotonic time at which the leader's log held only records that the replica has by now. */
+  /** The last monotonic time at which the replica counts as caught up: it has since fetched everything that the leader's log held then. */
   lastCaughtUpMs: number
   /** The leader's durable end offset when it last sent records, and that time. */
   sent?: { readonly endOffset: number; readonly atMs: number }

@@ -10,11 +10,14 @@ import { reject, type BatchRejection } from './produce-rejection.ts'
 import { VarintCursor } from './varint-cursor.ts'
 import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText, type BatchIds } from './record-ids.ts'
 
-/** The header with the offset that its record must get, on a topic with `conditional.append.enable`. */
+/** The header that holds the offset at which the record must be appended, on a topic with `conditional.append.enable`. */
 export const EXPECTED_OFFSET_HEADER = 'millrace-expected-offset'
-/** The header with the token of the lock's holder, which every record needs on a topic with `fencing.lock`. */
+/** The header with the fencing token of the lock's current holder. Every record needs it on a topic with `fencing.lock`. */
 export const FENCING_TOKEN_HEADER = 'millrace-fencing-token'
-/** The header with an offset since which the partition must have no record with the same key, on a topic with `key.condition.enable`. */
+/**
+ * The header that makes an append conditional on its key, on a topic with `key.condition.enable`. Its value is an offset: the
+ * append succeeds only if the partition has no record with the same key since that offset.
+ */
 export const KEY_CONDITION_HEADER = 'millrace-key-unchanged-since'
 
 export const NO_CONDITION = -1
@@ -28,7 +31,10 @@ export const CHECKS_OFFSET = 1
 export const CHECKS_TOKEN = 2
 export const CHECKS_KEY = 4
 export const CHECKS_ID = 8
-/** Checks job names. A record is rejected because of its name only if its producer requests this check. */
+/**
+ * The bit that makes the leader check the job name headers of queue records. A record is rejected because of its job name only if
+ * its producer requests this check.
+ */
 export const CHECKS_NAME = 16
 
 export interface AppendConditions {
@@ -40,9 +46,9 @@ export interface AppendConditions {
    * assumes that the batch has every key.
    */
   readonly keys: BatchKeys | null
-  /** Set with `CHECKS_ID` if a record has an ID. @internal */
+  /** The records' deduplication IDs. Set only with `CHECKS_ID`, and if a record has such an ID. @internal */
   readonly ids?: BatchIds | undefined
-  /** Set with `CHECKS_NAME` if a record has a name. @internal */
+  /** The records that have a job name header. Set only with `CHECKS_NAME`, and if there is such a record. @internal */
   readonly named?: readonly NamedRecord[] | undefined
   /** The first record whose key belongs to another partition according to the `Placement`. @internal */
   readonly misplaced?: MisplacedKey | undefined

@@ -274,7 +274,7 @@ function bytesSize(bytes: Uint8Array | null): number {
 
 function writeBytes(buffer: Uint8Array, position: number, bytes: Uint8Array | null): number {
   if (bytes === null) {
-    buffer[position] = 1 // zig-zag of -1
+    buffer[position] = 1 // 1 is the zigzag encoding of -1, the length that stands for null.
     return position + 1
   }
   const length = bytes.length

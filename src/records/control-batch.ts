@@ -79,7 +79,7 @@ export interface EndTransactionMarker {
   readonly verdict: 'commit' | 'abort'
   readonly producerId: number
   readonly producerEpoch: number
-  /** Epoch of the coordinator that decided; a partition refuses markers of an older one. */
+  /** The epoch of the transaction coordinator that wrote the marker. A partition rejects markers from an older coordinator epoch. */
   readonly coordinatorEpoch: number
   readonly timestampMs: number
 }

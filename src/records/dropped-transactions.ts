@@ -5,11 +5,11 @@
 import { groupBy } from '../base/group-by.ts'
 import { attributesAt, baseOffsetAt, isTransactional, producerIdAt } from './batch-header.ts'
 
-/** A transaction that was open or aborted at the cut. */
+/** A transaction whose records a consistent backup point (a cut) excludes, because it was aborted or still open at that point. */
 export interface DroppedTransaction {
   readonly producerId: number
   readonly firstOffset: number
-  /** The offset of the transaction's abort marker, or the last offset of the cut if it was still open. */
+  /** The offset of the transaction's abort marker. For a transaction that was still open, the last offset that the backup point includes. */
   readonly lastOffset: number
 }
 

@@ -37,7 +37,7 @@ export function setInt16At(bytes: Uint8Array, position: number, value: number): 
   bytes[position + 1] = value
 }
 
-/** Takes signed and unsigned values alike. */
+/** Writes a big-endian 32-bit integer. The value may be signed or unsigned. */
 export function setInt32At(bytes: Uint8Array, position: number, value: number): void {
   bytes[position] = value >> 24
   bytes[position + 1] = value >> 16

@@ -14,7 +14,7 @@ export interface NamedRecord {
   /** The job name, in the form that `nameText` returns. */
   readonly name: string
   readonly isReplacement: boolean
-  /** The not-before time, or 0. */
+  /** The time before which the job must not be delivered, in ms since the Unix epoch, or 0 if it has none. */
   readonly dueMs: number
   readonly timestampDelta: number
 }

@@ -9,9 +9,12 @@ import { isReplacement } from './job-names.ts'
 
 /** The header that marks a record of progress, so that a broker can index the topic without parsing values. */
 export const PROGRESS_HEADER = 'millrace-job-progress'
-/** The partition that holds all outcomes. Using only one means that adding partitions moves no key. */
+/** The partition of the outcome topic that holds all job outcomes. Only one is used, so that adding partitions to the topic moves no key. */
 export const OUTCOME_PARTITION = 0
-/** How far into the future an outcome's timestamp may be raised to match its job's, in ms. A topic rejects timestamps that are far ahead. */
+/**
+ * The most ms by which an outcome record's timestamp may be moved into the future to match the timestamp of its job. It is
+ * limited because a topic rejects timestamps that are far ahead.
+ */
 const CLOCK_SKEW_MS_MAX = 600_000
 
 /** Identifies a job. The timestamp tells it from a job that had the same offset before a restore or a truncation. */

@@ -45,7 +45,10 @@ export interface BatchSummary {
   readonly lastOffset: number
   /** A checksum of the records and their first timestamp, which is equal for a batch and an unchanged copy. */
   readonly checksum: number
-  /** As `checksum`, but without the windows of zstd frames, which a leader may correct. 0 unless the batch has such frames. */
+  /**
+   * As `checksum`, but ignoring the window sizes in zstd frame headers, which a leader may correct on append. 0 unless the batch
+   * has such frames.
+   */
   readonly windowlessChecksum: number
   /** Whether compaction has left its records as they were. */
   readonly isOriginal: boolean

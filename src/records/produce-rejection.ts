@@ -23,7 +23,10 @@ export interface BatchRejection {
   readonly message: string
   /** Empty when the batch is invalid as a whole. */
   readonly recordErrors: readonly InvalidRecord[]
-  /** Whether a record has a schema ID that the rules do not list, so that newer rules may accept the batch. */
+  /**
+   * Whether a record has a schema ID that the topic's known schemas do not include. The batch may be accepted once that list is
+   * refreshed.
+   */
   readonly hasUnknownSchemaId?: boolean
 }
 

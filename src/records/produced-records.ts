@@ -21,7 +21,10 @@ export interface RecordsJob {
   readonly recompression: Recompression | null
   /** The condition headers to read, as `CHECKS_*` bits. Default: none. */
   readonly checks?: number
-  /** Absent if the partitions of keys are not checked. @internal */
+  /**
+   * The batch's partition and the topic's partition count, for checking that the keys hash to that partition. Absent if that is
+   * not checked. @internal
+   */
   readonly placement?: Placement | undefined
 }
 
@@ -87,7 +90,7 @@ export class RecordsValidator {
     if (decoder !== null) {
       try {
         const block = batch.subarray(BATCH_HEADER_BYTES)
-        // Borrowed memory is safe here, because the result keeps no view of these bytes.
+        // Decompress into the codec's shared buffer if possible. That is safe here, because the result keeps no view of these bytes.
         bytes = decoder.decompressBorrowed?.(block, bytesMax) ?? decoder.decompress(block, bytesMax)
         start = 0
         assertInteroperable(decoder.name, block)

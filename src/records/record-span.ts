@@ -37,7 +37,7 @@ export class RecordSpans {
   /** Whether the record has a null value, and so deletes its key. */
   isTombstone = false
   attributes = 0
-  /** The position of the record's offset delta, from which its bytes can be copied unchanged. `end` is the record's end. */
+  /** The position of the record's offset delta. The bytes from there to the record's `end` can be copied unchanged into a compacted batch. */
   restStart = 0
   end = 0
   readonly #cursor: VarintCursor

@@ -53,26 +53,29 @@ export class CommitPointSource {
   }
 
   /**
-   * Whether this replica can report a commit point and none is recorded yet. Elections then still depend on
-   * this replica, so a controlled shutdown waits for the point.
+   * Whether this replica can report a commit point (a log position that covers every committed record) and the controller has
+   * recorded none yet. Elections then still depend on this replica, so a controlled shutdown waits for the report.
    */
   get isAwaited(): boolean {
     return this.#canReport && this.#state!.commitPoint === undefined
   }
 
   get isDue(): boolean {
-    // A report that has started must be completed, because the leader commits nothing until the partition
-    // epoch advances.
+    // Once the leader has begun to report a commit point, the report stays due, because the leader commits nothing until the
+    // partition epoch advances.
     if (this.#replica.leaderState?.isReportingPoint === true) return true
     if (this.#state === null) return false
     const { leader, leaderEpoch, commitPoint } = this.#state
     const hasStopped = leader === null ? this.#ledEpoch === leaderEpoch - 1 : this.#replica.isUnderMinIsr
-    // Also report if this point is lower than the recorded one: an earlier leader's point can include uncommitted records that
-    // only that leader had.
+    // Also report a commit point that is lower than the one the controller has recorded: an earlier leader's point can include
+    // uncommitted records that only that leader had.
     return hasStopped && this.#canReport && this.#endOffset < (commitPoint?.endOffset ?? Infinity)
   }
 
-  /** Stops commits and returns the commit point to report. Returns null unless `isDue`. */
+  /**
+   * Stops the high watermark from advancing, and returns the commit point (a log position that covers every committed record) to
+   * report to the controller. Returns null unless `isDue`.
+   */
   take(): (CommitPoint & { readonly partitionEpoch: number }) | null {
     if (!this.isDue) return null
     const { partitionEpoch } = this.#state!

@@ -26,7 +26,7 @@ import {
 
 /** The connection of the bulk lane: the second fetch session with a leader, which carries the topics with much data. */
 export interface BulkLink extends FetchLink {
-  /** A topic with at least this many bytes in one response moves to the bulk lane. */
+  /** A topic with at least this many bytes in one fetch response moves to the second fetch session, which carries bulk data. */
   readonly bulkBytes: number
   /** Whether the leader accepts a second fetch session for bulk data. */
   isSupported(): boolean
@@ -38,14 +38,15 @@ type TopicResponse = ResponseOf<'Fetch'>['responses'][number]
 
 const QUIET_MS = 10_000
 /**
- * The size limit of the main lane's responses starts at this multiple of `bulkBytes`, and can double with each response. A
- * topic with a burst thus moves to the bulk lane before much of the burst is in flight.
+ * The initial response size limit of the fetch session for low-volume topics, as a multiple of `bulkBytes`. The limit can double
+ * with each response. A topic with a burst thus moves to the separate session for bulk data before much of the burst is in
+ * flight.
  */
 const FIRST_RESPONSE_FACTOR = 4
 
 /**
- * While small writes are being replicated, a bulk response is limited to the bytes that this rate (128 MB/s) transfers in one
- * round trip. A larger response would hold up the event loop.
+ * While small writes compete for the event loop, a response in the fetch session for high-volume topics is limited to the bytes
+ * that this rate (128 MB/s) transfers in one round trip. A larger response would hold up the event loop.
  */
 const CONTENDED_BYTES_PER_MS = 128 * 1024
 const CONTENDED_BYTES_MIN = 256 * 1024
@@ -55,10 +56,16 @@ export class FetchLanes {
   readonly #main: ReplicaFetcher
   readonly #bulk: ReplicaFetcher | null = null
   #mainBytesMax = 0
-  /** The IDs of the topics that have had bulk data since the last check for quiet topics. */
+  /**
+   * The IDs of the topics that have had large fetch responses since the last periodic check. That check moves the other topics
+   * out of the bulk data session.
+   */
   readonly #busyIds = new Set<string>()
   #reviewAtMs = 0
-  /** The shortest round trip of a bulk fetch since the last check for quiet topics. */
+  /**
+   * The shortest round trip of a fetch in the bulk data session, since the last periodic check of which topics still belong in
+   * that session.
+   */
   #roundTripMs = Infinity
 
   constructor(ports: ReplicaFetcherPorts, options: ReplicaFetcherOptions, link?: BulkLink) {
@@ -103,12 +110,15 @@ export class FetchLanes {
     this.#laneOf(partition).remove(partition)
   }
 
-  /** Why the partition is not being replicated, or null. A session failure in either lane is recorded in the main lane. */
+  /**
+   * Why the partition is not being replicated, or null. A failure of either fetch session with the leader is recorded on the main
+   * fetcher.
+   */
   failureOf(partition: Partition): string | null {
     return this.#main.failure ?? this.#laneOf(partition).failureOf(partition)
   }
 
-  /** Whether the leader has sent no response in a lane since the last call, although the lane has partitions. */
+  /** Whether one of the two fetch sessions with the leader has partitions but has received no response since the last call. */
   takeUnresponsive(): boolean {
     return [this.#main.takeUnresponsive(), this.#bulk?.takeUnresponsive()].includes(true)
   }
@@ -126,14 +136,14 @@ export class FetchLanes {
     const sentMs = this.#clock.monotonicMs()
     const record = (): void =>
       void (this.#roundTripMs = Math.min(this.#roundTripMs, this.#clock.monotonicMs() - sentMs))
-    // The caller handles a rejection.
+    // Ignore a failed fetch here: the caller gets the same promise and handles the error.
     response.then(record, () => undefined)
     return response
   }
 
   /**
-   * The size limit of the next bulk response. It is a power of two, because each change of the limit costs a
-   * request.
+   * The size limit of the next response in the fetch session for high-volume topics. It is a power of two, because each change of
+   * the limit costs a request.
    */
   #bulkBytesMax(): number {
     if (!Turns.of(this.#clock).isContended) return Infinity
@@ -149,8 +159,8 @@ export class FetchLanes {
     if (bytes < link.bulkBytes || !link.isSupported()) return
     const topicIds = findLarge(response.responses, link.bulkBytes)
     if (topicIds.length === 0) return
-    // A topic has bulk data, so grow the main session's response size limit linearly instead of doubling it. That is enough for
-    // topics that are about to move to the bulk session, and still helps if the bulk connection cannot be opened.
+    // A high-volume topic is about to move to its own fetch session, so raise this session's response size limit by a fixed step
+    // instead of doubling it. The limit must still grow in case the other session's connection cannot be opened.
     this.#mainBytesMax = bytes + link.bulkBytes
     if (!link.connect()) return
     for (const id of topicIds) this.#busyIds.add(id)
@@ -170,7 +180,10 @@ export class FetchLanes {
   }
 }
 
-/** The IDs of the topics with at least `bytesMin` of records. A response can list a topic several times. */
+/**
+ * The IDs of the topics that have at least `bytesMin` bytes of records in a fetch response. A topic that is listed several times
+ * is counted in total.
+ */
 function findLarge(topics: readonly TopicResponse[], bytesMin: number): string[] {
   const bytesById = new Map<string, number>()
   for (const { topicId, partitions } of topics) {

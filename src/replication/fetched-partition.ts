@@ -46,7 +46,7 @@ export class FetchedPartition implements FollowerWatcher {
   isInSession = false
   /** The partition must be removed from the session and added again, which resets the leader's state for it. */
   needsReset = false
-  /** Responses to requests with a lower number are stale for this partition. */
+  /** Ignore this partition's data in responses to fetch requests numbered below this value: they predate its last reset. */
   firstValidRequest = Infinity
   /** Why the last fetch failed; null after a successful one. */
   failure: string | null = null

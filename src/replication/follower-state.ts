@@ -86,7 +86,7 @@ export class FollowerState {
   isDisputing = false
   readonly #log: PartitionLog
   readonly #logger: Logger
-  /** The highest value that the leader has sent, or -1. */
+  /** The highest high watermark that the leader has sent, or -1. */
   #leaderHighWatermark = -1
   #leaderLogStartOffset = -1
   #followedLogStart = 0

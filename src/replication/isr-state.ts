@@ -45,7 +45,7 @@ export type AlterOutcome =
   | { readonly kind: 'altered'; readonly partitionEpoch: number; readonly isr: readonly number[] }
   /** This attempt will never be applied, and the partition is unchanged. */
   | { readonly kind: 'rejected'; readonly error: string }
-  /** This attempt will never be applied, because the partition has changed. The next image shows how. */
+  /** The controller rejected this attempt because the partition's state has changed. The next metadata image shows the new state. */
   | { readonly kind: 'stale'; readonly error: string }
   /** There was no response, or an inconclusive one. The attempt may be applied, now or later. */
   | { readonly kind: 'unknown'; readonly error: string }
@@ -62,11 +62,11 @@ export class IsrState {
   #partitionEpoch: number
   #appliedCount: number
   #proposal: Proposal | null = null
-  /** Whether an attempt of the proposal in flight has an unknown outcome. */
+  /** Whether the controller may have applied an earlier attempt to send the pending ISR proposal, although no response confirmed that. */
   #isInDoubt = false
   /** Replicas proposed in this partition epoch by attempts with an unknown outcome. */
   #inDoubt: readonly number[] = []
-  /** Replicas that a response has removed from the ISR, until an image confirms it. */
+  /** Replicas that an AlterPartition response has removed from the ISR, until a metadata image shows the removal. */
   #leaving: readonly number[] = []
   /** Whether the controller rejected a proposal as stale. No new proposal is made until the next partition epoch is known. */
   #isStale = false

@@ -38,15 +38,18 @@ export class JoinHold {
   consider(brokerId: number, lateMs: number, nowMs: number): boolean {
     if (this.brokerId !== null || nowMs < this.#pausedUntilMs || lateMs > this.limitMs) return false
     const dueMs = this.#dueMs.get(brokerId)
-    // The lag is measured exactly only a few times per `lagMsMax`, so a single late fetch does not restart
-    // the wait.
+    // A single late fetch does not restart the period for which the follower must keep up, because its lag is measured exactly
+    // only a few times per `lagMsMax`.
     if (dueMs === undefined || nowMs - dueMs > this.#lagMsMax)
       this.#dueMs.set(brokerId, nowMs + 2 * this.limitMs)
     else if (nowMs >= dueMs) this.brokerId = brokerId
     return this.brokerId !== null
   }
 
-  /** Records that the follower has been proposed for the ISR. @returns Whether that ended a hold. */
+  /**
+   * Records that the follower has been proposed for the ISR. @returns Whether the high watermark was being held back for this
+   * follower, and is now released.
+   */
   joined(brokerId: number): boolean {
     this.#dueMs.delete(brokerId)
     if (this.brokerId !== brokerId) return false
@@ -54,7 +57,10 @@ export class JoinHold {
     return true
   }
 
-  /** Ends a hold whose follower did not reach the high watermark in time, and suspends holds for the lag time. */
+  /**
+   * Stops holding back the high watermark for a follower that did not reach it in time. No follower is waited for again until the
+   * maximum replica lag time has passed.
+   */
   expire(nowMs: number): void {
     this.brokerId = null
     this.#dueMs.clear()

@@ -44,7 +44,10 @@ const RETRY_MS = 50
  * How long a follower's disk may be full before it leaves the ISR. Space and file handles often free up by themselves.
  */
 const DISK_FULL_MS_MAX = 1000
-/** Delay before the next proposal after a rejection; the image that explains it is usually in flight. */
+/**
+ * The delay before the next ISR proposal after the controller has rejected one. The metadata update that explains the rejection
+ * usually arrives meanwhile.
+ */
 const REJECTED_BACKOFF_MS = 500
 
 /** A follower: the node ID that its connection authenticated, and its broker epoch. */
@@ -114,7 +117,10 @@ export class LeaderState {
   /** Whether the newest image has a last known ELR (eligible leader replicas) that an election may rely on. */
   #hasLastKnown: boolean
   #hasCommitPoint: boolean
-  /** The partition epoch of a reported commit point, until an image shows a later one. The controller may still record it. */
+  /**
+   * The partition epoch in which this leader reported a commit point (`commit-point-source.ts`), which the controller may still
+   * record. Reset to null when a metadata image shows a later epoch.
+   */
   #reportedEpoch: number | null = null
   /**
    * The earliest time at which the leader may again propose to clear the last known ELR or the commit point.
@@ -192,7 +198,10 @@ export class LeaderState {
     return this.#isr.partitionEpoch
   }
 
-  /** Whether a commit point has been reported, and no image has shown the outcome. @internal */
+  /**
+   * Whether this leader has reported a commit point (`commit-point-source.ts`) to the controller, and no metadata image has shown
+   * the outcome yet. @internal
+   */
   get isReportingPoint(): boolean {
     return this.#reportedEpoch !== null
   }
@@ -245,7 +254,7 @@ export class LeaderState {
     )
   }
 
-  /** The sequence number of the newest confirmed leadership check (`leadership-check.ts`); 0 unless `canConfirm`. */
+  /** The sequence number of the newest check that has proved that this broker still leads (`leadership-check.ts`); 0 unless `canConfirm`. */
   confirmedCheck(minInsyncReplicas: number): number {
     if (!this.canConfirm(minInsyncReplicas)) return 0
     const byIsr = this.check.confirmedBy(this.#isr.maximal, this.#options.nodeId)
@@ -338,7 +347,8 @@ export class LeaderState {
     if (this.#reportedEpoch === null || partitionEpoch <= this.#reportedEpoch)
       return hadPoint !== this.#hasCommitPoint
     this.#reportedEpoch = null
-    // Recording the commit point may have made an ISR proposal stale. That proposal can be repeated at once.
+    // The controller may have rejected an ISR proposal only because recording the commit point changed the partition epoch, so
+    // allow the next proposal at once.
     this.#pausedUntilMs = 0
     return true
   }

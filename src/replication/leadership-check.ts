@@ -9,7 +9,7 @@
  * Invariant: a confirmation covers every earlier check, so one round trip serves all checks that wait.
  */
 export class LeadershipCheck {
-  /** The number of the newest check. */
+  /** The sequence number of the leadership check that was started last. */
   #started = 0
   /** By broker ID: the newest check that the follower confirmed. */
   readonly #confirmedBy = new Map<number, number>()
@@ -30,7 +30,7 @@ export class LeadershipCheck {
     this.#confirmedBy.set(brokerId, Math.max(check, this.#confirmedBy.get(brokerId) ?? 0))
   }
 
-  /** The newest check that all of `members` but the leader have confirmed. */
+  /** The sequence number of the newest leadership check that every follower in `members` has confirmed. */
   confirmedBy(members: readonly number[], leaderId: number): number {
     let lowest = this.#started
     for (const id of members) if (id !== leaderId) lowest = Math.min(lowest, this.#confirmedBy.get(id) ?? 0)

@@ -38,7 +38,7 @@ export async function truncateForMirror(
   try {
     await truncate(log, rules)
   } catch (error) {
-    // The replica retries at once, so this pause is its backoff.
+    // Pause before failing, because the replica retries the truncation at once.
     await sleep(clock, RETRY_MS)
     throw error
   }
@@ -63,7 +63,7 @@ async function truncate(log: PartitionLog, rules: MirrorRules): Promise<void> {
     await log.truncateTo(offset, PRESERVE)
     if (!needsMirrorTruncation(log, rules)) return
   }
-  // Restart at 0, because the log start offset may be inside a batch of the source.
+  // Restart the empty log at offset 0, because its old start offset may lie inside a batch of the source cluster.
   await log.truncateFullyAndStartAt(0, PRESERVE)
 }
 

@@ -67,8 +67,8 @@ export class MissedTombstones {
 /** Tracks, on the leader and for one leader epoch, the followers that are copying the log from its start. */
 export class CopyingFollowers {
   /**
-   * The durable end offset of each copying follower, by broker ID. Fetch offsets would not do, because they
-   * include batches that a follower may still lose or roll back.
+   * The durable end offset of each follower that is copying the log from its start, by broker ID. Fetch offsets are not used,
+   * because they include batches that a follower may still lose or roll back.
    */
   readonly #durableOffsets = new Map<number, number>()
 

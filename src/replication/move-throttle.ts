@@ -6,7 +6,7 @@ import type { RateLimiter } from './rate-limiter.ts'
 
 export class MoveThrottle {
   readonly limiter: RateLimiter
-  /** The leader's high watermark in the last response that had records. */
+  /** The leader's high watermark in the last fetch response that had records. */
   #highWatermark: number | null = null
   /**
    * The number of offsets that may be fetched without counting toward the rate. It grows as the leader's high

@@ -22,7 +22,10 @@ export interface ReplicaWatcher {
   moved(): void
   /** The leader epoch has ended or the partition has stopped; the follower's position is discarded. */
   ended(): void
-  /** A leadership check has started, which the follower must confirm. */
+  /**
+   * Called when the leader has started to verify that it still leads (`leadership-check.ts`). The follower must confirm that with
+   * a new fetch request.
+   */
   checkStarted?(): void
 }
 

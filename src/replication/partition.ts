@@ -90,7 +90,7 @@ export class Partition {
   #isr: readonly number[] = []
   /** The newest committed state. */
   #state: PartitionState | null = null
-  /** `min.insync.replicas`, taken from the same metadata image as the role. */
+  /** `min.insync.replicas`, taken from the same metadata image that made this replica a leader or follower. */
   #minInsyncReplicas = Infinity
   #highWatermark: number
   /** Set when this broker permanently stops serving the partition; requests then get this error. */
@@ -145,12 +145,12 @@ export class Partition {
     return this.#highWatermark
   }
 
-  /** The first offset that consumers can read. It is below `log.logStartOffset` if older records are in the bucket. */
+  /** The first offset that consumers can read. It is below `log.logStartOffset` if older records are in tiered storage. */
   get startOffset(): number {
     return startOffsetOf(this)
   }
 
-  /** The committed state of the partition's copy in the bucket. Set it before the `update` of the same image. */
+  /** The committed metadata of the partition's copy in tiered storage. Set it before calling `update` for the same metadata image. */
   get remoteLog(): RemoteLogImage | null {
     return this.#remoteLog
   }
@@ -360,7 +360,7 @@ export class Partition {
     return { epoch, endOffset: copied?.endOffset ?? log.logEndOffset }
   }
 
-  // Leader role.
+  // The methods below apply while this replica is the leader.
 
   /** Returns why the topic's mirror state forbids appends and deletions by this writer, or null if it allows them. @internal */
   findRefusal(writer: Writer): WriteRefusal | null {
@@ -406,7 +406,7 @@ export class Partition {
 
   /** Appends a transaction marker synchronously, unless it is fenced. */
   appendMarker(marker: TransactionMarker): AppendResult {
-    // The coordinator treats a fencing error as final, so only a leader may return one.
+    // Check for fencing only on the leader, because the transaction coordinator treats a fencing error as final.
     const check = this.isLeader ? this.log.producers().checkMarker(marker) : null
     if (check?.kind === 'refused') return { kind: 'rejected', error: check.error, message: check.message }
     const batch = buildEndTransactionMarker({
@@ -471,7 +471,10 @@ export class Partition {
     return verdict
   }
 
-  /** Starts a leadership check (leadership-check.ts) and returns its number, which counts in this leader epoch only. */
+  /**
+   * Starts to verify with the followers that this broker still leads (leadership-check.ts). Returns the check's sequence number,
+   * which is valid only in this leader epoch.
+   */
   checkLeadership(): number {
     if (this.#role.kind !== 'leader') return Infinity
     const check = this.#role.state.check.start()
@@ -488,7 +491,7 @@ export class Partition {
     return this.#role.kind === 'leader' ? this.#role.state.confirmedCheck(this.#minInsyncReplicas) : 0
   }
 
-  /** @internal Whether a leadership check can succeed. */
+  /** @internal Whether the followers' fetches can currently prove that this broker still leads (leadership-check.ts). */
   get canConfirm(): boolean {
     return this.#role.kind === 'leader' && this.#role.state.canConfirm(this.#minInsyncReplicas)
   }
@@ -576,7 +579,7 @@ export class Partition {
     this.#waiters.removeReplica(watcher)
   }
 
-  // Follower role.
+  // The members below apply while this replica is a follower.
 
   set followerWatcher(watcher: FollowerWatcher | null) {
     this.#followerWatcher = watcher
@@ -687,12 +690,12 @@ export class Partition {
     return readTiered(this, this.#options.remote!, readLocal, offset, bytesMax, atLeastOneBatch)
   }
 
-  /** Starts to load what a read at `offset` needs from the bucket. @returns Null if the read need not wait. @throws {ObjectStoreError} */
+  /** Starts to load what a read at `offset` needs from tiered storage. @returns Null if the read need not wait. @throws {ObjectStoreError} */
   loadRemote(offset: number): Promise<void> | null {
     return isInBucketOnly(this, offset) ? this.#options.remote!.load(this, offset) : null
   }
 
-  /** Searches the bucket and the log: see `findTiered`. */
+  /** Finds a record by timestamp in both tiered storage and the local log: see `findTiered`. */
   findTimestamp(timestampMs: number | null, endOffset: number): Promise<TimestampedOffset | null> {
     return findTiered(this, this.#options.remote, timestampMs, endOffset)
   }
@@ -775,8 +778,8 @@ export class Partition {
 
   #clampHighWatermark(): void {
     const { logStartOffset, durableEndOffset } = this.log
-    // This changes the high watermark only after an unclean election, or if the leader deleted records that
-    // this replica never had.
+    // Clamp the high watermark to the truncated log. It changes only after an unclean election, or if the leader deleted records
+    // that this replica never had.
     this.#highWatermark = Math.max(logStartOffset, Math.min(this.#highWatermark, durableEndOffset))
   }
 

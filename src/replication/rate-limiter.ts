@@ -39,7 +39,10 @@ export class RateLimiter {
     return this.#bytesPerSecond
   }
 
-  /** Changes the rate. Debt is repaid at the new rate; call `wake` so that waiters notice. */
+  /**
+   * Changes the rate limit. Bytes already taken beyond the limit are paid off at the new rate. Call `wake` afterwards, so that
+   * waiting replicas check again.
+   */
   setRate(bytesPerSecond: number): void {
     this.#fill()
     this.#bytesPerSecond = bytesPerSecond
@@ -60,7 +63,7 @@ export class RateLimiter {
     const isFirst = this.#waiting.size === 0
     this.#waiting.add(resume)
     if (!isFirst) return
-    // One byte more than the debt, so that the timer does not find the bucket exactly empty.
+    // Wait until the token bucket has refilled to one byte, not zero, so that it is no longer exhausted when the timer fires.
     const delayMs = ((1 - this.#bytes) / this.#bytesPerSecond) * SECOND_MS
     this.#cancel = this.#clock.after(Math.min(Math.max(1, delayMs), WAIT_MS_MAX), () => this.wake())
   }

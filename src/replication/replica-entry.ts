@@ -27,7 +27,10 @@ const NO_RECORDS: readonly Uint8Array[] = []
 /** The session that owns an entry. */
 export interface ReplicaEntryHost {
   readonly from: ReplicaIdentity
-  /** Queues an entry that has something to send. `isUrgent`: records or an error, not only new offsets. */
+  /**
+   * Queues a partition that has something to send to the follower. `isUrgent` means that it has records or an error, not only new
+   * offsets.
+   */
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void
   /**
    * Asks the follower to confirm, with a new fetch request, that this broker still leads the entry's partition. `check` is the
@@ -42,13 +45,13 @@ export class ReplicaEntry implements ReplicaWatcher {
   readonly index: number
   readonly #session: ReplicaEntryHost
   partition: Partition | null = null
-  /** From the follower's last request. A `bytesMax` of 0 requests no records. */
+  /** The leader epoch and the partition's size limit in the follower's last fetch request. A `bytesMax` of 0 requests no records. */
   leaderEpoch = NONE
   bytesMax = 0
   /** The offset of the next read. The follower has, or was sent, all records below it. */
   nextOffset = 0
   isQueued = false
-  /** Removed from the session, possibly while queued. */
+  /** Whether the partition was removed from the fetch session. It may still be in the session's send queue. */
   isRemoved = false
   /** Whether the entry has records, a new log start offset or an error to send, and not just a high watermark. */
   isUrgent = false
@@ -150,7 +153,10 @@ export class ReplicaEntry implements ReplicaWatcher {
     if (check?.isAwaiting(this.#session.from.nodeId) === true) this.#session.probe(this, check.started)
   }
 
-  /** Confirms a leadership check for this follower, whose session still had the partition after the check started. */
+  /**
+   * Records that this follower has confirmed the broker's leadership: it still fetched the partition after leadership check
+   * number `check` started.
+   */
   checkConfirmed(check: number): void {
     this.partition?.confirmLeadership(this.#session.from.nodeId, check)
     this.checkStarted()

@@ -117,7 +117,7 @@ export class ReplicaFetcher {
   #requestNumber = 0
   #inFlight = 0
   #reportedBytesMax = 0
-  /** Whether a consumer has read one of the session's partitions from this broker. */
+  /** Whether a consumer has read any partition of this fetch session from this follower broker. */
   #isRead = false
   #failureCount = 0
   #failure: string | null = 'the leader has not responded yet'

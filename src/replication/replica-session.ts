@@ -66,10 +66,7 @@ const STEADY_LINGER_MS = 50
 /** Records count as flowing steadily if the last two responses with records were sent within this time. */
 const STEADY_MS = 200
 
-/**
- * How long a request counts as evidence that the follower still follows. An idle follower fetches twice in
- * this time.
- */
+/** How long after a fetch request the follower is assumed to still follow this leader. An idle follower fetches twice in this time. */
 const RECENT_MS = 1000
 
 /**
@@ -135,7 +132,10 @@ export class ReplicaSession implements ReplicaEntryHost {
   #isEnded = false
   #servedAtMs = -Infinity
   #requestCount = 0
-  /** The pending leadership checks ("probes"), each with the number of the first request whose response was sent after the check started. */
+  /**
+   * The pending checks that this broker still leads a partition. Each has the number of the first fetch request that was
+   * responded to after the check started.
+   */
   readonly #probes = new Map<ReplicaEntry, { check: number; readonly requestNumber: number }>()
 
   constructor(ports: ReplicaSessionPorts, from: ReplicaIdentity) {
@@ -237,7 +237,8 @@ export class ReplicaSession implements ReplicaEntryHost {
   ): ReplicaFetchResponse | Promise<ReplicaFetchResponse> {
     const bytesMax = Math.max(0, request.maxBytes)
     const isDue = this.#isEnded || connection.isEnding
-    // A request with a lower `maxBytes` must not block one with a higher limit.
+    // If the size limit differs from that of the delayed requests, complete those first, so that a request with a lower
+    // `maxBytes` does not block one with a higher limit.
     if ((this.#delayed.peek()?.bytesMax ?? bytesMax) !== bytesMax) this.#completeAll()
     const isAlone = this.#reading === null && this.#delayed.count === 0
     if (isAlone && (isDue || this.#hasUpdates(bytesMax))) return this.#collect(bytesMax, lease)
@@ -253,7 +254,10 @@ export class ReplicaSession implements ReplicaEntryHost {
     })
   }
 
-  /** Watches the newest connection for its end. Requests from a connection that the follower has abandoned complete in the normal order. */
+  /**
+   * Watches the follower's newest connection, to complete the delayed requests when it closes. Requests from an older connection
+   * complete in the normal order.
+   */
   #watch(connection: ReplicaConnection | null): void {
     if (connection === this.#connection) return
     this.#connection?.unwatchEnd(this.#completeAll)

@@ -29,7 +29,7 @@ import {
 export class ReplicaSessions {
   readonly #ports: ReplicaSessionPorts
   readonly #cache: FetchSessions<FetchSession>
-  /** By node ID. */
+  /** Each follower's regular fetch session, and its optional second session for high-volume topics, by node ID. */
   readonly #sessions = new Map<number, ReplicaSession>()
   readonly #bulkSessions = new Map<number, ReplicaSession>()
 

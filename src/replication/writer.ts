@@ -11,8 +11,8 @@ export type Writer =
   | { readonly kind: 'marker' }
   | { readonly kind: 'restore' }
   /**
-   * `keepsWindows`: the window sizes of zstd frames must not be corrected, because the mirror process would mistake a corrected
-   * frame for different records.
+   * A write by the mirror process. With `keepsWindows`, the broker must not correct the window size in zstd frame headers,
+   * because the mirror would mistake the changed bytes for different records.
    */
   | { readonly kind: 'mirror'; readonly generation: number; readonly keepsWindows?: boolean }
 

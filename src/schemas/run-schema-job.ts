@@ -60,7 +60,7 @@ function parse(rules: FormatRules<unknown>, job: ParseJob): JobResults['parse'] 
     return { hash: normalizes ? normalHash : hashOf(job, identify(false)), normalHash }
   }
   const current = hashes((isNormal) => rules.identify(schema, isNormal))
-  // Compute the hashes under the rules from before feature level 4. If those rules reject the schema, it was never stored under
+  // Compute the hashes under the rules from before `millrace.version` 4. If those rules reject the schema, it was never stored under
   // them, so use the current hashes.
   const former = attempt(() => {
     const identify = rules.identifyFormerly(schema, source)

@@ -8,7 +8,7 @@ export interface ParseJob {
   /** The schema's references as text, which is hashed as part of its identity. */
   readonly references: string
   readonly normalizes: boolean
-  /** See `FormatRules.check`. */
+  /** Whether the checks for a new schema apply. See `FormatRules.check`. */
   readonly isNew: boolean
   readonly previous?: SchemaSource | undefined
 }
@@ -36,9 +36,9 @@ export interface SerializeJob {
 export type SchemaJob = ParseJob | DigestJob | CompareJob | SerializeJob
 
 export interface SchemaHashes {
-  /** Equal for schemas that share an ID. */
+  /** The hash that identifies the schema. It is equal for schemas that share an ID. */
   readonly hash: string
-  /** Equal for schemas with the same normal form. */
+  /** The hash of the normalized schema. It is equal for schemas with the same normal form. */
   readonly normalHash: string
 }
 
@@ -51,7 +51,7 @@ export interface JobResults {
   readonly parse: ParsedSchema &
     SchemaTraits & {
       readonly objection: string | null
-      /** The hashes under the rules from before feature level 4. See `FormatRules.identifyFormerly`. */
+      /** The hashes under the rules from before `millrace.version` 4. See `FormatRules.identifyFormerly`. */
       readonly former: SchemaHashes
     }
   readonly digest: ParsedSchema

@@ -64,7 +64,7 @@ export class SimCluster {
     onHighWatermark(host: Host, partition: Parameters<BrokerObserver['onHighWatermark']>[0]): void
   } | null = null
   readonly settings: Settings
-  /** Caches the metadata image that `isWhole` checked last, and the result. */
+  /** The metadata image that `isWhole` checked last, and whether all partitions in it had their replicas in sync. */
   #judgedImage: ClusterImage | null = null
   #isFullImage = false
   /** All hosts, including retired ones, in ID order from 1. */
@@ -299,7 +299,7 @@ export class SimCluster {
 
   /** Whether every broker serves and every partition has its preferred number of replicas in sync, on all brokers. */
   get isWhole(): boolean {
-    // A wait calls this after every event, so the cheapest checks come first.
+    // The cheapest checks come first, because a test that waits for this condition evaluates it after every simulated event.
     const { hosts } = this
     const end = hosts[0]?.broker?.image.endOffset
     for (const { broker } of hosts) if (broker === null || broker.image.endOffset !== end) return false

@@ -54,7 +54,7 @@ export class VirtualTime {
   readonly #options: VirtualTimeOptions
   readonly #waits = new Set<Wait>()
   #isMoving = false
-  /** Whether a wait has ended and its caller has not resumed yet. */
+  /** Whether a test's wait has reached its goal, and the code that awaited it has not resumed yet. */
   #hasEnded = false
   /**
    * The value of `asked` (the count of work that clients have scheduled) when the last wait ended. The code that waited may have
@@ -183,7 +183,7 @@ export class VirtualTime {
         { event: 'simulation.stalled' },
       )
       if (!isAsked) return
-      // Advance time until the test starts a proper wait.
+      // The test is awaiting the simulation without `run`, so advance virtual time for it until it calls `run` or the limit is reached.
       this.run(() => this.#waits.size > 1, limitMs).catch(() => undefined)
     })
   }

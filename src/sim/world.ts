@@ -66,7 +66,7 @@ const BROKERS_MAX = 9
 const STALL_MS = 1000
 
 const SETTINGS: Settings = {
-  // With the default of 50, a short test would spend most of its time on the offsets topic's logs.
+  // Use few partitions, because with the default of 50 a short test would spend most of its time on the offsets topic's logs.
   'offsets.topic.num.partitions': '4',
   // No disk reserve, so that `fullDisk(freeBytes)` leaves exactly that much for records.
   'log.disk.reserve.bytes': '0',

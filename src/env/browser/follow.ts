@@ -34,9 +34,12 @@ export interface StreamReset {
 export interface FollowOptions {
   /** Gets each record, and the ID from which a later stream can resume. */
   readonly onRecord: (record: StreamRecord, eventId: string) => unknown
-  /** Gets each gap. Without this handler, a gap makes `follow` reject. */
+  /**
+   * Called for each gap in the stream, such as records that were deleted before they were read. Without this handler, a gap makes
+   * `follow` reject.
+   */
   readonly onReset?: ((reset: StreamReset) => unknown) | undefined
-  /** Called for each connection, once its position is fixed. */
+  /** Called each time the stream connects, once the broker has determined the offsets at which it starts. */
   readonly onReady?: (() => unknown) | undefined
   /** Called with the cause before each reconnection. */
   readonly onRetry?: ((cause: unknown) => unknown) | undefined

@@ -6,7 +6,10 @@
 import type { Cancel, Clock } from '../clock.ts'
 import type { BrowserTimers } from './browser-clock.ts'
 
-/** The longest platform timer, in ms. Timers are never cleared, because their IDs belong to a request too. */
+/**
+ * The longest delay of one workerd timer, in ms. It is short because timers are never cleared: a timer's ID is valid only within
+ * the request that started it.
+ */
 const TIMER_MS_MAX = 1000
 
 /**
@@ -70,7 +73,7 @@ export class WorkerdClock implements Clock {
     try {
       return this.#request?.marker.readyState === undefined ? null : this.#request
     } catch {
-      return null // The marker belongs to another request.
+      return null // Using the stored marker object threw, which shows that a different workerd request is running now.
     }
   }
 

@@ -66,7 +66,7 @@ export function failing({ operations = FAILING, topic, once = false }: DiskFailu
 interface Ports {
   readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
   readonly random: Pick<Random, 'below'>
-  /** The gate through which completions pass, so that they wait while the process is paused. */
+  /** Holds back the completions of disk operations while the emulated process is paused. */
   readonly gate: Gate
 }
 
@@ -76,7 +76,7 @@ export class DiskFaultInjector {
   #failures: ((operation: DiskOperation, path: string) => boolean)[] = []
   #stalled: (() => void)[] | null = null
   #isDying = false
-  /** Bytes that still fit. */
+  /** The free space of the simulated disk, in bytes. */
   freeBytes = Infinity
 
   constructor(ports: Ports) {

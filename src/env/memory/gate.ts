@@ -40,7 +40,7 @@ export class Gate {
     this.#drain()
   }
 
-  /** Opens the gate for a process that is ending, and drops its queued messages. */
+  /** Stops holding back the events of an emulated process that is ending, and drops its queued network messages. */
   openForTheEnd(): void {
     this.#held = this.#held.filter(({ isMessage }) => !isMessage)
     this.open()

@@ -35,7 +35,7 @@ interface MemoryContents {
   readonly kind: 'file'
   readonly bytes: ChunkedBytes
   modifiedMs: number
-  /** Open handles plus one while it has a name. At 0 the memory is freed. */
+  /** The number of open handles, plus one while the file has a name. At 0 the file's memory is freed. */
   references: number
 }
 

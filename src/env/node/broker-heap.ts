@@ -20,13 +20,13 @@ const GROWTH_PERCENT = 250
  */
 const SEMI_SPACE_BYTES_MAX = 16 * MIB
 /**
- * The bytes read between two checks of the young generation's size. It is small enough that V8 does not double that size twice in
- * between.
+ * The bytes read from sockets and files between two checks of the size of V8's young generation. It is small enough that V8 does
+ * not double that size twice in between.
  */
 const BYTES_BETWEEN_CHECKS = MIB / 4
 /**
- * How long after a check the young generation may grow. Checks are triggered by reads, so work that reads nothing would otherwise
- * grow it without limit.
+ * How long V8's young generation may grow after its size was last checked. The checks are triggered by socket and file reads, so
+ * work that reads nothing would otherwise grow it without limit.
  */
 const GROWTH_WINDOW_MS = 100
 
@@ -54,7 +54,7 @@ let youngBytesAtCheck = 0
 export function tuneBrokerHeap(): void {
   Buffer.allocUnsafeSlow(LARGEST_BLOCK_BYTES)
   setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT}`)
-  // Up to Node 22, the start of a worker thread resets the growth factor.
+  // Set the young generation's growth factor again whenever a worker thread starts, because up to Node 22 that resets it.
   if (growthFactor === null) process.on('worker', (worker) => worker.once('online', applyGrowthFactor))
   setGrowthFactor(1)
   // Collect on one thread: on busy cores, waiting for the helper threads takes longer than the collection (up to 9 ms).
@@ -80,7 +80,7 @@ export function readIntoBuffers(bytes: number): void {
   bytesSinceCollection += bytes
   if (bytesSinceCollection < BYTES_BETWEEN_COLLECTIONS) return
   bytesSinceCollection = 0
-  setImmediate(collectYoung) // Collect after this turn, which may still need the buffers.
+  setImmediate(collectYoung) // Run the young collection after this event loop turn, because the turn may still use the buffers.
 }
 
 /**

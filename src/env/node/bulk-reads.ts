@@ -9,8 +9,8 @@ import { Turns } from '../../base/turns.ts'
 import type { Clock } from '../clock.ts'
 
 /**
- * The allowance per turn, which covers the requests that a few producers have in flight. It lengthens a turn as much as 32 more
- * busy connections would.
+ * The bytes of large messages that all connections together may read in one event loop turn, beyond their own limits. This covers
+ * the requests that a few producers have in flight, and lengthens a turn as much as 32 more busy connections would.
  */
 const TURN_BYTES_MAX = 8 * 2 ** 20
 

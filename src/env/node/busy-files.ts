@@ -57,7 +57,7 @@ export class BusyFiles {
   readonly #isWindows: boolean
   /** Renames and removals that were called and have not ended. */
   readonly #changes = new Set<Change>()
-  /** Removed files that kept their name, as they may until their last handle is closed. Oldest first. */
+  /** Files that were removed but whose names still exist, as Windows allows until their last handle is closed. Oldest first. */
   readonly #deletePending = new Set<string>()
 
   constructor(options: BusyFilesOptions = {}) {

@@ -15,7 +15,10 @@ import { openFileLimit } from './file-limit.ts'
  * has about 25.
  */
 const RUNTIME_DESCRIPTORS = 32
-/** One reserve is this share of the limit, within these bounds. */
+/**
+ * The size of each of the three reserves of file descriptors, as a fraction of the process's limit. It is clamped to
+ * `RESERVE_MIN` and `RESERVE_MAX`.
+ */
 const RESERVE_SHARE = 1 / 32
 const RESERVE_MIN = 4
 const RESERVE_MAX = 256
@@ -57,8 +60,8 @@ export class Descriptors {
   }
 
   /**
-   * Counts an accepted socket. If descriptors are short, the socket is provisional, and the oldest provisional socket may be
-   * closed for it.
+   * Counts an accepted socket's file descriptor. If descriptors are short, the socket is kept only provisionally, and the oldest
+   * such socket may be closed to make room.
    */
   accept(socket: CountedSocket): void {
     if (this.isShort) this.#provisional.add(socket)

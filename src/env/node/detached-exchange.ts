@@ -12,7 +12,7 @@ import { hasBody, hasExchanged, SocketSink, type SocketOwner } from './http-exch
 
 /** A request that can present itself as an upgrade. Node's server reads `upgrade` to choose between its `upgrade` and `request` events. */
 export class DetachableRequest extends IncomingMessage {
-  // Not a private field: the base constructor sets it.
+  // Whether Node's parser saw an upgrade request. It cannot be a private field, because the base constructor sets it.
   declare isUpgrade: boolean | null
 
   get upgrade(): boolean {

@@ -51,7 +51,7 @@ export function dial(
   const limits: ConnectionLimits = {
     messageBytesMax: options.messageBytesMax,
     sendHighWaterBytes: options.sendHighWaterBytes,
-    // No deadlines here: the code that sends a request applies its own timeout.
+    // Outgoing connections have no idle, message or send timeouts: the code that sends a request applies its own timeout.
     idleMs: Infinity,
     messageMs: Infinity,
     sendStallMs: Infinity,
@@ -93,7 +93,7 @@ function throwAsUnreachable(error: unknown): never {
   throw isTls ? new NetworkError('NETWORK_UNREACHABLE', error.message, { cause: error.cause }) : error
 }
 
-/** Adds the deadline and the signal to an attempt. */
+/** Runs a connection attempt, and aborts it when the timeout passes or the abort signal fires. */
 function bounded(attempt: Attempt, url: string, options: ConnectOptions, clock: Clock): Promise<Connection> {
   const { signal, timeoutMs } = options
   return new Promise((resolve, reject) => {
@@ -218,7 +218,7 @@ function dialWebSocket(
       createConnection,
       ...receiverOptions(limits.messageBytesMax),
       followRedirects: false,
-      generateMask: (key) => fillMaskKey(key, socket), // For the control frames, which `ws` sends.
+      generateMask: (key) => fillMaskKey(key, socket), // Chooses the masking key of control frames, the only frames that `ws` itself sends.
     })
     const onError = (error: Error) => {
       const isAnswer = error.message.startsWith('Server sent') || error.message.startsWith('Invalid')

@@ -132,8 +132,8 @@ export class DirectReads {
 
   start(reader: Reader): void {
     this.#reader = reader
-    // Pause again if needed: Node starts reading a tick after `resume`, even if `pause` was called in between, and however much
-    // the stream has buffered.
+    // Pause the socket again if it was paused and has buffered data. Node starts reading a tick after `resume`, even if `pause`
+    // was called in between, and however much the stream has buffered.
     this.socket.on('resume', () => {
       if (this.socket.isPaused() && this.socket.readableLength > 0) this.socket.pause()
     })
@@ -170,7 +170,7 @@ export class DirectReads {
 
   /** The reader for direct reads, or null while bytes must go through the stream. */
   #direct(): Reader | null {
-    // Node requests a read buffer while the socket is still being constructed.
+    // There may be no reader yet, because Node requests a read buffer while the socket is still being constructed.
     return this.#reader === null || this.socket.readableLength > 0 ? null : this.#reader
   }
 }

@@ -30,8 +30,8 @@ import { errnoOf } from './file-errors.ts'
 
 const LOCK_NAME = '.lock'
 /**
- * How long to wait for the holder's identity. The holder responds from its event loop, which may be busy, and
- * the identity is needed only for an error message.
+ * How long to wait for the process that holds the lock to identify itself. It responds from its event loop, which may be busy,
+ * and the identity is needed only for an error message.
  */
 const HOLDER_ANSWER_MS = 500
 const HOLDER_TEXT_MAX = 200
@@ -209,7 +209,7 @@ async function listen(name: string, directory: string): Promise<Server> {
     if (errnoOf(error) !== 'EADDRINUSE') throw error
     throw locked(directory, (await askHolder(name)) ?? '')
   }
-  server.on('error', () => undefined) // A failed accept loses one query, not the lock.
+  server.on('error', () => undefined) // Ignore a failed accept: the lock stays held, and only one process fails to learn who holds it.
   return server
 }
 

@@ -15,7 +15,10 @@
  * descheduled for those milliseconds.
  */
 
-/** The duration of a call larger than this is scaled down to this size, because large transfers take longer on any disk. */
+/**
+ * The duration of a read or write of more than this many bytes is scaled down to this size, because large transfers take longer
+ * on any disk.
+ */
 const UNIT_BYTES = 256 * 1024
 /**
  * The average duration per call (of up to 256 KiB) above which calls move to the threadpool. It is ten times the worst cost of
@@ -26,7 +29,10 @@ const SLOW_MS = 2
 const FAST_MS = 1
 /** The weight of the latest call in the moving average. */
 const WEIGHT = 1 / 8
-/** The cap on one sample, so that it takes three long calls in a row to make the disk count as slow. */
+/**
+ * The most ms that one disk call contributes to the moving average, so that it takes three long calls in a row to make the disk
+ * count as slow.
+ */
 const SAMPLE_MS_MAX = 8
 /** A single call that takes this long marks the disk as slow, because scheduling alone cannot explain it. */
 const STALL_MS = 100
@@ -44,7 +50,7 @@ export class DiskGauge {
   #averageMs = 0
   /** The threadpool calls that remain before the main thread is tried again. 0 while calls run on the main thread. */
   #awayCount = 0
-  /** The value of `#awayCount` after the next slow period begins. */
+  /** How many disk calls will go through the threadpool the next time the disk turns out to be slow. */
   #awayCountNext = POOLED_CALLS_MIN
 
   /** Whether the next call may be made on the main thread. */

@@ -21,7 +21,7 @@ function readSoftLimit(): unknown {
   }
 }
 
-/** For systems without /proc, such as macOS. */
+/** Reads the open file limit from Node's diagnostic report, for systems without /proc, such as macOS. */
 function reportedSoftLimit(): unknown {
   const report: { excludeNetwork?: boolean | undefined; getReport(): object } = process.report
   const { excludeNetwork } = report

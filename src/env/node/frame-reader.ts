@@ -56,7 +56,7 @@ export class FrameReader {
   /** The missing bytes of a frame that is being forwarded to `ws`. */
   #passingBytes = 0
   #isPassingClose = false
-  /** The bytes forwarded to `ws` since it last had no partial message. */
+  /** The bytes forwarded to the `ws` library for the message that it is still assembling. */
   #passedBytes = 0
   /** The total announced length so far of the fragmented message being received; null if there is none. */
   #fragmentedBytes: number | null = null

@@ -14,7 +14,7 @@ import type { DirectoryLock } from './directory-lock.ts'
 import { toFileError } from './file-errors.ts'
 
 interface HeldDirectory {
-  /** Ends with `/`. */
+  /** The locked directory's path, ending with `/`. */
   readonly prefix: string
   readonly device: bigint
   readonly inode: bigint

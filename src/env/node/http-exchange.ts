@@ -12,7 +12,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { HttpRequest, HttpResponse, HttpSink, HttpSource } from '../network.ts'
 
-/** Added to the announced idle time, so that a client which heeds it never writes to a closing connection. */
+/**
+ * The extra time that an idle HTTP connection stays open beyond the announced keep-alive timeout, so that a client which heeds
+ * that timeout never writes to a closing connection.
+ */
 const IDLE_GRACE_MS = 5000
 /** A connection that has been idle for this long may be closed to admit a new one. */
 const UNUSED_AFTER_MS = 30_000
@@ -70,7 +73,8 @@ export async function exchange(
   const previous = lastResponses.get(socket)
   if (previous !== undefined && !(previous.writableEnded && previous.shouldKeepAlive)) {
     previous.shouldKeepAlive = false
-    // Close a streaming connection that pipelines: Node would queue each request, and such a connection has no deadline.
+    // Close a connection that sends another request while a response is streaming. Node would queue such requests without limit,
+    // because the connection has no deadline.
     if (streaming.has(socket)) socket.destroy()
     return
   }
@@ -186,7 +190,7 @@ function readBody(
 ): Promise<Uint8Array | null> {
   if (request.destroyed) return Promise.resolve(null)
   return new Promise((resolve) => {
-    // One buffer that doubles: a list of chunks would cost an object for each byte of a slow sender.
+    // Collect the body in one buffer that doubles in size. A list of chunks would cost an object for each byte from a slow sender.
     let body = Buffer.alloc(0)
     let size = 0
     const take = (chunk: Buffer): void => {

@@ -44,7 +44,7 @@ export function openHttpFrontEnd(
   const { httpIdleMs = options.limits.idleMs } = options
   const serverOptions = {
     IncomingMessage: DetachableRequest,
-    // The documented way to decline an upgrade, which Node 20 lacks.
+    // Tell Node which requests to treat as upgrades. This is the documented way to decline an upgrade, but Node 20 ignores it.
     shouldUpgradeCallback: (request: IncomingMessage) => asksForWebSocket(request) || isDetached(request),
     maxHeaderSize: HEAD_BYTES_MAX,
     headersTimeout: handshakeMs,

@@ -46,8 +46,9 @@ export class InlineLookups {
   }
 
   /**
-   * Runs the first read of a file, with its own speed gauge. A startup reads several small files for each partition; if they are
-   * not cached, the pool overlaps waits that are too short for the gauge of all reads to notice.
+   * Runs the first read of a file, on the main thread if such reads have been fast. They are timed separately from other reads: a
+   * startup reads several small files for each partition, and if those are not cached, the thread pool can overlap waits that are
+   * too short to make all reads count as slow.
    */
   firstRead<T>(bytes: number, inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
     if (this.#taskCount === 0) return inline()

@@ -75,7 +75,7 @@ function orNull<T>(work: () => T): T | null {
   try {
     return work()
   } catch {
-    // The portable code takes over, and reports damaged input.
+    // If the native code fails, the JavaScript decoder takes over, and it reports damaged input.
     return null
   }
 }

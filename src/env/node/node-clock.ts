@@ -30,7 +30,7 @@ const nextTick = runInThisContext('process.nextTick') as (task: () => void) => v
 export class NodeClock implements Clock {
   readonly #isGuest: boolean
   #turnTasks: (() => void)[] = []
-  /** Rounds run in this turn; 0 between turns. */
+  /** How many rounds of `endOfTurn` tasks have run in this event loop turn; 0 between turns. */
   #round = 0
   /** Whether timers are held back, after a stall, until this turn has read the sockets. */
   #isReadingFirst = false
@@ -56,7 +56,7 @@ export class NodeClock implements Clock {
   }
 
   #start(delayMs: number, task: () => void, isInBackground: boolean): Cancel {
-    // A negative delay can come from a request's timeout, and is already due.
+    // Reject only NaN. A negative delay, which can come from a request's timeout, is valid and means that the task is already due.
     if (Number.isNaN(delayMs)) throw new RangeError('Cannot start a timer: its delay is not a number')
     const dueMs = performance.now() + delayMs
     let timer: NodeJS.Timeout

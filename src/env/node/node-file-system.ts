@@ -54,7 +54,10 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
  * free memory. Several brokers on one machine together stay below that.
  */
 const UNSYNCED_SHARE = 1 / 40
-/** The limit on unsynced bytes: several seconds of a slow disk. A sync of another file waits that long, once. */
+/**
+ * The most unsynced bytes, which a slow disk takes several seconds to write. A sync of another file may have to wait that long,
+ * but only once.
+ */
 const UNSYNCED_BYTES_MAX = 2 ** 29
 
 export class NodeFileSystem implements FileSystem {

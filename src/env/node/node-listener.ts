@@ -53,7 +53,7 @@ const BACKLOG = 4096
 interface PendingSocket extends Watched {
   /** Null until a TLS handshake is complete. */
   reads: DirectReads | null
-  /** The TCP socket, which is the one that is counted. */
+  /** The underlying TCP socket, even with TLS. The connection and descriptor limits count this socket. */
   readonly raw: Socket
   /** The monotonic deadline for the first message. For HTTP, it moves with each request. */
   firstMessageByMs: number
@@ -70,7 +70,7 @@ export class NodeListener implements Listener {
   readonly #server: Server
   /** @internal */
   isIpv6LoopbackTaken = false
-  /** See `addsIpv6Loopback`. It shares every count and limit with `#server`. */
+  /** The second server socket, on `::1`, if `addsIpv6Loopback` is set. It shares every count and limit with `#server`. */
   #ipv6Server: Server | null = null
   readonly #httpFrontEnd: HttpFrontEnd | null
   readonly #tls: TlsAcceptor | null
@@ -293,7 +293,7 @@ export class NodeListener implements Listener {
       if (--this.#connectionCount === 0) this.#deadlines.remove(this.#unfinished)
       this.#uncount(socket)
     })
-    socket.on('error', () => undefined) // 'close' follows, and an established connection records the reason with its own listener.
+    socket.on('error', () => undefined) // Ignore socket errors here: a 'close' event follows, and an established connection records the reason with its own listener.
     socket.once('data', (chunk: Buffer) => {
       if (unusedUntilMs !== null) this.#setDeadline(socket, limits.handshakeMs)
       unusedUntilMs = null
@@ -361,8 +361,8 @@ export class NodeListener implements Listener {
   }
 
   /**
-   * Marks a socket as unused, so that it may be closed for a new one. Only counted sockets are marked, so `#closeOldest` always
-   * makes progress.
+   * Marks a socket as unused, so that it may be closed to admit a new one. Only sockets that count towards the connection limits
+   * are marked, so closing one always frees a slot.
    */
   #markUnused(socket: Socket): void {
     const address = this.#counted.get(socket)

@@ -13,7 +13,7 @@ export const nodeStreams: NodeStreams = {
   writerOf: (destination: unknown) => writerOf(destination as Writable),
   isCaller() {
     const limit = Error.stackTraceLimit
-    Reflect.set(Error, 'stackTraceLimit', STACK_FRAMES) // An assignment throws under --frozen-intrinsics.
+    Reflect.set(Error, 'stackTraceLimit', STACK_FRAMES) // Use `Reflect.set`, because a plain assignment throws under --frozen-intrinsics.
     const { stack = '' } = new Error()
     Reflect.set(Error, 'stackTraceLimit', limit)
     return READ_AHEAD_FRAME.test(stack)
@@ -40,7 +40,7 @@ function writerOf(stream: Writable): StreamWriter {
         stream.write(chunk, (error) => {
           pending.delete(reject)
           if (error) reject(error)
-          // A socket reports success for a write that its destruction cancelled.
+          // Check whether the stream was destroyed, because a socket reports success even for a write that its destruction cancelled.
           else if (stream.destroyed)
             reject(stream.errored ?? new Error('Cannot write to the stream: it was destroyed'))
           else resolve()

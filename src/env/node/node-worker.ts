@@ -78,7 +78,7 @@ export class NodeWorker implements WorkerThread {
 
   #start(): Worker {
     this.#threadId = new Int32Array(new SharedArrayBuffer(4)).fill(-1)
-    // Flags of the host, such as --input-type, do not apply to this module.
+    // Start the worker without the process's Node flags: flags such as --input-type do not apply to its module.
     const resourceLimits = this.#limits === undefined ? {} : { maxOldGenerationSizeMb: this.#limits.heapMiB }
     const worker = new Worker(this.#locate(), { execArgv: [], resourceLimits, workerData: this.#threadId })
     const fail = (error: Error): void => {

@@ -107,7 +107,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   #isWaiting = false
   /** See `deferLargeMessages`. `stopped`: a large message has begun, and is not read. */
   #deferral: 'none' | 'set' | 'stopped' = 'none'
-  /** The tracker of unfinished messages in which the message being received is counted. */
+  /** The memory budget for partly received messages that the current message counts against, or null. */
   #unfinished: UnfinishedMessages | null = null
   #bytesSinceRest = 0
   readonly #bulkReads: BulkReads
@@ -205,8 +205,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   pause(): void {
     this.#isPaused = true
     this.stopReading()
-    // Let the stream keep reading a little, so that a disconnect is noticed. Skip that within a message, where one read may bring
-    // megabytes.
+    // While paused, let the stream read a little more, so that a disconnect is noticed. Skip that in the middle of a message,
+    // where one read may bring megabytes.
     if (this.socket.readableLength === 0 && this.#messageBegunMs === null) this.socket.read(0)
   }
 
@@ -297,7 +297,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
       // response.
       this.#sendKeepAlive(nowMs)
     } else if (this.#isWaiting && this.#unfinished?.isBackpressured === true) {
-      // The broker causes this delay, so the peer's deadlines start again.
+      // The connection is waiting for memory that the broker's own requests hold. That is not the peer's fault, so restart its deadlines.
       this.#lastReceivedMs = nowMs
       this.#messageBegunMs = nowMs
       this.limits = { ...this.limits, firstMessageByMs: nowMs + messageMs }
@@ -345,7 +345,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
           if (room !== null) this.#account(parser)
           return room
         } catch (error) {
-          // Fail at the end of the turn, because Node is in the middle of a read and must not lose its handle.
+          // Close the connection only at the end of the turn, because Node is in the middle of a read and still needs the
+          // socket's handle.
           this.clock.endOfTurn(() => this.#fail(error))
           return null
         }

@@ -43,7 +43,10 @@ export class SocketWriter {
   readonly #writeHeader: WriteHeader
   readonly #isSlicing: boolean
   #gathered: Uint8Array[] = []
-  /** Small pieces that are not in `#gathered` yet lie in `[#blockStart, #blockEnd)` of the block. */
+  /**
+   * The buffer into which small pieces of messages are copied together. The range `[#blockStart, #blockEnd)` has not been added
+   * to `#gathered` yet.
+   */
   #block = EMPTY
   #blockStart = 0
   #blockEnd = 0
@@ -202,7 +205,8 @@ interface StreamHandle {
 function writeProgress(socket: Socket): number {
   const handle = (socket as { _handle?: StreamHandle | null })._handle
   const tcp = handle?._parent
-  // The queue of a TLS handle stays constant during a write, while it feeds the TCP handle in several parts.
+  // For TLS, measure the underlying TCP handle. The TLS handle's own queue size stays constant during a write, while it feeds the
+  // TCP handle in several parts.
   if (tcp !== undefined) return (tcp.writeQueueSize ?? 0) - (tcp.bytesWritten ?? 0)
   return handle?.writeQueueSize ?? 0
 }

@@ -21,7 +21,10 @@ import { SHORT_MESSAGE_BYTES, type RequestMemory } from '../network.ts'
 
 const UNLIMITED: RequestMemory = { limitBytes: Infinity, usedBytes: 0, onRelease: () => undefined }
 
-/** The largest message of usual size: twice the default request size of producers. */
+/**
+ * The largest message that counts against the memory limit for ordinary messages; larger ones have a separate limit. It is twice
+ * the default request size of producers.
+ */
 const USUAL_BYTES_MAX = 2 * 1024 * 1024
 /** How long an incomplete message may hold memory that other messages wait for. A 1 MB batch takes this long at 1.6 Mbit/s. */
 export const PATIENCE_MS = 5_000

@@ -33,8 +33,8 @@ import { MASK_KEY_BYTES, maskRandomly } from './websocket-mask.ts'
  */
 const FRAGMENTS_MAX = 1024
 /**
- * The base of the limit on network chunks that `ws` may buffer for one frame. The limit adds one chunk for every
- * `CHUNK_BYTES_MIN` of the largest message.
+ * The limit on network chunks that `ws` may buffer for one frame is this number, plus one for every `CHUNK_BYTES_MIN` bytes of
+ * the largest allowed message.
  */
 const CHUNKS_MIN = 1024
 const CHUNK_BYTES_MIN = 512
@@ -119,8 +119,8 @@ export class WebSocketConnection extends SocketConnection {
       if (this.state === 'open') this.close(error.message)
     })
     webSocket.on('message', (data: Buffer, isBinary: boolean) => this.#onPassed(data, isBinary))
-    // This runs before the close listener of `ws`, which would parse the unread bytes. Those can start in the
-    // middle of a frame.
+    // On close, remove the message listeners before the close listener of `ws` runs. `ws` would parse the unread bytes, which can
+    // start in the middle of a frame.
     socket.prependOnceListener('close', () => webSocket.removeAllListeners('message'))
     this.start(this.#frames, reads)
   }
@@ -231,7 +231,7 @@ function writeFrameHeader(target: Uint8Array, start: number, payloadBytes: numbe
     target[position++] = maskBit | LENGTH_IN_16_BITS
   } else {
     target[position++] = maskBit | LENGTH_IN_64_BITS
-    target.fill(0, position, position + 4) // Lengths stay below 2^31.
+    target.fill(0, position, position + 4) // The upper 32 bits of the 64-bit length are zero, because lengths stay below 2^31.
     position += 4
     target[position++] = payloadBytes >>> 24
     target[position++] = payloadBytes >>> 16

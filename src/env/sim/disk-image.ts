@@ -71,7 +71,7 @@ export type Inode = FileInode | DirectoryInode
 export interface NameEdit {
   readonly directory: DirectoryInode
   readonly name: string
-  /** Null removes the name. */
+  /** The file or directory that the name now refers to, or null if the name is removed. */
   readonly inode: Inode | null
 }
 

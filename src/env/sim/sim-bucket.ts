@@ -16,16 +16,22 @@ export interface BucketFaults {
   readonly bytesPerMs: number
   /** `outage`, `denied` and `missing` fail every request; with `hang` each waits for its deadline. None takes effect. */
   readonly state: 'up' | 'outage' | 'denied' | 'missing' | 'hang'
-  /** The request fails and has no effect. */
+  /** The probability that a request fails without any effect. */
   readonly errorRate: number
-  /** The request waits for its deadline and has no effect. */
+  /** The probability that a request hangs until its deadline, without any effect. */
   readonly hangRate: number
-  /** A put or remove takes effect and then fails. Half of such puts with `ifAbsent` fail with `OBJECT_EXISTS`, as a retry would. */
+  /**
+   * The probability that a put or remove takes effect but reports a failure. Half of such puts with `ifAbsent` fail with
+   * `OBJECT_EXISTS`, as a retry would.
+   */
   readonly lostReplyRate: number
-  /** A put or remove fails and takes effect up to `lateMsMax` afterwards. */
+  /** The probability that a put or remove reports a failure, but takes effect up to `lateMsMax` afterwards. */
   readonly lateWriteRate: number
   readonly lateMsMax: number
-  /** A get or a page of a listing fails after the transfer. A remove fails after removing some of its objects. */
+  /**
+   * The probability that a request fails partway: a get or a page of a listing after the transfer, and a remove after removing
+   * some of its objects.
+   */
   readonly cutRate: number
 }
 

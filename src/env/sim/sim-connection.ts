@@ -67,7 +67,8 @@ export class SimConnection implements Connection {
   #state: 'open' | 'closing' | 'closed' = 'open'
   #isPaused = false
   #isOverHighWater = false
-  // The stages of sending, in order: `#gathered` in this turn, `#waiting` for the window, and `#onWay` to the peer.
+  // Outgoing data passes through three queues: `#gathered` (sent in this turn), `#waiting` (until the peer's receive window has
+  // room), and `#onWay` (in transit).
   #gathered: Uint8Array[] = []
   #gatheredBytes = 0
   #onSent: (() => void)[] = []
@@ -76,7 +77,7 @@ export class SimConnection implements Connection {
   #onWay: Segment[] = []
   #onWayBytes = 0
   #lastArrivalMs = 0
-  /** The number of pieces that were due to arrive while the link was cut. */
+  /** The number of data segments whose arrival time passed while the simulated link was partitioned. */
   #overdue = 0
   // The pieces that have arrived and are not read yet.
   #arrived: Segment[] = []
@@ -232,7 +233,7 @@ export class SimConnection implements Connection {
     this.#pump()
   }
 
-  /** Sends as much as the window admits. */
+  /** Sends as much waiting data as the peer's receive window has room for. */
   #pump(): void {
     let moved = false
     while (this.#waiting.length > 0) {
@@ -337,8 +338,8 @@ export class SimConnection implements Connection {
   }
 
   /**
-   * The peer has read some data. This is reported without delay, because only the sizes of buffers depend on
-   * it.
+   * Sends more data after the peer has read some. The sender learns of that without network delay, because only the sizes of
+   * buffers depend on it.
    */
   #onWindowMoved(): void {
     if (this.#state !== 'closed' && this.process.isAlive) this.#pump()

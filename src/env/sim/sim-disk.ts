@@ -41,7 +41,7 @@ export interface DiskLatency {
   readonly read: readonly [number, number]
   readonly write: readonly [number, number]
   readonly sync: readonly [number, number]
-  /** Opening, renaming, listing… */
+  /** The latency of operations on file names, such as opening, renaming and listing. */
   readonly names: readonly [number, number]
 }
 
@@ -117,9 +117,8 @@ export class SimDisk {
   readonly image = new DiskImage()
   latency: DiskLatency = USUAL_LATENCY
   /**
-   * The probability that the page cache evicts the pages that a failed sync has left in it, before the
-   * process restarts. It is 1 for a machine whose operator drops the cache first, as
-   * docs/operations/recovery.md advises.
+   * The probability that, before the process restarts, the page cache drops the unwritten pages that a failed sync left in it. It
+   * is 1 for a machine whose operator drops the cache first, as docs/operations/recovery.md advises.
    */
   evictionChance = 0.5
   /** Bytes that can still be written before the disk is full (faults.md F-FULL). Removing files frees bytes. */
@@ -288,7 +287,8 @@ export class SimDisk {
     return new Promise((resolve, reject) => {
       const act = (share: number): T => {
         if (!fails) return effect(share, call)
-        // A failed write may have written a part; a failed sync has an effect too.
+        // Apply the side effects of the failure: a failed append may have written some of its bytes, and a failed sync drops the
+        // file's dirty pages.
         if (kind === 'append') effect(this.#random.between(0, 1), call)
         if (kind === 'sync') effect(-1, call)
         const code = READ_ONLY_OPERATIONS.has(kind) ? 'FILE_UNREADABLE' : 'FILE_IO'

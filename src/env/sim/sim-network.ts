@@ -65,7 +65,7 @@ export class SimNetwork {
   readonly #refusing = new Set<string>()
   readonly #dropping = new Set<string>()
   readonly #latencyByLink = new Map<string, readonly [number, number]>()
-  /** For each clogged link, the virtual time at which it releases the data that was sent meanwhile. */
+  /** For each link whose traffic is being held back (see `clog`), the virtual time at which that traffic is delivered. */
   readonly #cloggedUntilMs = new Map<string, number>()
   #lastConnectionId = 0
   #lastPort = FREE_PORTS_FROM
@@ -329,7 +329,7 @@ export class SimNetwork {
             target === null || !target.hasPower || this.isCut(node.name, name) || this.isCut(name, node.name)
           if (isUnresponsive || this.#dropping.has(linkName(node.name, name))) {
             const againMs = DIAL_AGAIN_MS[attempt]
-            if (againMs === undefined) return // Only the caller's timeout ends the dial now.
+            if (againMs === undefined) return // No further connection attempts are made, so only the caller's timeout ends the wait.
             this.#simulation.schedule(againMs, what, () => {
               if (!isOver && process.isAlive) dial(attempt + 1)
             })

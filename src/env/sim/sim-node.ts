@@ -26,7 +26,7 @@ const TURN_MS_MAX = 0.1
 export class SimProcess {
   readonly node: SimNode
   readonly generation: number
-  /** Names it in traces. */
+  /** The name of this process incarnation in traces. */
   readonly label: string
   isAlive = true
   /** Paths of the files that it has open, by handle. */

@@ -185,7 +185,8 @@ export class SimObjectStore implements ObjectStore {
 
     const latencyMs = random.between(faults.latencyMsMin, Math.max(faults.latencyMsMin, faults.latencyMsMax))
     const hangs = faults.state === 'hang' || random.chance(faults.hangRate)
-    // A transfer is progress, so only the latency counts towards the deadline.
+    // Time out if the request hangs or its latency reaches the deadline. The transfer time does not count, because a transfer is
+    // progress.
     if (hangs || latencyMs >= this.#timeoutMs)
       after(this.#timeoutMs, () => fail(['STORE_UNAVAILABLE', `no progress for ${this.#timeoutMs} ms`]))
     if (hangs) return

@@ -34,7 +34,7 @@ export class Trace {
     this.#keepsLines = keepsLines
   }
 
-  /** 64 bits in hexadecimal. */
+  /** The hash of all events so far, as 64 bits in hexadecimal. */
   get hash(): string {
     return hex(this.#high) + hex(this.#low)
   }

@@ -24,7 +24,7 @@ interface Gap {
   endOffset: number
   readonly leaderEpoch: number
   hadMarker: boolean
-  /** The end of the last batch that lost a tombstone, or `baseOffset`. */
+  /** The end offset of the last batch in this range from which a tombstone was removed; `baseOffset` if there is none. */
   tombstoneEndOffset: number
 }
 
@@ -54,7 +54,7 @@ export class CleanedSegmentWriter {
     nowMs: number,
   ): Promise<CleanedSegmentWriter> {
     const path = `${ports.directory}/${offsetFileName(baseOffset, LOG_SUFFIX)}${CLEANED_SUFFIX}`
-    await ports.files.remove(path) // Left over from an earlier pass.
+    await ports.files.remove(path) // Remove any `.cleaned` file that an earlier compaction pass left behind.
     const file = await ports.files.open(path, 'create')
     return new CleanedSegmentWriter(Segment.fresh(ports, baseOffset, config, nowMs), path, file)
   }

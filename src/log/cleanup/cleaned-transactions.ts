@@ -8,7 +8,7 @@ import { type AbortedTransaction, countEndingBelow } from '../transactions/abort
 
 export class CleanedTransactions {
   readonly #abortedByProducer = new Map<number, AbortedTransaction[]>()
-  /** Producers with a batch in the cleaned log whose marker the pass has not reached. */
+  /** The IDs of the producers that have a retained transactional batch whose commit or abort marker the pass has not reached yet. */
   readonly #open = new Set<number>()
 
   /** @param aborted - The aborted transactions, sorted by first offset. */

@@ -19,7 +19,10 @@ export interface RetentionBounds {
    * must agree.
    */
   readonly rules?: () => readonly RetentionRule[]
-  /** Called if `rules` prevent the deletion of a locally expired segment, and would still do so after `CLOCK_TOLERANCE_MS`. */
+  /**
+   * Called if a segment has expired under this node's settings, but the other nodes' `rules` keep it and would still keep it
+   * after `CLOCK_TOLERANCE_MS`.
+   */
   readonly onHeldBack?: () => void
   /**
    * Exempts the records from `offset` on from time-based retention. `onExpired` receives the offset up to which retention would
@@ -32,7 +35,10 @@ export interface RetentionBounds {
 export interface TombstoneBounds {
   /** The current time as confirmed by the cluster. A delete horizon after this time counts as not yet reached. */
   readonly confirmedNowMs: number
-  /** The earliest delete horizon that may be set. Infinity: none. */
+  /**
+   * The earliest delete horizon (the time after which a tombstone may be removed) that compaction may set. Infinity means that no
+   * horizon may be set.
+   */
   readonly horizonMsMin: number
 }
 

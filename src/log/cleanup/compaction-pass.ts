@@ -222,7 +222,7 @@ export class CompactionPass {
       await this.#walk(segment, (batch) => this.#mapDirtyBatch(batch))
       if (this.#mapEndOffset < endOffset) break
     }
-    // Add the clean range's expired tombstones only if there are any and the map is not full.
+    // Also map the expired tombstones of the already compacted segments, unless there are none or the offset map is full.
     if (expiredCount === 0 || this.#mapEndOffset < endOffset) return
     for (const segment of this.#cleanSegments) {
       await this.#walk(segment, (batch) => {
@@ -507,7 +507,7 @@ export class CompactionPass {
         const end = at + batchSizeAt(bytes, at)
         batches.push(bytes.slice(at, end))
         position += end - at
-        // End the step at the last whole batch in the scan's buffer, so that no bytes are read and then discarded.
+        // Stop this round of reading at the last whole batch in the buffer, so that no bytes are read and then discarded.
         return end + BATCH_HEADER_BYTES <= bytes.length && end + batchSizeAt(bytes, end) <= bytes.length
       })
       this.#throwIfAborted()
@@ -568,7 +568,7 @@ function findMissing(codecs: CodecSet, bytes: Uint8Array, at: number): CodecName
   try {
     return codecs.findMissing(attributesAt(bytes, at))
   } catch (error) {
-    if (error instanceof RecordError) return null // An unknown codec: decoding the batch reports it.
+    if (error instanceof RecordError) return null // The batch has an unknown compression codec. The error is reported later, when the batch is decoded.
     throw error
   }
 }

@@ -82,7 +82,8 @@ export class LogCompaction {
     const pinnedOffset = minOf(this.#pins.filter(({ isValid }) => isValid).map(({ offset }) => offset))
     const plan = await planCompaction(this.#core, nowMs, highWatermark, pinnedOffset)
     if (plan === null || this.copiedEndOffset === null) return plan
-    // Retain the dirty range's tombstones too: a follower that starts during the pass may still read the records that they delete.
+    // Also retain the tombstones of the not yet compacted range: a follower that starts copying during the pass may still read
+    // the records that those tombstones delete.
     return { ...plan, tombstoneEndOffset: Math.min(this.copiedEndOffset(), plan.firstDirtyOffset) }
   }
 

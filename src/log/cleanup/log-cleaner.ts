@@ -67,7 +67,7 @@ export class LogCleaner {
       )
       if (next === null) break
       const hasMore = await this.#compact(next.log, next.plan)
-      // If the map filled up, dirty records remain, so the log may be chosen again in this round.
+      // If the offset map filled up, part of the log is still uncompacted, so the log may be chosen again in this round.
       if (hasMore !== true) done.add(next.log)
       if (hasMore === null) continue
       count++
@@ -82,7 +82,7 @@ export class LogCleaner {
     this.#pausing?.abort()
   }
 
-  /** Ends the current pause, which was computed for the previous rate. */
+  /** Call when the cleaner's I/O rate limit changes. Ends the current throttling pause, which was computed for the previous limit. */
   rateChanged(): void {
     this.#pausing?.abort()
   }

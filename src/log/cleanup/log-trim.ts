@@ -25,13 +25,13 @@ import {
  */
 const AWAITED_BYTES_MIN = 2 ** 20
 
-/** The effect of a trim on the segment files of one replica. */
+/** The effect that deleting the records before an offset (DeleteRecords) would have on one replica's segment files. */
 export interface TrimEffect {
   /** The size of the segments that end at or below the offset. */
   readonly freedBytes: number
   /** The size of the oldest segment that stays, or 0. */
   readonly keptBytes: number
-  /** The offset range of the oldest segment that stays. A trim at `keptEndOffset` would free that segment too. */
+  /** The offset range of the oldest remaining segment. Deleting the records before `keptEndOffset` would free that segment too. */
   readonly keptStartOffset: number
   readonly keptEndOffset: number
 }
@@ -82,7 +82,7 @@ export class LogTrim {
     return (this.#last = this.#finish())
   }
 
-  /** Resolves when the latest trim has ended. Never rejects: errors go to the caller of that trim. */
+  /** Resolves when the latest deletion of records has ended. Never rejects: errors go to the caller that requested the deletion. */
   settled(): Promise<void> {
     return this.#last.catch(() => undefined)
   }

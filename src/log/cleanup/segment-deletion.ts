@@ -55,7 +55,7 @@ async function deleteExpiredSegments(
       isStartSaved = false
     }
   }
-  const deletedCount = await deleteSegmentsBelowStart(core) // Includes deletions that a full disk postponed.
+  const deletedCount = await deleteSegmentsBelowStart(core) // The count includes segments whose deletion was postponed earlier by a full disk.
   // Retry saving the log start offset. Without it, the next startup would mistake this deletion for data loss and refetch the log
   // from another replica.
   if (!isStartSaved)

@@ -27,19 +27,22 @@ const BLOCK_BYTES_MIN = 256
 const BLOCK_BYTES_MAX = 2 ** 16
 /** The expected number of keys in a bucket, as a fraction of the map's capacity. The headroom allows for uneven hashing. */
 const BUCKET_LOAD = 0.5
-/** Verdicts are loaded for this many offsets at a time, or for one batch if that has more. */
+/**
+ * The number of offsets for which the results (whether each record is superseded) are loaded from the scratch file at a time. A
+ * batch with more offsets is loaded whole.
+ */
 const WINDOW_OFFSETS = 2 ** 16
 /** The number of bytes that `resolve` processes between two pauses. */
 const STEP_BYTES = 2 ** 18
 
-/** The disk space to expect for one record: a long key and a verdict, each with its link and tag. */
+/** The expected scratch file space per record: one entry for its hashed key and one for its `KeyVerdict`, including the entry headers. */
 export const SPILL_BYTES_PER_RECORD = 24
 
 const NO_KEY = new Uint8Array(0)
 
 interface Bucket {
   readonly memory: Uint8Array
-  /** Holds keys until `resolve`, and verdicts afterwards. */
+  /** Holds the bucket's keys until `resolve` runs, and afterwards each record's `KeyVerdict` (whether the record is superseded). */
   stack: SpillStack
 }
 
@@ -116,7 +119,10 @@ export class SpilledKeys {
     }
   }
 
-  /** Loads the verdicts of one batch. Call it in log order, after `resolve`. @throws As `SpillFile.read`. */
+  /**
+   * Loads from the scratch file which records of one batch are superseded. Call it in log order, after `resolve`. @throws As
+   * `SpillFile.read`.
+   */
   async load(baseOffset: number, lastOffset: number): Promise<void> {
     if (lastOffset < this.#windowEndOffset) return
     for (const offset of this.#window.keys()) if (offset < baseOffset) this.#window.delete(offset)

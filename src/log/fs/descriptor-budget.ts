@@ -16,13 +16,16 @@ export interface Evictable {
 
 export class DescriptorBudget {
   /**
-   * The holders whose descriptors may be closed. A holder adds itself once its descriptor is open, and removes itself when it
-   * starts to close it.
+   * The file handles whose descriptors may be closed to make room. A handle adds itself once its descriptor is open, and removes
+   * itself when it starts to close the descriptor.
    */
   readonly evictable = new Set<Evictable>()
   readonly #countMax: () => number
   readonly #waiting = new Deque<() => void>()
-  /** A cached eviction order, least recently used last. A holder that was used or added after the sort is newer than every entry here. */
+  /**
+   * The open file handles in eviction order, least recently used last. The order is cached: a handle that was used or added after
+   * the sort is newer than every entry here.
+   */
   #sorted: { readonly holder: Evictable; readonly lastUse: number }[] = []
   #count = 0
   #evictingCount = 0

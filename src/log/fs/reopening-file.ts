@@ -201,7 +201,10 @@ export class ReopeningFile implements File, Evictable {
     return started.then(({ result }) => result)
   }
 
-  /** The result is wrapped so that the next operation waits for this one's start and not for its end. */
+  /**
+   * Starts `operation` after `previous`, once the file is open. The result is wrapped in an object so that the next operation
+   * waits only for this one to start, not to finish.
+   */
   async #startAfter<T extends Promise<unknown> | undefined>(
     previous: Promise<unknown> | null,
     operation: (file: File) => T,

@@ -53,7 +53,7 @@ export interface Search {
   readonly headerBytes: number
   /** A cheap test of whether a batch or frame may begin at index `at` of `bytes`, which is `position` in the file. */
   mayBegin(bytes: Uint8Array, at: number, position: number): boolean
-  /** The full check of a candidate. */
+  /** Fully validates the batch or journal frame that may begin at `position`. */
   isValid(position: number): Promise<boolean>
 }
 

@@ -207,7 +207,7 @@ class LogVerifier {
     }
   }
 
-  /** @returns Whether verification can continue with the next segment. */
+  /** Checks every batch of one segment, and its indexes. @returns Whether verification can continue with the next segment. */
   async #verifySegment(baseOffset: number): Promise<boolean> {
     const swap = this.#swaps.get(baseOffset)
     const path = swap === undefined ? this.#path(baseOffset, LOG_SUFFIX) : `${this.#directory}/${swap}`
@@ -257,7 +257,10 @@ class LogVerifier {
     }
   }
 
-  /** The segments' base offsets after startup has completed interrupted swaps. Fills `#swaps`. */
+  /**
+   * Returns the base offsets that the segments will have once startup has completed the interrupted segment swaps. Records the
+   * `.swap` files in `#swaps`.
+   */
   async #finishSwaps(found: readonly number[]): Promise<number[]> {
     try {
       const swaps = await findUnfinishedSwaps(this.#files, this.#directory)
@@ -280,7 +283,10 @@ class LogVerifier {
     this.#recordCount += header.recordCount
   }
 
-  /** Checks the fields outside the CRC against the previous batch and the epoch checkpoint. */
+  /**
+   * Checks a batch's base offset and leader epoch, which the CRC does not cover, against the previous batch and the leader epoch
+   * checkpoint.
+   */
   #findChainFault({ baseOffset, leaderEpoch, lastOffsetDelta }: BatchHeader): string | null {
     if (baseOffset !== this.#nextOffset) return `Base offset is ${baseOffset}: expected ${this.#nextOffset}`
     if (lastOffsetDelta < 0) return `Last offset delta is ${lastOffsetDelta}: expected 0 or more`
@@ -325,7 +331,7 @@ class LogVerifier {
   async #readEpochs(): Promise<void> {
     const path = `${this.#directory}/${EPOCH_CHECKPOINT}`
     const content = await readWhole(this.#files, path)
-    if (content === null) return // Rebuilt from the log on demand.
+    if (content === null) return // A missing epoch checkpoint is not a fault: the broker rebuilds it from the log.
     const entries = parseEpochCheckpoint(content)
     if (entries === null) this.#faults.push(damage(path, null, 'The file is corrupt'))
     else this.#epochs = entries.length === 0 ? null : new LeaderEpochCache(entries)

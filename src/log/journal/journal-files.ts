@@ -63,7 +63,7 @@ export class JournalFiles {
     return weight
   }
 
-  /** Whether a file may hold entries of the log that are not revoked. */
+  /** Whether any journal file may hold entries of this log that would be replayed after a crash. */
   has(member: JournalMember): boolean {
     return this.#all.some(({ members }) => members.has(member))
   }

@@ -95,8 +95,7 @@ export class FrameBuilder {
    */
   seal(sequence: number, syncedBytes: number | null = null): Uint8Array {
     const frame = this.#bytes.subarray(0, this.#end + (syncedBytes === null ? 0 : PROOF_BYTES))
-    // The value is capped to fit its field. A lower value is safe, because it only claims that less was
-    // synced.
+    // Cap `syncedBytes` to fit its 32-bit field. Understating how much of the file was synced is safe.
     if (syncedBytes !== null) setInt32At(frame, this.#end, Math.min(syncedBytes, 2 ** 31 - 1))
     this.#end = FRAME_HEADER_BYTES
     setInt32At(frame, SIZE_POSITION, frame.length)

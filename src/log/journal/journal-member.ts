@@ -23,7 +23,7 @@ export interface JournalHost {
 export class JournalMember {
   readonly owner: Uint8Array
   readonly host: JournalHost
-  /** The latest activity window in which the log wrote; see `write-activity.ts`. */
+  /** The number of the latest one-second window in which the log was written to. `write-activity.ts` uses it to count the active logs. */
   window = -Infinity
   #runStartOffset = 0
   #committedEndOffset = 0
@@ -36,7 +36,7 @@ export class JournalMember {
     this.host = host
   }
 
-  /** The end offset of the log's latest entry, or 0 if there has been none since the last `revoked` call. */
+  /** The end offset of the log's latest journal entry, or 0 if there has been none since its entries were last cancelled (`revoked`). */
   get endOffset(): number {
     return this.#endOffset
   }

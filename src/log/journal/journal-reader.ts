@@ -36,7 +36,10 @@ export interface StoredEntry {
 /** The journal's entries for one log. */
 export interface JournaledWrites {
   readonly topicId: string
-  /** The entries that are not revoked, in offset order. There are gaps where the log synced its segment instead. */
+  /**
+   * The log's entries that no later truncation or deletion has cancelled, in offset order. Offsets are missing where the log
+   * synced its segment instead of using the journal.
+   */
   readonly entries: StoredEntry[]
   /** Whether the log's last entry comes after all damaged ranges. If so, no lost entry of this log is newer. */
   readonly isAfterDamage: boolean

@@ -43,7 +43,7 @@ export function entriesAfter({ entries }: JournaledWrites, endOffset: number): S
   for (const entry of entries) {
     if (entry.endOffset <= nextOffset) continue
     if (entry.baseOffset > nextOffset) break
-    // Stop at a damaged range between two entries, because the lost bytes may have revoked the earlier entries.
+    // Stop if the journal is damaged between two entries: the lost bytes may have held an entry that cancelled the earlier ones.
     if (found.length > 0 && entry.stretch !== found[0]!.stretch) break
     found.push(entry)
     nextOffset = entry.endOffset

@@ -95,7 +95,10 @@ export class Journal {
   /** Resolves when the running commit ends; null while none runs. */
   #running: Promise<void> | null = null
   #isScheduled = false
-  /** Callbacks of the `drain` calls that wait for a commit to end and retire the current file. */
+  /**
+   * Callbacks of pending `drain` calls. They are called once a commit has ended and has closed the current journal file to
+   * further writes.
+   */
   #drains: ((removed: Promise<void>) => void)[] = []
   /** Callbacks of logs that wait for the current commit to end before they revoke entries or write. */
   #waiting: (() => void)[] = []
@@ -162,14 +165,15 @@ export class Journal {
   }
 
   /**
-   * Revokes the log's entries, and resolves once none of them can be replayed. The log must have stopped writing and synced its segment.
+   * Cancels the log's journal entries, and resolves once none of them can be replayed. The log must have stopped writing and
+   * synced its segment.
    *
    * @throws {LogError} `LOG_DIRECTORY_FAILED`.
    */
   async revoke(member: JournalMember): Promise<void> {
     while (!this.#isStopped && (member.queuedBytes > 0 || this.#files.has(member))) {
       if (this.#clock.monotonicMs() < this.#pausedUntilMs) {
-        // The disk was full, so remove the journal files instead of writing a revocation.
+        // The disk was full, so cancel the log's entries by removing the journal files, instead of writing an entry that cancels them.
         await this.drain()
       } else {
         const commit = this.#queue
@@ -240,7 +244,10 @@ export class Journal {
     })
   }
 
-  /** Runs one commit. No other code uses the current file, so the file is also retired here. */
+  /**
+   * Writes and syncs the queued entries as one commit. This is also where the current file is retired (closed to further writes),
+   * because no other code uses that file.
+   */
   async #commitQueue(): Promise<void> {
     const commit = this.#takeQueue()
     const drains = this.#drains

@@ -4,7 +4,7 @@
  */
 import type { JournalMember } from './journal-member.ts'
 
-/** A log counts as active for one to two windows after a write. */
+/** The length of the time windows in which writes are counted. A log counts as active for one to two windows after a write. */
 const WINDOW_MS = 1000
 
 export class WriteActivity {

@@ -57,7 +57,8 @@ function offsetOf(
     case LOG_START_CHECKPOINT:
       return log.logStartOffset
     case HIGH_WATERMARK_CHECKPOINT:
-      // Only records below the recovery point are certain to survive a power cut.
+      // Cap the checkpointed high watermark at the recovery point, because only records below that point are certain to survive a
+      // power cut.
       return Math.min(highWatermarkOf(log), log.recoveryPoint)
     case TIMESTAMP_CHECKPOINT:
       return log.timestamps.trustedFromOffset

@@ -11,13 +11,13 @@ import type { PartitionLog } from '../partition-log.ts'
 export const LOGS_PER_ROUND_MIN = 16
 /** Every log is checkpointed within about this many rounds, which is a minute at the default interval. */
 const ROUNDS_MAX = 12
-/** A log that has grown by this many bytes since it was deferred is checkpointed at once. */
+/** A log whose checkpoint was postponed is checkpointed at once when it has grown by this many bytes since then. */
 const DEFERRED_BYTES_MAX = 32 * 2 ** 20
 
 type RotatedLog = Pick<PartitionLog, 'config' | 'recoveryPoint' | 'logEndOffset' | 'sizeBytes'>
 
 export class CheckpointRotation {
-  /** The round in which each busy log was first deferred, and its size then. */
+  /** For each log whose checkpoint is postponed: the checkpoint round in which it was first postponed, and the log's size then. */
   readonly #deferred = new WeakMap<RotatedLog, { readonly round: number; readonly sizeBytes: number }>()
   #round = 0
 

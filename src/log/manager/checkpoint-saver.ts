@@ -35,7 +35,7 @@ export class CheckpointSaver {
     const save = this.#saves.get(name) ?? { running: null, next: null }
     this.#saves.set(name, save)
     save.next ??= (async () => {
-      await (save.running ?? this.#reads.get(name))?.catch(() => undefined) // The error goes to the caller of that earlier operation.
+      await (save.running ?? this.#reads.get(name))?.catch(() => undefined) // Ignore a failure of the earlier checkpoint read or write: its own caller receives the error.
       save.running = save.next
       save.next = null
       await this.#dataDirectory.writeCheckpoint(name, this.#entries(name))

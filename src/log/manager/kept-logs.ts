@@ -41,7 +41,10 @@ export interface KeptLog {
   readonly timeMs: number
   /** The `millrace.version` feature level at the time when the log became a stray (a log of no known topic), or 0 if that is unknown. */
   readonly featureLevel: number
-  /** Whether the log has set-aside files, not counting those of torn tails. */
+  /**
+   * Whether the log's directory has set-aside files (copies of bytes that were removed from the log), not counting those from
+   * torn writes.
+   */
   readonly hasSetAsideFiles: boolean
 }
 

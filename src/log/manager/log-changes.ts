@@ -13,13 +13,13 @@ interface CreationGroup {
   readonly topic: string
   /** The partitions that are still being created. */
   readonly partitions: Set<number>
-  /** Resolves when the group may run, with a function that releases the queue. */
+  /** Resolves when this group of creations reaches the front of the queue. Calling the resolved function lets the next task run. */
   readonly turn: Promise<() => void>
 }
 
 export class LogChanges {
   readonly #queue = new SerialQueue(WAITING_MAX)
-  /** The last entry of the queue, if it is a group that has not ended. */
+  /** The last task in the queue, if that task is a group of partition creations that has not finished. */
   #lastGroup: CreationGroup | null = null
 
   /** Runs a task alone, after all earlier ones. */

@@ -208,8 +208,8 @@ export class LogDirectory {
   }
 
   /**
-   * Records that no write or sync has failed, until `recordFailure`. On a full disk the marker is skipped, which only
-   * slows the next startup.
+   * Creates the marker file that tells the next startup that no write or sync has failed. `recordFailure` removes it. On a full
+   * disk the marker is skipped, which only slows the next startup.
    *
    * @throws {FileError} Except for a full disk.
    */
@@ -307,7 +307,8 @@ async function claim(
       path,
       was: problem.message,
     })
-    // Use a new directory id: nodes of the other cluster may know the old one.
+    // The directory was set up for another cluster or node. Give it a new directory ID, because nodes of that cluster may know
+    // the old one.
     found = null
   }
   const foundClusterId = found?.clusterId ?? null
@@ -350,7 +351,7 @@ interface CleanShutdownMarker {
 
 const NO_BROKER_EPOCH = -1
 
-/** Reads the marker, or returns null if there is none. A marker with unreadable content still means a clean shutdown. */
+/** Reads the clean shutdown marker file, or returns null if there is none. A marker with unreadable content still means a clean shutdown. */
 async function readCleanShutdownMarker(files: FileSystem, path: string): Promise<CleanShutdownMarker | null> {
   const found = await files.stat(path)
   if (found === null) return null

@@ -90,7 +90,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
   const unreadableLogs = host.dataDirectory.trustsPageCache
     ? []
     : await rewriteTails(ports, path, keys, recoveryPoints)
-  if (unreadableLogs.length > 0) host.dataDirectory.recordFailure() // The next startup must not trust the cached pages of these logs either.
+  if (unreadableLogs.length > 0) host.dataDirectory.recordFailure() // The tails of the unreadable logs could not be rewritten, so the next startup must not trust the page cache either.
   const partitionLogs = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens its own log.
   if (partitionLogs.length > 0 && !host.dataDirectory.wasClosedCleanly)
     logger.info('The last shutdown was unclean; recovering logs from their recovery points', {
@@ -211,7 +211,8 @@ async function emptyJournal(
         event: 'log.journal_orphaned',
         log,
       })
-    // The topic IDs differ. Deleting a log revokes its entries, so this means that one of the two IDs is corrupt.
+    // The log and its journal entries have different topic IDs. Deleting a log cancels its entries, so one of the two IDs must be
+    // corrupt.
     else if (logs.get(log)!.topicId !== writes.topicId)
       for (const { path } of writes.entries) damagedPaths.add(path)
   }

@@ -60,6 +60,6 @@ export const DEFAULTS = {
   producerExpiryCheckMs: 600_000,
   checkpointMs: 60_000,
   cleanerIntervalMs: 15_000,
-  // Enough for a million keys. A pass allocates only as much as it needs.
+  // The default offset map size is enough for a million keys. A compaction pass allocates only as much as it needs.
   cleanerMapBytes: 32 * 2 ** 20,
 }

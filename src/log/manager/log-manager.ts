@@ -68,7 +68,7 @@ export interface SetAsideRecords extends SetAsideFile {
   /** Null, as is `partition`, if the set-aside bytes came from the journal. */
   readonly topic: string | null
   readonly partition: number | null
-  /** Whether the log holds these records again, or its start offset has passed them. */
+  /** Whether the log holds the set-aside records again, or its start offset has moved past them. */
   readonly isRestored: boolean
 }
 
@@ -299,7 +299,10 @@ export class LogManager {
     return this.#reserve.measure()
   }
 
-  /** The file system for the metadata log, whose writes may use the reserve file. */
+  /**
+   * Wraps a file system for the metadata log. When a write finds the disk full, the wrapper shrinks the reserve file (a
+   * placeholder that holds disk space) and retries.
+   */
   withReserve(files: FileSystem): FileSystem {
     return hasReserve(this.#options)
       ? withReserve(files, this.#reserve.file, this.directory, () => false)
@@ -635,13 +638,13 @@ export class LogManager {
   /** Rewrites the checkpoint files, so that a new log cannot inherit the entries of a deleted log with the same name. */
   async #rewriteCheckpoints(): Promise<void> {
     for (const name of CHECKPOINTS) await this.#save(name)
-    // These files are optional, so they are rewritten only if they may have entries.
+    // The cleaner and timestamp checkpoint files are optional, so rewrite them only if they may have entries.
     if (await this.#checkpoints.mayExist(CLEANER_CHECKPOINT)) await this.#save(CLEANER_CHECKPOINT)
     if (await this.#checkpoints.mayExist(TIMESTAMP_CHECKPOINT)) await this.#save(TIMESTAMP_CHECKPOINT)
     this.#hasStaleCheckpoints = false
   }
 
-  /** Runs a creation or deletion after all earlier ones. */
+  /** Runs a task that creates or deletes a log, after all earlier such tasks. */
   #change<T>(task: () => Promise<T>): Promise<T> {
     return this.#changes.run(() => this.#guarded(task))
   }

@@ -29,14 +29,17 @@ const TIMESTAMP_AUDIT_MS = 60_000
 const DIRECTORY_CHECK_MS = 1_000
 const SPACE_CHECK_MS = 1_000
 const PRODUCER_TRIM_MS = 5_000
-/** The interval between attempts to finish a trim (DeleteRecords) that a crash or a full disk interrupted. */
+/** The interval between attempts to finish a DeleteRecords operation that a crash or a full disk interrupted. */
 const UNFINISHED_TRIM_MS = 10_000
 /**
  * The limit on concurrent background checkpoints. Node's thread pool has four threads, and a sync that acknowledges records must
  * not wait for a free one.
  */
 const BACKGROUND_CHECKPOINTS_MAX = 2
-/** How many deferred producer snapshots of idle logs each checkpoint round writes. The number is low so that an idle broker stays idle. */
+/**
+ * How many idle logs get their postponed producer snapshot written in each checkpoint round. The number is low so that an idle
+ * broker stays idle.
+ */
 const LATE_SNAPSHOTS_PER_ROUND = 2
 
 /** The parts of `LogManager` that maintenance uses. */
@@ -75,7 +78,10 @@ export class LogMaintenance {
   /** The running cleaner round, which concurrent callers share. */
   #cleaning: Promise<number> | null = null
   #isTrustUnsaved = false
-  /** Set when a log opens, and cleared when every log trusts the timestamps of new batches. @internal */
+  /**
+   * Whether some log may not yet trust the `maxTimestamp` in the headers of new batches (`timestamp-trust.ts`). Set whenever a
+   * log opens. @internal
+   */
   hasUntrustedLogs = true
   #cleanerOptions: CleanerOptions
   #restartCleanerWait: () => void = () => undefined
@@ -213,7 +219,10 @@ export class LogMaintenance {
     await this.saveTimestampTrust()
   }
 
-  /** Writes the timestamp checkpoint if it has changed. */
+  /**
+   * Writes the checkpoint file that stores, for each log, the offset from which batch header timestamps are trusted, if an offset
+   * has changed.
+   */
   async saveTimestampTrust(): Promise<void> {
     if (!this.#isTrustUnsaved) return
     this.#isTrustUnsaved = false
@@ -248,7 +257,7 @@ export class LogMaintenance {
     const deferring = new Set(logs.length > LOGS_PER_ROUND_MIN ? due : [])
     const step = (log: PartitionLog): Promise<void> =>
       deferring.has(log) ? log.advanceRecoveryPoint() : log.checkpoint()
-    // Drain the journal only if no log was deferred, because draining syncs every log that has journal entries.
+    // Empty the journal only if every log is checkpointed in this round, because emptying it syncs every log that has journal entries.
     return this.#checkpoint([...due, ...late], due.length === logs.length, step)
   }
 

@@ -73,7 +73,7 @@ function parsePairs(content: Uint8Array, line: RegExp): Map<string, string> {
   const values = new Map<string, string>()
   for (const text of new TextDecoder().decode(content).split(/\r?\n/)) {
     const match = line.exec(text)
-    // Java escapes these characters. Generated ids never contain them, but a user-chosen cluster id may.
+    // Unescape the characters that Java's properties format escapes. Generated IDs never contain them, but a user-chosen cluster ID may.
     if (match !== null) values.set(match[1]!, match[2]!.replaceAll(/\\([=:#!\\ ])/g, '$1'))
   }
   return values

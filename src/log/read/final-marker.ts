@@ -18,7 +18,7 @@ import { buildEndTransactionMarker } from '../../records/control-batch.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
 import type { LogSlice } from '../log-slice.ts'
 
-/** No producer has this ID, so the marker ends no transaction. */
+/** The fields of the synthetic transaction marker. No producer has this producer ID, so the marker ends no transaction. */
 const MARKER = {
   producerId: Number.MAX_SAFE_INTEGER,
   producerEpoch: 0,

@@ -266,7 +266,7 @@ async function readStep(
     }
     if (lastOffset < startOffset) {
       nextOffset = lastOffset + 1
-      at += size // May pass the end of the buffer; the next step starts there.
+      at += size // The next batch may begin past the end of the buffer. The next file read then starts there.
       continue
     }
     if (
@@ -286,7 +286,8 @@ async function readStep(
     }
     const batchFault = findBatchFault(buffer, at, buffer.length - at)
     if (batchFault !== null) throw corruptAt(segment.path, position + at, batchFault)
-    // Checked after the CRC, because a corrupt last offset would make every read end here without an error.
+    // Compare the last offset with the limit only after the CRC check. Otherwise a corrupt last offset would end every read here
+    // without an error.
     if (lastOffset >= limit) {
       excludedSize = size
       nextOffset = baseOffset

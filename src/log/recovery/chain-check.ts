@@ -78,7 +78,7 @@ export class ChainCheck {
         this.fault = `Base offset is ${baseOffset}: expected ${expected}`
         return false
       }
-      // A filler (an empty batch that covers offsets removed by compaction) may begin below the start offset and end above it.
+      // Accept a filler (an empty batch that covers offsets removed by compaction) that begins below the start offset and ends above it.
       if (baseOffset < this.#startOffset && isFiller(readBatchHeader(bytes, at)))
         this.#nextOffset = baseOffset
     }

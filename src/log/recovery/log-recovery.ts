@@ -108,7 +108,7 @@ export function recoverLog(ports: LogDependencies, options: RecoveryOptions): Pr
   return recover(ports, options, false)
 }
 
-/** @param isReplayed - Whether the journal's batches have already been appended. */
+/** Recovers the log. @param isReplayed - Whether the batches from the write-ahead journal have already been appended. */
 async function recover(
   ports: LogDependencies,
   options: RecoveryOptions,

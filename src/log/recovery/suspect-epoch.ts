@@ -12,7 +12,10 @@ import type { Segment } from '../segment/segment.ts'
 import type { SuspectEpoch } from '../state/epoch-store.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
-/** Describes the last batch if it is the only one at which `epochs` differs from the `saved` checkpoint. Otherwise returns null. */
+/**
+ * Describes the last batch if it is alone in its segment and is the only batch at which `epochs` differs from the `saved`
+ * checkpoint. Otherwise returns null.
+ */
 export async function findSuspectEpoch(
   segments: readonly Segment[],
   saved: readonly EpochEntry[],
@@ -33,7 +36,10 @@ export async function findSuspectEpoch(
   return { offset, batchEpoch: epochs.epochAt(offset), checkpointEpoch: savedEpochs.epochAt(offset) }
 }
 
-/** Overwrites the suspect batch's leader epoch with the checkpoint's. The log must be closed. @throws {FileError} */
+/**
+ * Overwrites the leader epoch of the batch that contradicts the epoch checkpoint with the checkpoint's epoch. The log must be
+ * closed. @throws {FileError}
+ */
 export async function restoreEpoch(
   files: FileSystem,
   directory: string,
@@ -41,7 +47,7 @@ export async function restoreEpoch(
 ): Promise<void> {
   const name = offsetFileName(offset, LOG_SUFFIX)
   const bytes = await readWhole(files, `${directory}/${name}`)
-  if (bytes === null) return // Recovery reports a missing segment.
+  if (bytes === null) return // If the segment file is missing, do nothing here: recovery reports it.
   assignOffsets(bytes, 0, offset, checkpointEpoch)
   await writeAtomically(files, directory, name, bytes)
 }

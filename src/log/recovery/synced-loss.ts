@@ -75,7 +75,7 @@ function mayMissEntries(
   endOffset: number,
   { journaled }: LossEvidence,
 ): boolean {
-  // An empty log lost nothing with the journal, because the first write of a segment never goes there.
+  // An empty log cannot have lost records to journal damage, because the first write to a segment never goes through the journal.
   if (end.fault === null && segments.length === 1 && segments[0]!.writtenBytes === 0) return false
   return journaled?.isAfterDamage !== true || journaled.entries.at(-1)!.endOffset > endOffset
 }

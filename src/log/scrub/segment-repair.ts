@@ -35,9 +35,9 @@ export type RepairSource = (offset: number, signal: AbortSignal) => Promise<Uint
 
 export type RepairResult =
   | { readonly kind: 'repaired'; readonly batchCount: number }
-  /** No source returned the batch at `offset`. */
+  /** No other replica returned the batch at `offset`. */
   | { readonly kind: 'unavailable'; readonly offset: number }
-  /** A source returned batches, but they may differ from the lost one. */
+  /** Another replica returned batches, but they may differ from the damaged batch, so they were not used. */
   | { readonly kind: 'different'; readonly offset: number }
 
 type Failure = Exclude<RepairResult, { kind: 'repaired' }>
@@ -192,7 +192,7 @@ function validBatches(bytes: Uint8Array | null): Map<number, Uint8Array> {
       batches.set(baseOffsetAt(batch, 0), batch)
     }
   } catch (error) {
-    // An invalid size ends the valid batches, as an invalid CRC does.
+    // A batch with an invalid size ends the sequence of valid batches, just as one with an invalid CRC does.
     if (!(error instanceof RecordError)) throw error
   }
   return batches

@@ -12,10 +12,10 @@ import { attributesAt, BATCH_HEADER_BYTES, batchSizeAt } from '../../records/bat
 import { findBatchFault, findHeaderFault } from '../../records/batch-validator.ts'
 import { isMarker } from '../../records/control-batch.ts'
 
-/** The read size with `verifies`. */
+/** The size of each file read when the scan checks CRCs (`verifies`). */
 const READ_BYTES = 2 ** 20
 
-/** The read size without `verifies`. */
+/** The size of each file read when the scan reads only batch headers (`verifies` is false). */
 const HEADER_READ_BYTES = 2 ** 16
 
 /** The largest plausible batch. No request frame can carry more, so a larger length is corrupt. */
@@ -49,7 +49,8 @@ export async function scanBatches(
 ): Promise<ScanResult> {
   const { endPosition, verifies } = range
   const readBytes = verifies ? READ_BYTES : HEADER_READ_BYTES
-  // Not a `Buffer`: visitors copy with `slice`, which on a `Buffer` returns a view.
+  // Use a plain `Uint8Array`, not a `Buffer`: `visit` callbacks copy bytes with `slice`, which on a `Buffer` returns a view
+  // instead of a copy.
   let memory: Uint8Array = new Uint8Array(0)
   const read = (from: number, length: number): Promise<Uint8Array> => {
     if (memory.length < length) memory = new Uint8Array(length)

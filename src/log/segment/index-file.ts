@@ -187,7 +187,7 @@ export class IndexFile {
     this.#needsSync ||= this.#isFileLonger || count > 0
     try {
       if (this.#isFileLonger) await file.truncate(this.#fileCount * this.entryBytes)
-      this.#isFileLonger = true // Cleared once the append has succeeded.
+      this.#isFileLonger = true // The flag stays set if the append fails, because a partial append may leave extra bytes in the file.
       if (count > 0) await file.append([this.#tail.slice(0, count * this.entryBytes)])
       this.#fileCount += count
       this.#tail = this.#tail.slice(count * this.entryBytes)

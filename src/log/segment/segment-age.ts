@@ -29,7 +29,8 @@ export async function activeSegmentAgeMs(
   const active = segments.at(-1)!
   if (active.sizeBytes === 0) return 0
   const modifiedMs = async (path: string): Promise<number | undefined> => (await files.stat(path))?.modifiedMs
-  // Estimate the creation time from the snapshot that the roll wrote, or else from the last write before the segment existed.
+  // Estimate the segment's creation time from the producer snapshot that was written when it was rolled, or else from the last
+  // write before the segment existed.
   const createdMs =
     (snapshots.includes(active.baseOffset)
       ? await modifiedMs(`${directory}/${offsetFileName(active.baseOffset, SNAPSHOT_SUFFIX)}`)

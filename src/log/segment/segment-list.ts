@@ -49,7 +49,7 @@ export class SegmentList {
     this.#segments.push(segment)
   }
 
-  /** Invalidates reads and compaction in flight, before any segment changes. */
+  /** Call before a truncation changes any segment. Makes the reads and the compaction pass in flight discard their results. */
   beginTruncation(): void {
     this.#generation++
     this.#truncationCount++

@@ -33,7 +33,10 @@ const STORED_MATCH = /^(\d+) (\d+)\n$/
 const FILE_BYTES_MAX = 64 * 2 ** 20
 /** The most batches that are searched for at once, over all files. Each takes about 100 bytes of memory. */
 const BATCHES_MAX = 100_000
-/** How much of the log is searched for one file's batches. Retries arrive soon after the leader change. */
+/**
+ * The most bytes of the log that are searched for resent copies of one set-aside file's batches. Producers retry soon after a
+ * leader change, so the copies lie early in the search.
+ */
 const SEARCH_BYTES_MAX = 256 * 2 ** 20
 /** The most bytes that one `find` call reads, because DescribeLogDirs waits for it. The next call continues the search. */
 const CALL_BYTES_MAX = 64 * 2 ** 20
@@ -68,7 +71,10 @@ interface Ports {
 }
 
 interface Search {
-  /** For each batch identity, the number of copies not yet found in the log. Null if the search was abandoned. */
+  /**
+   * For each distinct batch of the set-aside file (keyed by `identityOf`), the number of copies not yet found in the log. Null if
+   * the search was abandoned.
+   */
   missing: Map<string, number> | null
   lastMatch: EpochOffset | null
   nextOffset: number
@@ -88,7 +94,7 @@ export class RetriedBatches {
     this.#ports = ports
   }
 
-  /** @returns The paths of the candidates whose logs hold all their batches. */
+  /** Searches each log for resent copies of its set-aside batches. @returns The paths of the set-aside files whose batches were all found. */
   async find(candidates: readonly Candidate[]): Promise<ReadonlySet<string>> {
     const found = new Set<string>()
     if (candidates.length === 0 && this.#searches.size === 0) return found
@@ -171,7 +177,8 @@ export class RetriedBatches {
     if (lastMatch !== null && hasReached(lastMatch))
       return { ...fresh, missing: new Map(), lastMatch, isStored: true }
     const later = log.epochEntries().find(({ epoch }) => epoch > file.leaderEpoch)
-    // Without a later leader nothing has been retried yet.
+    // Postpone the search if the log has no later leader epoch yet, so that no batch can have been resent, or if this call's read
+    // budget is used up.
     if (later === undefined || this.#bytesLeft <= 0) return null
     const nextOffset = Math.min(file.startOffset, later.startOffset)
     return { ...fresh, missing: await this.#readBatches(file), nextOffset }

@@ -18,7 +18,10 @@ import { SmallRolls } from './small-rolls.ts'
 
 /** The reserve is at most this share of the volume: 1 MiB of 8 MiB. */
 const VOLUME_SHARE_MAX = 1 / 8
-/** The warning level is this multiple of the reserve, or `WARNING_VOLUME_SHARE` of the volume if that is smaller. */
+/**
+ * The free space below which a warning is logged is this multiple of the disk reserve, or `WARNING_VOLUME_SHARE` of the volume if
+ * that is smaller.
+ */
 const WARNING_RESERVES = 8
 const WARNING_VOLUME_SHARE = 1 / 4
 /** Writes resume only when the free space exceeds the reserve by this fraction of it, so that the state does not flap. */
@@ -89,7 +92,10 @@ export class DiskReserve {
     return false
   }
 
-  /** Counts a write to a segment. @returns False if it holds client records and must fail as on a full disk. */
+  /**
+   * Subtracts a segment write from the estimated free space. @returns False if the write holds client records and would go too
+   * far into the disk reserve. It must then fail as on a full disk.
+   */
   claim(bytes: number, isInternal: boolean): boolean {
     if (this.#reserveBytes === 0) return true
     if (!isInternal && this.#freeBytes - bytes < this.#reserveBytes / 2) {
@@ -116,7 +122,7 @@ export class DiskReserve {
 
   /** Measures the free space, and grows the reserve file to its full size if there is enough. @returns A device failure, or null. */
   async maintain(): Promise<FileError | null> {
-    // Not every file system reports its space; the reserve then stays as it is.
+    // Stop if the measurement fails, because not every file system reports its free space. The reserve file then keeps its size.
     if (this.#bytesMax > 0 && (await this.measure().catch(() => null)) === null) return null
     const spareBytes = this.#state === 'full' ? 0 : this.#freeBytes - this.#reserveBytes * (1 + RESUME_SHARE)
     try {

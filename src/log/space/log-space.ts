@@ -39,7 +39,10 @@ export class LogSpace {
     return !this.#isRejecting
   }
 
-  /** Whether the last batch was rejected and another replica should be tried as leader now. Starts the next pause if so. */
+  /**
+   * Whether leadership should move to another replica now, because the last batch was rejected for lack of disk space. If so,
+   * starts the pause before the next such move.
+   */
   takeHandover(): boolean {
     const nowMs = this.#clock.monotonicMs()
     const pauseMs = (nowMs - this.#reserve.fullSinceMs) * HANDOVER_PAUSE_SHARE

@@ -22,7 +22,7 @@ export class ReserveFile {
   readonly #queue = new SerialQueue(Infinity)
   /** The file's size in bytes, or null while the size is unknown. */
   #size: number | null = null
-  /** Its size before any release. */
+  /** The size of the reserve file before any of its space was released. */
   #fullSize = 0
   #growsFromMs = -Infinity
   #isStopped = false

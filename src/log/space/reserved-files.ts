@@ -14,7 +14,10 @@ import {
 } from '../fs/file-names.ts'
 import type { ReserveFile } from './reserve-file.ts'
 
-/** `essential` may use all of the reserve file, `useful` half of it. */
+/**
+ * How much of the reserve file may be released for a write on a full disk: all of it for `essential`, half for `useful`, and none
+ * for null.
+ */
 type Priority = 'essential' | 'useful' | null
 
 /**

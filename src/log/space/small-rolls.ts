@@ -12,7 +12,7 @@ const FULL_DISK_MS = 60_000
 
 export class SmallRolls {
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  /** When the whole burst is available again, on the monotonic clock. */
+  /** The monotonic time at which the rate limit again allows a full burst of `BURST_COUNT` rolls. */
   #refilledAtMs = -Infinity
   #unlimitedUntilMs = -Infinity
 

@@ -21,8 +21,8 @@ export const PRODUCER_BYTES = 300
 /** The default limits. A broker replaces `sharedCountMax` with the number that fits into `memory.producers.max.bytes`. */
 const LIMITS: ProducerLimits = { baseCount: 8, logCountMax: 200_000, sharedCountMax: 4_000_000 }
 /**
- * Each log is guaranteed an even share of this fraction of the budget, even when the budget is used up. A flood of producers
- * therefore blocks only the logs that it writes to.
+ * The fraction of the shared producer budget that is divided evenly among the logs and guaranteed to them, even when the budget
+ * is used up. A flood of producers therefore blocks only the logs that it writes to.
  */
 const ASSURED_SHARE = 0.1
 /**
@@ -45,9 +45,12 @@ export class ProducerBudget {
   readonly #clock: Clock
   readonly #logger: Logger
   #limits: ProducerLimits
-  /** The number of logs at the last `trim`. */
+  /** The number of logs when idle producers were last checked for eviction (`trim`). */
   #logCount = Infinity
-  /** The producers that count against the shared budget: the count at the last `trim`, plus those admitted since. */
+  /**
+   * The number of producers that count against the budget shared by all logs: the count at the last eviction check (`trim`), plus
+   * the producers accepted since.
+   */
   #sharedCount = 0
   #startedAtMs = -Infinity
   #startupExtraCount = 0

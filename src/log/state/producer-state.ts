@@ -195,7 +195,8 @@ export class ProducerState {
         `Cannot append a batch of producer ${header.producerId}: epoch is ${header.producerEpoch}, expected ${entry.epoch} or more`,
       )
     }
-    // Markers and the group coordinator's transactional offsets have no sequence.
+    // Skip the sequence check for transaction markers and the group coordinator's transactional offset commits, which have no
+    // sequence numbers.
     if (isControl(header.attributes) || header.baseSequence === NO_SEQUENCE) return NEW
     const check = this.#checkSequence(header, entry)
     if (check !== NEW || entry.transactionFirstOffset < 0 || isTransactional(header.attributes)) return check

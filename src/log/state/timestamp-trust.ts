@@ -31,7 +31,10 @@ export class TimestampTrust {
     this.#trustedFromOffset = Math.min(this.#trustedFromOffset, this.#offsets.end)
   }
 
-  /** Audits the newest untrusted segment. @returns Whether it is trusted now. @throws As `TimestampAudit.spansBelow`. */
+  /**
+   * Checks the header timestamps of the newest segment in which they are not yet trusted. @returns Whether they are trusted now.
+   * @throws As `TimestampAudit.spansBelow`.
+   */
   async auditNext(): Promise<boolean> {
     const endOffset = this.#trustedFromOffset
     if (endOffset > this.#offsets.durableEnd) return false

@@ -33,8 +33,8 @@ export class OpenTransactions {
 
   end(firstOffset: number, markerOffset: number): void {
     this.#open.delete(firstOffset)
-    // Track only the oldest open transaction. If an older one is still open, that one holds back the last stable offset for
-    // longer anyway.
+    // Remember the ended transaction until its marker is replicated only if it was the oldest open transaction. Otherwise an
+    // older transaction holds back the last stable offset for longer anyway.
     if (firstOffset !== this.#firstOpenOffset) return
     this.#unreplicated.push({ firstOffset, markerOffset })
     this.#firstOpenOffset = this.#open.values().next().value ?? Infinity

@@ -19,7 +19,7 @@ const STEP_BYTES = 8 * 2 ** 20
 /** A log counts as idle after this long without a sync. This is longer than a slow disk needs to sync `STEP_BYTES`. */
 const IDLE_MS = 10_000
 
-/** How long checkpoints skip a log that is in a burst. */
+/** How long periodic checkpoints skip a log after it starts a burst of writes following an idle period. */
 const BURST_MS = 10_000
 
 /** The longest timer that is set; syncing earlier than `flush.ms` is harmless. */

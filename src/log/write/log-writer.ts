@@ -93,12 +93,12 @@ export class LogWriter {
   readonly #host: LogWriterHost
   readonly #directory: string
   readonly #tailBuffer: TailBuffer
-  /** Whether every write is synced, and not only on request. */
+  /** Whether every write is synced. If false, a sync happens only when one is requested. */
   #syncsWrites = false
   readonly #flushLimits: FlushLimits
   #state: State = 'open'
   readonly #queue = new Deque<CachedBatch>()
-  /** The step that the write loop waits for, if any. The loop continues before this resolves. */
+  /** The asynchronous step that the write loop is waiting for, or null. The loop has already resumed by the time this promise resolves. */
   #writing: Promise<void> | null = null
   /** Whether the write loop is on the call stack. It keeps callbacks of the host from re-entering the loop. */
   #isInLoop = false
@@ -125,7 +125,7 @@ export class LogWriter {
    * end, because on a busy log neither does.
    */
   #waiters: (() => void)[] = []
-  /** Running totals in bytes; their difference is the unwritten bytes. */
+  /** The total bytes enqueued and the total bytes written so far. Their difference is the number of unwritten bytes. */
   #enqueuedTotal = 0
   #writtenTotal = 0
   readonly #unsyncedBytes: UnsyncedBytes
@@ -206,7 +206,7 @@ export class LogWriter {
   configure(config: LogConfig): void {
     this.#syncsWrites = config.durability === 'disk'
     this.#flushLimits.configure(config)
-    // Skip this if the writer is stopped: the log is being truncated, which syncs the remaining writes.
+    // Start no sync if the writer is stopped: the log is then being truncated, and the truncation syncs the remaining writes.
     if (!this.isOpen() || this.#unsyncedSegments.length === 0) return
     if (this.#awaitsSync()) this.#requestSync()
     else this.#flushLimits.startTimer()
@@ -234,7 +234,7 @@ export class LogWriter {
             () => ready,
             (error: unknown) => (isResourceExhausted(error) ? ready : before),
           )
-    barrier.catch(() => undefined) // Reported by the write that awaits the barrier, or by the caller.
+    barrier.catch(() => undefined) // Avoid an unhandled rejection. A failure is reported by the next write, which awaits this promise, or by the caller.
     ready.catch(() => undefined) // Avoid an unhandled rejection: `ready` is never awaited if `before` rejects.
     this.#barrier = barrier
   }
@@ -262,7 +262,7 @@ export class LogWriter {
    * received appends meanwhile, and a write that races with the close of its file would not be synced.
    */
   async closeSegmentsBefore(segment: Segment): Promise<void> {
-    // A stopped writer is about to be truncated, and may resume in an earlier segment.
+    // Close nothing if the writer is stopped: the log is about to be truncated, and writing may resume in an earlier segment.
     if (!this.isOpen()) return
     if (this.#active !== null && this.#active.baseOffset < segment.baseOffset) {
       this.#closing.push(this.#active)
@@ -533,8 +533,8 @@ export class LogWriter {
 
   #requestSync(): void {
     this.#wantsSync = true
-    // `#sync` clears `#syncing` when it ends. Unless the writer has failed, it awaits first, so that always happens after this
-    // assignment.
+    // Start a sync unless one is running. `#sync` clears `#syncing` when it ends, which is always after this assignment, because
+    // `#sync` first awaits unless the writer has failed.
     if (!this.hasFailed) this.#syncing ??= this.#sync()
   }
 
@@ -559,7 +559,8 @@ export class LogWriter {
     const segments = this.#unsyncedSegments
     const closing = this.#closing.length === 0 ? null : [...this.#closing]
     const isDirectoryDirty = this.#isDirectoryDirty
-    // Later writes belong to the next sync. A failure below is final, so nothing needs to be restored.
+    // Reset the pending state now, so that later writes are left to the next sync. It need not be restored on an error, because a
+    // failed sync stops the writer permanently.
     this.#unsyncedSegments = []
     this.#isDirectoryDirty = false
     this.#isSegmentNew = false

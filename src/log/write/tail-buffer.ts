@@ -24,7 +24,7 @@ export class TailBuffer {
     this.#pool = pool
   }
 
-  /** The buffer of the last `take`. */
+  /** The buffer in which the last call to `take` allocated its range. */
   get bytes(): Uint8Array {
     return this.#bytes
   }

@@ -124,7 +124,10 @@ export class TailCacheBudget {
   }
 }
 
-/** How many evicted slots may precede the first batch before the array is compacted. Shifting on each eviction would take quadratic time. */
+/**
+ * The most empty slots that evicted batches may leave at the front of the array before they are removed. Shifting the array on
+ * each eviction would take quadratic time.
+ */
 const SLACK = 1024
 
 /**
@@ -150,7 +153,7 @@ export class TailCache {
    * those batches. Infinity on a follower.
    */
   keptFromOffset = Infinity
-  /** Its node in the budget's list. Only the budget uses it. @internal */
+  /** This cache's node in `TailCacheBudget`'s list of caches. Only that class uses it. @internal */
   place: ListNode<TailCache> | null = null
   readonly #budget: TailCacheBudget
   #bytesMax: number

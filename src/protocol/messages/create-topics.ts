@@ -63,7 +63,7 @@ export const CreateTopicsResponse = message(
         topicId: uuid({ versions: '7+', ignorable: true, fallback: ZERO_UUID }),
         errorCode: int16(),
         errorMessage: string({ nullable: '0+', ignorable: true }),
-        topicConfigErrorCode: int16({ versions: '5+', tag: 0, ignorable: true }), // why configs is null
+        topicConfigErrorCode: int16({ versions: '5+', tag: 0, ignorable: true }), // the error that explains why `configs` is null
         numPartitions: int32({ versions: '5+', ignorable: true, fallback: -1 }),
         replicationFactor: int16({ versions: '5+', ignorable: true, fallback: -1 }),
         configs: array(

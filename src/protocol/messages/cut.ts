@@ -14,7 +14,8 @@ export const HoldCommitsRequest = message('HoldCommitsRequest', V0, {
   uploads: bool(),
   shards: array(int32()),
   topics: array(string(), { nullable: '0+' }), // null: all
-  // The requesting principal (a tenant), unless it is a cluster operator. A tenant's pauses of commits have their own limits.
+  // The principal that requests the pause, or empty if it is a cluster operator. Other principals have their own limits on how
+  // they may pause commits.
   tenant: string({ tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
 })
 
@@ -33,7 +34,7 @@ export const MarkPartitionsRequest = message('MarkPartitionsRequest', V0, {
   cutId: uuid(),
   step: int8(),
   uploads: bool(),
-  owner: string(), // the principal whose limit the pins count against
+  owner: string(), // the principal whose limit on pinned partitions (kept readable for the cut) applies
   partitions: array(struct({ topicId: uuid(), partition: int32() })),
 })
 
@@ -64,9 +65,9 @@ export const CutStep = { HOLD: 0, FINISH: 1, RENEW: 2, RELEASE: 3 } as const
  */
 export const TakeCutRequest = message('TakeCutRequest', V0, {
   step: int8(),
-  cutId: uuid(), // from the response to HOLD
-  metadataOffset: int64(), // from the response to HOLD
-  topics: array(string()), // used by HOLD and FINISH
+  cutId: uuid(), // repeats the value from the response to the HOLD step
+  metadataOffset: int64(), // repeats the value from the response to the HOLD step
+  topics: array(string()), // the topics to include, for the HOLD and FINISH steps
 })
 
 export const TakeCutResponse = message('TakeCutResponse', V0, {

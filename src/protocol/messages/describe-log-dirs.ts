@@ -114,7 +114,7 @@ export const DescribeLogDirsResponse = message(
         // Millrace extension: the directories of logs that the broker keeps and does not serve.
         keptLogs: array(
           struct({
-            kind: string(), // `stray` or `quarantined`
+            kind: string(), // `stray` (the log belongs to no known topic) or `quarantined` (it could not be opened)
             topic: string(),
             partition: int32(),
             startOffset: int64(),
@@ -134,7 +134,7 @@ export const DescribeLogDirsResponse = message(
       {
         url: string(),
         uploadDelayMs: int64(),
-        restorePointMs: int64(), // set by the active controller, or on behalf of a dedicated one; otherwise -1
+        restorePointMs: int64(), // the time of the newest restore point; -1 unless the broker is the active controller or reports for a dedicated one
         problems: array(struct({ kind: string(), message: string() })),
         restorePointRetentionMs: int64({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
         keepsBranches: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true }),

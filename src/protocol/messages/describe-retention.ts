@@ -11,6 +11,6 @@ export const DescribeRetentionRequest = message('DescribeRetentionRequest', FIRS
 export const DescribeRetentionResponse = message('DescribeRetentionResponse', FIRST, {
   wallTimeMs: int64(),
   metadataEndOffset: int64(), // the end offset of the metadata that the node has applied
-  settings: array(struct({ name: string(), value: string() })), // with the built-in defaults filled in
-  configsChecksum: int32(), // a checksum of the configs in that metadata
+  settings: array(struct({ name: string(), value: string() })), // the node's retention settings, with the built-in defaults filled in
+  configsChecksum: int32(), // a checksum of the configs in the metadata that the node has applied
 })

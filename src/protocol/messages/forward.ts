@@ -15,7 +15,7 @@ export const ForwardRequest = message(
   { versions: '0-1', flexible: '0+' },
   {
     listenerName: string(), // the client's listener, whose addresses the response advertises
-    answerBytesMax: int32(), // the limit on records in the response; one batch always fits
+    answerBytesMax: int32(), // the most bytes of records in the response; one batch always fits
     request: records(), // header and body
     user: string({ versions: '1+', fallback: 'ANONYMOUS', ignorable: true }),
     scope: struct(

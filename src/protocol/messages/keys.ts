@@ -41,7 +41,7 @@ export const GetKeyResponse = message('GetKeyResponse', VERSIONS, {
 export const ListKeysRequest = message('ListKeysRequest', VERSIONS, {
   prefix: string(),
   afterKey: string({ fallback: '' }),
-  limit: int32(), // 0 asks only for the revision
+  limit: int32(), // a limit of 0 asks only for the store's current revision
   isLeasedOnly: bool({ fallback: false }),
 })
 
@@ -84,20 +84,24 @@ export const ChangeKeysResponse = message('ChangeKeysResponse', CHANGE_VERSIONS,
   conflict: struct(ENTRY, { nullable: '0+' }), // the current entry of the failed condition's key
 })
 
-/** A long poll for all watches and awaited claims of a client. It ends an earlier poll with the same ID. */
+/**
+ * A long poll that waits for changes to all keys that a client watches, and for the locks that it is queued for. It ends an
+ * earlier poll with the same ID.
+ */
 export const WatchKeysRequest = message('WatchKeysRequest', VERSIONS, {
   pollId: uuid(),
   sequence: int64(),
   maxWaitMs: int32(),
   watches: array(struct({ prefix: string(), afterRevision: int64() })),
   claims: array(string()),
-  // With a session, the coordinator adds `watches` and `claims` to those of earlier polls, and serves them all. A response
-  // without `hasSession` means that it kept no session.
+  // Lets the coordinator remember the client's watches and lock claims between polls (a session). `watches` and `claims` are then
+  // added to those of earlier polls, and all are served. A response without `hasSession` means that the coordinator kept no
+  // session.
   session: struct(
     {
-      baseSequence: int64({ fallback: -1 }), // the poll whose session this one continues; 0 starts a session; -1 uses none
-      afterRevision: int64({ fallback: -1 }), // the revision after which the session's watches continue; -1 if it has none yet
-      removed: array(string(), { fallback: [] }), // the prefixes and claims removed since the poll `baseSequence`
+      baseSequence: int64({ fallback: -1 }), // the sequence number of the earlier poll whose watches and lock claims this poll continues; 0 starts a new set; -1 keeps none
+      afterRevision: int64({ fallback: -1 }), // the revision after which the watches kept from earlier polls continue; -1 if there is none yet
+      removed: array(string(), { fallback: [] }), // the watched prefixes and lock claims that the client has dropped since the poll numbered `baseSequence`
     },
     { tag: 0 },
   ),
@@ -113,7 +117,7 @@ export const WatchKeysResponse = message('WatchKeysResponse', VERSIONS, {
   heldClaims: array(int32()),
   lostClaims: array(int32()),
   hasSession: bool({ tag: 0 }),
-  settledClaims: array(struct({ key: string(), isHeld: bool() }), { tag: 1 }), // the session's claims that are now held or lost
+  settledClaims: array(struct({ key: string(), isHeld: bool() }), { tag: 1 }), // the lock claims, kept from earlier polls, that now hold their lock or have been lost
 })
 
 export const RaiseRevisionRequest = message('RaiseRevisionRequest', VERSIONS, { revision: int64() })

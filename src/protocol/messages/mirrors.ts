@@ -27,11 +27,11 @@ export const MirrorState = {
   SEALED: 2,
   /** The first step of a failover: each replica truncates to the last complete cut (a transactionally consistent set of offsets). */
   REWINDING: 3,
-  /** The second step of a failover: aborts the transactions that were open at the offsets to which the first step truncated. */
+  /** The second step of a mirror failover, after the logs are truncated: the transactions that are open at the new log ends are aborted. */
   ABORTING: 4,
-  /** The topic is writable, and remembers where its copy ended. */
+  /** Mirroring has ended and the topic is writable. The state records the offsets at which the copy from the source ended. */
   SWITCHED: 5,
-  /** The topic is read-only, as the source of a switch or a former primary. Its open transactions can still end. */
+  /** The topic is read-only, because it is the source of a switchover or a former primary. Its open transactions can still end. */
   READ_ONLY: 6,
   /** Each replica truncates to the prefix that it shares with the source, or further back to an offset where no transaction is open. */
   RETURNING: 7,
@@ -50,8 +50,8 @@ export const mirrorShape = {
   /** When the topic entered its state, by the sender's clock. */
   enteredMs: int64(),
   /**
-   * Inherited from the source, and incremented by a switch. If two topics have each taken over from the other, the one with the
-   * higher term is newer.
+   * A counter that the topic inherits from its source and that each switchover increments. If two topics have each taken over
+   * from the other, the one with the higher term is newer.
    */
   term: int32(),
   mirror: string(),
@@ -68,7 +68,7 @@ export const mirrorShape = {
    * consistent set of offsets).
    */
   isConsistent: bool(),
-  cutMs: int64(), // -1 before the first cut
+  cutMs: int64(), // the time of the last completely copied cut; -1 if there is none yet
   partitions: array(
     struct({
       /** Below this offset, both logs were equal when the mirror began or switched. During a truncation, it is the truncation target. */

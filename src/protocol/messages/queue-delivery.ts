@@ -6,13 +6,16 @@ import { array, bool, bytes, int16, int64, int8, struct, type Infer } from '../s
 export const delaySpan = struct({
   startOffset: int64(),
   endOffset: int64(),
-  recordCount: int64(), // in an update, 0 removes the span that has this start offset
+  recordCount: int64(), // in an update, a count of 0 removes the group of delayed records that has this start offset
   dueMs: int64(),
   cutMs: int64(),
   cutOffset: int64(),
 })
 
-/** The delivery state, without locks. Every offset below `nextOffset` is finished, unless it is in a range or waits in a span. */
+/**
+ * A share partition's delivery state, without its acquisition locks. Every offset below `nextOffset` is finished, unless it is
+ * listed in `ranges` or is a delayed record in `spans`.
+ */
 export const deliveryShape = {
   nextOffset: int64({ fallback: -1 }), // -1: the message has no delivery state
   deadLetteredCount: int64(),
@@ -99,7 +102,10 @@ export function findDeliveryProblem(delivery: QueueDelivery): string | null {
   return isValid ? null : 'a range has an invalid state or delivery count'
 }
 
-/** Moves the bounds of ranges and spans, and drops those that become empty. @param move - Must keep the order of offsets. */
+/**
+ * Maps the start and end offset of each entry through `move`, and drops the entries that become empty. @param move - Must keep
+ * the order of offsets.
+ */
 export function moveBounds<T extends { readonly startOffset: number; readonly endOffset: number }>(
   list: readonly T[],
   move: (offset: number) => number,
@@ -109,7 +115,10 @@ export function moveBounds<T extends { readonly startOffset: number; readonly en
     .filter(({ startOffset, endOffset }) => startOffset < endOffset)
 }
 
-/** Like `moveBounds`, for delay spans. A span that becomes shorter may count too many records until the partition's leader reads it. */
+/**
+ * Like `moveBounds`, for ranges of delayed records. A range that becomes shorter may count too many records until the partition's
+ * leader reads it.
+ */
 export function moveSpans(
   spans: Readonly<QueueDelivery['spans']>,
   move: (offset: number) => number,

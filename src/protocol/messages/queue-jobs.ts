@@ -11,7 +11,7 @@ export const JOB_STATES = { waiting: 1, delayed: 2, running: 4, failed: 8 } as c
 export const LISTED_JOBS_MAX = 1000
 /** The maximum number of jobs in one ChangeJobs or FindJobs request. */
 export const CHANGED_JOBS_MAX = 1000
-/** The values of `action`. */
+/** The values of the `action` field of ChangeJobs: cancel the jobs, or move them to a new due time. */
 export const JOB_ACTIONS = { cancel: 0, move: 1 } as const
 /** A listed key or value is truncated to this size. */
 export const JOB_PREVIEW_BYTES = 1024
@@ -55,7 +55,7 @@ export const CancelJobRequest = message('CancelJobRequest', VERSION_0, { ...queu
 
 export const CancelJobResponse = message('CancelJobResponse', VERSION_0, outcome)
 
-/** Needs `millrace.version` 6. */
+/** ChangeJobs: cancels jobs or changes their due time. Needs `millrace.version` 6. */
 export const ChangeJobsRequest = message('ChangeJobsRequest', VERSION_0, {
   ...queuePartition,
   action: int8(),
@@ -68,7 +68,7 @@ export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {
   results: array(struct(outcome)), // one for each offset; none after an error
 })
 
-/** Needs `millrace.version` 8. */
+/** FindJobs: looks up unfinished jobs by name or offset. Needs `millrace.version` 8. */
 export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
   ...queuePartition,
   queries: array(struct({ name: bytes(), offset: int64() })), // a query with an empty name finds the job by offset
@@ -90,7 +90,7 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
   ),
 })
 
-/** Needs `millrace.version` 8. */
+/** FindOutcome: looks up the outcome and progress records of one job. Needs `millrace.version` 8. */
 export const FindOutcomeRequest = message('FindOutcomeRequest', VERSION_0, {
   groupId: string(),
   key: string(),

@@ -51,7 +51,7 @@ export const CommitRemoteLogResponse = message('CommitRemoteLogResponse', V0, {
 export const partitionCopyShape = {
   topicId: uuid(),
   partition: int32(),
-  log: struct(remoteLogShape), // the state that a restore commits; it has no directory if the topic is not copied
+  log: struct(remoteLogShape), // the state of the partition's copy that a restore commits; its `directory` is empty if the topic is not copied to the bucket
   liveManifest: string(), // the committed manifest of the same version, which `log.manifest` extends
   newestTimestampMs: int64(),
 }
@@ -64,13 +64,13 @@ export const PollUploadsRequest = message('PollUploadsRequest', V0, {
   cutId: uuid(),
   // From `millrace.version` 4: the failure of one partition does not fail the other partitions.
   allowsLag: bool({ tag: OWN_TAG_FIRST }),
-  isFinal: bool({ tag: OWN_TAG_FIRST + 1 }), // the controller stops waiting, and asks for `partitions`
+  isFinal: bool({ tag: OWN_TAG_FIRST + 1 }), // the controller will not poll again, and asks for the `partitions` list in the response
 })
 export const PollUploadsResponse = message('PollUploadsResponse', V0, {
   pendingCount: int32(),
   failure: string({ nullable: '0+' }),
   copies: array(struct(partitionCopyShape)), // set once no upload is pending, or if `isFinal`
-  backlogCount: int32({ tag: OWN_TAG_FIRST }), // the pending partitions that have not even reached the previous cut
+  backlogCount: int32({ tag: OWN_TAG_FIRST }), // the number of partitions with pending uploads that have not even reached the offsets of the previous restore point
   partitions: array(
     struct({
       topicId: uuid(),

@@ -34,7 +34,7 @@ export const recordRanges = array(
   }),
 )
 
-/** Needs `millrace.version` 3. */
+/** The ranges of a share partition's delayed records. Needs `millrace.version` 3. */
 export const delaySpans = array(delaySpan, { tag: 0 })
 
 /** See src/services/groups/state/delivery/job-counts.ts. */
@@ -48,7 +48,7 @@ export const jobCountsShape = {
 export const keyOrderShape = {
   blockedCount: int64(), // the number of records that wait for another record with the same key
   hotKeyOffset: int64(), // the offset of the first record of the key with the longest queue
-  hotKeyCount: int64(), // the length of that queue; 0 unless blocked records nearly fill the partition's window
+  hotKeyCount: int64(), // the number of records queued for the key with the longest queue; 0 unless records blocked by their keys nearly fill the partition's window of tracked records
 }
 
 const sharePartition = {
@@ -81,7 +81,7 @@ export const OpenShareStateResponse = message(
     spans: delaySpans,
     counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
     deadLetterError: string({ tag: OWN_TAG_FIRST + 1, nullable: '0+', fallback: null }),
-    marks: bytes({ tag: OWN_TAG_FIRST + 2 }), // packed cancellations, from `millrace.version` 6
+    marks: bytes({ tag: OWN_TAG_FIRST + 2 }), // the cancelled offsets, as packed `OffsetRuns`; from `millrace.version` 6
   },
 )
 

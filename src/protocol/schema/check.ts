@@ -73,7 +73,8 @@ function checkContent(
   path: string,
   isTagged: boolean,
 ): void {
-  // Records are sent as separate chunks, but a tagged field is written as one chunk after its size.
+  // Reject a `records` field inside a tagged field. Records are sent as separate buffers, but a tagged field must be written as
+  // one buffer after its size.
   if (field.kind === 'records' && isTagged) refuse(message.name, path, 'its records are in a tagged field')
   if (field.shape !== null) {
     checkShape(message, field.shape, versions, path, isTagged)
@@ -91,7 +92,8 @@ function checkContent(
     }
     checkContent(message, items, versions, path, isTagged)
     for (let version = versions.first; version <= versions.last; version++) {
-      // An array's count is checked against the remaining bytes. That check would allow two billion items of zero bytes.
+      // Reject an array whose items can take zero bytes. The decoder checks an array's count against the remaining bytes, and
+      // that check would allow two billion such items.
       if (wireBytesMin(items, version, hasVersion(message.flexible, version)) === 0) {
         refuse(message.name, path, `its items take no bytes in version ${version}`)
       }

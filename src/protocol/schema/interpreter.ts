@@ -165,7 +165,7 @@ function sizedCodec(kind: 'string' | 'bytes' | 'records', isNullable: boolean, i
   return { read: reads[kind][form]!, write: writes[kind][form]! }
 }
 
-/** In the order plain, plain nullable, compact, compact nullable. */
+/** The functions that read a string, in the order plain, plain nullable, compact, compact nullable. */
 const STRING_READS: readonly Read[] = [
   wire.readString,
   wire.readNullableString,

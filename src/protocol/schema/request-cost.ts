@@ -1,19 +1,19 @@
 /** Measures the cost of a decoded request from its schema, so that the limits cover every API (docs/reference/limits.md). */
 import type { Field, Shape } from './fields.ts'
 
-/** Up to this length a name costs nothing extra. Topic and host names are shorter. */
+/** Names up to this length do not count towards a request's limit on long names (`longNameCost`). Topic and host names are shorter. */
 export const PLAIN_NAME_LENGTH_MAX = 255
 /**
- * A longer name is charged for every use, with no free uses. V8 hashes a string of 16,384 characters or more only by its length,
- * and a map key may join several names.
+ * A name above this length counts towards the request's limit on long names with every use, without the `FREE_USES`. V8 hashes a
+ * string of 16,384 characters or more only by its length, and a map key may join several names.
  */
 const HASHED_NAME_LENGTH_MAX = 4096
-/** A name may be repeated for this many items at no cost. */
+/** The number of items, such as partitions, that may share a long name before it counts towards the request's limit on long names. */
 const FREE_USES = 4
 /** The limit of `longNameCost`: 32 uses of the longest string, or 1,300 of a group ID of 1,024 characters. */
 export const LONG_NAME_COST_MAX = 1_048_576
 
-/** Fields that never identify anything. Every other string counts as a name. */
+/** The string fields that hold free text and never identify anything. Every other string counts as a name for the limit on long names. */
 const FREE_TEXT: ReadonlySet<string> = new Set(['committedMetadata', 'reason', 'value'])
 
 type Struct = Readonly<Record<string, unknown>>

@@ -8,12 +8,15 @@ import { RecordError } from '../record-error.ts'
 
 /** Up to this many bytes, a loop is faster than the call of a built-in copy. */
 const LOOP_BYTES_MAX = 96
-/** A loop copies two words in each step, so it can read and write up to 7 bytes too many. Later output overwrites them. */
+/**
+ * The bytes that the copy loop moves in each step (two words). The loop can thus read and write up to 7 bytes too many, which
+ * later output overwrites.
+ */
 const STEP_BYTES = 8
 const WORD_BYTES = 4
 const EMPTY = new Uint8Array(0)
 const NO_WORDS = new DataView(EMPTY.buffer)
-/** The size of the shared output buffer, which covers the default batch size limit. */
+/** The size of the buffer that decoders share for decompressed output. Larger output gets its own allocation. */
 const SHARED_BYTES = 2 ** 20
 
 /** The output buffer that all `BoundedOutput` instances with `isBorrowed` share within this thread. */
@@ -59,7 +62,8 @@ export class BoundedOutput {
 
   /** Appends a block that native code has decoded, and takes ownership of it. */
   appendDecoded(block: Uint8Array): void {
-    // Adopt a first block as the buffer. It is never modified, because it is full and the next append moves to a larger one.
+    // Use the first decoded block as the output buffer, without copying it. The block is never modified, because it is full and
+    // the next append moves to a larger buffer.
     if (this.#size === 0 && block.length <= this.#sizeMax) this.#bytes = block
     else {
       this.#reserve(block.length)

@@ -50,7 +50,10 @@ export async function loadCodec(name: CodecName, options: LoadOptions = {}): Pro
   }
 }
 
-/** Loads what `key` names unless that was done before; a failed load may be tried again. */
+/**
+ * Calls `load` the first time that a codec's `key` is requested, and returns the cached promise afterwards. A failed load may be
+ * tried again.
+ */
 function once(key: string, load: () => Promise<Codec>): Promise<Codec> {
   const known = loaded.get(key)
   if (known !== undefined) return known

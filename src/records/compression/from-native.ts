@@ -13,7 +13,8 @@ let reusedInput = new Uint8Array(0)
 
 export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: NativeCodec): Codec {
   const decompress = (bytes: Uint8Array, sizeMax: number, mayBorrow: boolean): Uint8Array => {
-    // This also rejects incomplete frames and trailing bytes, which some versions of Node ignore.
+    // Walk the zstd frames to find their size. This also rejects incomplete frames and trailing bytes, which some versions of
+    // Node ignore.
     const measured = name === 'zstd' ? measureZstd(bytes) : undefined
     const sizeHint = measured && expectedZstdSize(measured, bytes.length, sizeMax)
     // If only some frames declare a size, verify those frames separately, because only a total size can be compared with the output.

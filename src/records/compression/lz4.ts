@@ -34,7 +34,7 @@ import { NATIVE_BYTES_MIN, type NativeBlocks } from './native-codecs.ts'
 import { xxHash32 } from './xxhash32.ts'
 
 const FRAME_MAGIC = 0x184d2204
-/** The lowest four bits of a skippable frame's magic are free. */
+/** The magic number of a skippable frame. Its lowest four bits may have any value. */
 const SKIPPABLE_MAGIC = 0x184d2a50
 
 const FLAG_VERSION_MASK = 0xc0

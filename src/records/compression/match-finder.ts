@@ -18,7 +18,7 @@ export const MATCH_BYTES_MIN = 4
 const HASH_BITS_MAX = 14
 const HASH_BITS_MIN = 8
 
-/** Positions are stored plus one, so that 0 means that there is none. */
+/** The hash table from four bytes to their last position. Positions are stored plus one, so that 0 means an empty entry. */
 const table = new Int32Array(1 << HASH_BITS_MAX)
 
 /** The golden ratio as a 32-bit fraction: spreads four bytes over the upper bits (Knuth, 6.4). */

@@ -16,7 +16,7 @@ import { joinBytes } from '../../bytes/join-bytes.ts'
 import { malformed } from './bounded-output.ts'
 
 const FRAME_MAGIC = 0xfd2f_b528
-/** The lowest four bits of a skippable frame's magic are free. */
+/** The magic number of a skippable frame. Its lowest four bits may have any value. */
 const SKIPPABLE_MAGIC = 0x184d_2a50
 
 /** The most that one compressed block can decompress to, whatever the window size. */
@@ -143,7 +143,7 @@ export function fitWindows(frames: Uint8Array, windowBytes: number): void {
   measureZstd(frames, { onWindow })
 }
 
-/** window := exponent: 5 bits | eighths: 3 bits */
+/** Decodes a zstd window descriptor to a size in bytes. The descriptor has a 5-bit exponent, then 3 bits that count eighths to add. */
 function windowOf(descriptor: number): number {
   return 2 ** (7 + (descriptor >> 3)) * (8 + (descriptor & 7))
 }

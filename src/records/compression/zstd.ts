@@ -38,8 +38,8 @@ export async function loadZstd(canWrite: boolean): Promise<Codec> {
       if (measured.sizeClaimed !== null && measured.sizeClaimed > sizeMax) throw tooLarge('zstd', sizeMax)
       if (measured.sizeMax === 0) return new Uint8Array(0)
       const inflated = decoder.decode(bytes, Math.max(1, Math.min(measured.sizeMax, sizeMax)))
-      // The decoder reports any error as an empty result. If the buffer had spare capacity, the cause cannot
-      // be the size limit.
+      // The decoder reports any error as an empty result. Report the size limit as the cause only if the frames could exceed it;
+      // otherwise the input is malformed.
       if (inflated.length > 0) return inflated
       throw measured.sizeMax > sizeMax ? tooLarge('zstd', sizeMax) : malformed('zstd', 'it is corrupt')
     },

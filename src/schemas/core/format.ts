@@ -16,7 +16,10 @@ export interface FormatRules<Parsed> {
   print(schema: Parsed, normalizes: boolean): string
   /** Returns a text that is equal for schemas that share an ID. Its hash is stored, so changing this function gives known schemas new IDs. */
   identify(schema: Parsed, normalizes: boolean): string
-  /** Returns the `identify` function used below feature level 4, to find schemas stored at those levels. Null if the results are the same. */
+  /**
+   * Returns the `identify` function that applied below `millrace.version` 4, to find schemas that were stored then. Null if it
+   * gives the same results as the current one.
+   */
   identifyFormerly(schema: Parsed, source: SchemaSource): ((normalizes: boolean) => string) | null
   traits(schema: Parsed): SchemaTraits
   /** Why `reader` cannot read all data of `writer`; empty if it can. */
@@ -24,7 +27,7 @@ export interface FormatRules<Parsed> {
 }
 
 export interface SchemaTraits {
-  /** Describes a feature of the schema that brokers at feature level 3 cannot parse. Null if there is none. */
+  /** Describes a feature of the schema that brokers at `millrace.version` 3 cannot parse. Null if there is none. */
   readonly novelty: string | null
   /**
    * True if the schema's Protobuf messages can be numbered in two ways (see `SchemaSource.messageIndexes`). False if the schema

@@ -2,7 +2,10 @@
 
 const QUALIFIED = /^:(\.[^:]*):(.*)$/s
 
-/** Empty for the default context, which is also written `:.:`. */
+/**
+ * The context (namespace) of a subject name, such as `.eu` for `:.eu:orders-value`. Empty for the default context, which is also
+ * written `:.:`.
+ */
 export function contextOf(subject: string): string {
   const context = QUALIFIED.exec(subject)?.[1] ?? '.'
   return context === '.' ? '' : context

@@ -54,7 +54,8 @@ export function applyDynamicReferences(
     }
     const [, name = ''] = $ref.split('#')
     if (typeof target === 'object' && target['$dynamicAnchor'] === name && anchors.get(name)!.length > 1) {
-      // Use the root's anchor: the outermost resource with the anchor wins, and every evaluation path starts at the root.
+      // Resolve to the root schema's dynamic anchor of this name: the outermost resource that has the anchor wins, and every
+      // evaluation starts at the root.
       target = typeof root === 'object' ? lookup[`${resourceOf(root)}#${name}`] : undefined
       if (typeof target !== 'object' || target['$dynamicAnchor'] !== name) {
         refuse('has several possible targets; declare its $dynamicAnchor in the root schema, or use $ref')

@@ -48,7 +48,8 @@ export function exactValidator(schema: JsonSchema): Validate {
     if (numbers.every(isSharp)) return rounded()
     const violation = findByRank(schema, node, constraints, value, numbers, rankOf([...own, ...numbers]))
     if (violation === null) return null
-    // Prefer the error from validating with doubles, because the message of `violation` would quote ranks instead of numbers.
+    // Prefer the error from validating the original value with doubles. The exact validation replaces each number with its
+    // position in sorted order, so its message would quote the wrong numbers.
     const similar = rounded()
     return similar?.place === violation.place
       ? similar

@@ -39,7 +39,10 @@ const UNCHANGED: readonly (readonly [type: string | null, keywords: readonly str
 ]
 const ANNOTATIONS =
   /^(title|description|default|examples|deprecated|definitions|id|\$(id|schema|comment|defs|anchor|ref))$/
-/** A marker schema for each type, which restricts the writer to that type so that its types can be checked one at a time. */
+/**
+ * For each JSON type, a placeholder schema that restricts the writer's schema to that type, so that the types can be checked one
+ * at a time.
+ */
 const ONLY = new Map(TYPES.map((type): [string, Schema] => [type, { only: type }]))
 
 export function compareJsonSchemas(
@@ -58,7 +61,10 @@ class Inclusion {
   readonly #comparison = new Comparison()
   /** For each `anyOf` or `oneOf` of the writer, one marker schema per branch, which selects that branch. */
   readonly #choices = new Map<readonly JsonNode[], readonly Schema[]>()
-  /** For each marker schema of `#choices`: the list of branches that it selects from, and the branches that it excludes. */
+  /**
+   * For each placeholder schema that selects one branch of an `anyOf` or `oneOf` (see `#choices`): all the branches, and those
+   * that the selection excludes.
+   */
   readonly #chosen = new Map<
     Schema,
     { readonly among: readonly JsonNode[]; readonly excluded: readonly JsonNode[] }

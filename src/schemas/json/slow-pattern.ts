@@ -201,7 +201,8 @@ class Automaton {
     let mask = this.#masks.get(source)
     if (mask === undefined) {
       const character = new RegExp(source, 'u')
-      // A class that matches no sample gets the lowest bit, which represents all characters outside the samples.
+      // A character class that matches none of the sample characters gets the lowest bit, which stands for all characters outside
+      // the samples.
       mask =
         this.#samples.reduce((bits, sample) => (bits << 1n) | (character.test(sample) ? 2n : 0n), 0n) || 1n
       this.#masks.set(source, mask)

@@ -2,17 +2,17 @@
 
 export const DESCRIPTOR_FILE = 'google/protobuf/descriptor.proto'
 
-/** `fields` are numbered from 1. */
+/** Builds the text of a message declaration. The `fields` are numbered from 1. */
 function message(name: string, ...fields: readonly string[]): string {
   return `message ${name} { ${fields.map((field, index) => `${field} = ${index + 1};`).join(' ')} }`
 }
 
-/** Fields of proto2, numbered from 1. */
+/** Builds the text of optional proto2 fields, numbered from 1. */
 function optional(...fields: readonly string[]): string {
   return fields.map((field, index) => `optional ${field} = ${index + 1};`).join(' ')
 }
 
-/** `symbols` are numbered from 0. */
+/** Builds the text of an enum declaration. The `symbols` are numbered from 0. */
 function enumeration(name: string, symbols: string): string {
   const values = symbols.split(' ').map((symbol, index) => `${symbol} = ${index};`)
   return `enum ${name} { ${values.join(' ')} }`

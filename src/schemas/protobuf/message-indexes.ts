@@ -17,7 +17,7 @@ type Numbering = (level: Level) => Level
 const IN_TEXT: Numbering = (level) => level.filter(({ isImplicit }) => !isImplicit)
 const IN_DESCRIPTOR: Numbering = (level) => level
 const WITHOUT_MAPS: Numbering = (level) => level.filter(({ isMapEntry }) => !isMapEntry)
-/** The smallest possible field tag. A smaller first byte must therefore be the count of a path. */
+/** The smallest possible Protobuf field tag. If a payload starts with a smaller byte, that byte must be the count of its message indexes. */
 const TAG_MIN = 8
 
 export function pathsOf(

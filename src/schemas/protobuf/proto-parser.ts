@@ -25,17 +25,23 @@ import {
   type Range,
 } from './descriptor.ts'
 
-/** Details of the text that `protobufjs` does not report. The maps' keys are names relative to the package. */
+/**
+ * The facts about a `.proto` text that `protobufjs` does not report. The maps are keyed by the names of declarations, relative to
+ * the package.
+ */
 interface Details {
   syntax: string
   readonly publicImports: Set<string>
-  /** The order of messages, groups and map fields. */
+  /** The order in which messages, groups and map fields are declared in the text, by name. */
   readonly positions: Map<string, number>
   /** Integer defaults, which may not fit a double. */
   readonly defaults: Map<string, string>
 }
 
-/** Parses `.proto` text. @param isFormer - Parses as below feature level 4, which rounded the integers of options to doubles. */
+/**
+ * Parses `.proto` text. @param isFormer - Uses the old rules, from before `millrace.version` 4, which rounded the integers in
+ * options to doubles.
+ */
 export function parseProto(text: string, isFormer = false): FileDescriptor {
   let parsed: protobuf.IParserResult
   try {

@@ -22,7 +22,8 @@ import type { ProtoField, ProtoMessage, ProtoTypes } from './proto-types.ts'
 
 /**
  * @param normalizes - Sorts imports by path and fields by number.
- * @param isFormer - Prints as below feature level 4: the values of options as they were written, not converted to their types.
+ * @param isFormer - Uses the old rules, from before `millrace.version` 4, which printed the values of options as they were
+ * written, not converted to their types.
  */
 export function printProto(
   { file, descriptorTypes }: { readonly file: FileDescriptor; readonly descriptorTypes: ProtoTypes },

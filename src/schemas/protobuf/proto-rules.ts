@@ -18,7 +18,8 @@ export const protoRules: FormatRules<ProtoSchema> = {
   print: (schema, normalizes) => (normalizes ? printProto(schema, true) : schema.text),
   identify: printProto,
   identifyFormerly(schema, source) {
-    // The identity used below feature level 4 differs only for schemas with custom options or defaults.
+    // The old schema identity, from before `millrace.version` 4, differs from the current one only for schemas with custom
+    // options or defaults.
     if (!/[(]|default/.test(schema.text)) return null
     const former = parseProtoSchema(source, true)
     return (normalizes) => printProto(former, normalizes, true)

@@ -37,7 +37,7 @@ const FILE_TYPE = 'google.protobuf.FileDescriptorProto'
 
 let plainTypes: ProtoTypes | undefined
 
-/** @param isFormer - Reads options as below feature level 4; see `FormatRules.identifyFormerly`. */
+/** @param isFormer - Reads options by the old rules, from before `millrace.version` 4; see `FormatRules.identifyFormerly`. */
 export function parseProtoSchema(source: SchemaSource, isFormer = false): ProtoSchema {
   const bytes = descriptorBytes(source.text)
   if (bytes === null) return { text: source.text, ...link(parseProto(source.text, isFormer), source) }

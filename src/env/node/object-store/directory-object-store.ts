@@ -172,7 +172,8 @@ export class DirectoryObjectStore implements ObjectStore {
       let pendingBytes = 0
       const flush = async (): Promise<void> => {
         const { bytesWritten } = await this.#do(call, () => file.writev(pending))
-        // libuv repeats a short write until one fails, and then reports the count in place of the error.
+        // A short write means that an error occurred: libuv repeats short writes until one fails, and then reports the byte count
+        // instead of the error.
         if (bytesWritten < pendingBytes) throw new Error('the write was incomplete; the disk may be full')
         pending = []
         pendingBytes = 0

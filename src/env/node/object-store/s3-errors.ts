@@ -86,7 +86,7 @@ export function explainRefusal(refusal: S3Refusal, target: S3Target): S3Failure 
     return new S3Failure('STORE_NOT_FOUND', `${reason}. Create it or correct the URL`)
   }
   if (name === 'RequestTimeTooSkewed') {
-    // Retry, because the SDK signs the next attempt with the store's time.
+    // Treat a clock skew error as transient, because the SDK signs the next attempt with the store's time.
     const reason = "this machine's clock differs too much from the store's. Synchronize the clocks"
     return new S3Failure('STORE_UNAVAILABLE', reason, true)
   }

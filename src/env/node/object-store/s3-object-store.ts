@@ -81,7 +81,8 @@ export class S3ObjectStore implements ObjectStore {
       const page = await this.#send(`list ${this.url}/${directory}`, (requests, attempt) =>
         requests.list(attempt, prefix, startAfter, token),
       )
-      // S3 repeats a subdirectory that equals `startAfter`, because the keys in it are greater.
+      // Drop names at or below `startAfter`. S3 lists a subdirectory again if its name equals `startAfter`, because the keys
+      // inside it sort later.
       yield* page.objects
         .map(({ name, sizeBytes }) => ({ name: name.slice(prefix.length), sizeBytes }))
         .filter(({ name }) => name > startAfter && isValidName(name.replace(/\/$/, '')))

@@ -151,7 +151,7 @@ export class S3Requests {
     const bytes = await readBody(Body, ContentLength ?? 0, progress)
     if (range === undefined) return bytes
     const end = range.position + range.length
-    // HTTP lets a server ignore the range.
+    // HTTP lets a server ignore the Range header and send the whole object, so extract the requested range here.
     if (response.$metadata.httpStatusCode === 200 && ContentRange === undefined)
       return bytes.slice(range.position, end)
     const [, first, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(ContentRange ?? '') ?? []

@@ -14,7 +14,7 @@ const VERSION_WARNING_SWITCH = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED
 const ignore = (): void => undefined
 
 export class S3Session {
-  /** The credentials last used, to keep them out of messages. */
+  /** The credentials that were used last, remembered so that they can be removed from error messages. */
   secrets: readonly (string | undefined)[] = []
   readonly #options: ObjectStoreOptions
   readonly #timeoutMs: number
@@ -84,7 +84,7 @@ export class S3Session {
         // Turn off the SDK's retries, which cover neither a streamed request nor a truncated response body.
         maxAttempts: 1,
         expectContinueHeader: false,
-        // The mode `auto` would query the instance metadata service.
+        // Set the mode explicitly, because the mode `auto` would query the EC2 instance metadata service.
         defaultsMode: 'standard',
         // Without a logger the SDK prints warnings to the console.
         logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },

@@ -67,7 +67,7 @@ function guarded(check: ServerIdentityCheck): ServerIdentityCheck {
     } catch (thrown) {
       cause = thrown
     }
-    if (cause instanceof Promise) cause.catch(() => undefined) // The server is rejected however the promise settles.
+    if (cause instanceof Promise) cause.catch(() => undefined) // Ignore the outcome of a promise that the check returned: the server is rejected either way.
     const message = types.isNativeError(cause)
       ? cause.message
       : 'it must return undefined or an error, synchronously'
@@ -89,6 +89,6 @@ function toPem(content: string | Uint8Array): Buffer {
     const isComplete = blocks.length > 0 && blocks.length === text.split('-----BEGIN').length - 1
     return Buffer.from(isComplete ? blocks.join('') : content)
   } catch {
-    return Buffer.from(content) // It is not text.
+    return Buffer.from(content) // The content is not text, so pass it to OpenSSL unchanged.
   }
 }
