@@ -44,7 +44,8 @@ export function flag(name: string, value: boolean): boolean {
 }
 
 /**
- * Returns the function `name` of an option, such as `serialize` of `value`. Undefined if the option is absent.
+ * Returns the method called `name` of an option's object, such as the `serialize` method of the `value` option. Undefined if the
+ * option is absent.
  *
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for example if `json` is passed instead of `json()`.
  */

@@ -34,12 +34,12 @@ export interface ClientOptions {
   readonly sasl?: SaslOptions | undefined
   /**
    * Returns the current user name and password, in place of `sasl`. It is called for new connections and before a session expires, and
-   * has `connectTimeoutMs`. If it throws, the client retries, unless the error has `retriable: false`.
+   * has `connectTimeoutMs` to return. If it throws, the client retries, unless the error has `retriable: false`.
    */
   readonly getSasl?: (() => SaslPasswordOptions | Promise<SaslPasswordOptions>) | undefined
   /**
    * Returns the current client certificate, in place of one in `tls`, and turns TLS on. It is called for new connections, and has
-   * `connectTimeoutMs`. If it throws, the client retries, unless the error has `retriable: false`.
+   * `connectTimeoutMs` to return. If it throws, the client retries, unless the error has `retriable: false`.
    */
   readonly getCertificate?: (() => ClientCertificate | Promise<ClientCertificate>) | undefined
   /** Connection timeout, in ms. Default 10,000. */
@@ -75,7 +75,7 @@ export interface ClientConfig {
   readonly getCertificate?: ClientOptions['getCertificate']
   readonly connectTimeoutMs: number
   readonly requestTimeoutMs: number
-  /** Null if it was not given. */
+  /** The `closeTimeoutMs` option, or null if it was not given. */
   readonly closeTimeoutMs: number | null
   readonly bootstrapTimeoutMs: number
   readonly metadataMaxAgeMs: number

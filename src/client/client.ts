@@ -270,7 +270,10 @@ export class Client {
     else works.deferredClose = closing
   }
 
-  /** Closes the readers and flushes the producers. The producers stay open, because work that does not await `close()` may still send. */
+  /**
+   * Closes the components that read records, and flushes the producers. The producers stay open, because code that runs under a
+   * lock and does not await `close()` may still send.
+   */
   async #flushAll(): Promise<void> {
     await this.#closeAll(isReader)
     const active = [...this.#open].filter(([one]) => this.#cluster.activeParts.has(one))
@@ -278,7 +281,7 @@ export class Client {
   }
 
   async #close(): Promise<void> {
-    // Handlers first: they may still use the producers.
+    // Wait for the running handlers first, because they may still use the producers.
     const drains = [...this.#open].flatMap(([one]) =>
       one instanceof GroupConsumer && one.hasHandlers ? [one.drain()] : [],
     )
@@ -288,8 +291,8 @@ export class Client {
     )
     if (drains.length > 0) await Promise.all(drains)
     if (this.#keySession !== null && this.#keySession.works.count > 0) {
-      // Stop the work under locks and close the readers together, but keep the producers open. The work may still send, and may
-      // be in a loop that ends only when its consumer closes.
+      // Abort the callbacks of `lock` and close the components that read records at the same time, but keep the producers open.
+      // Such a callback may still send, and may be in a loop that ends only when its consumer closes.
       await Promise.all([this.#keySession.stop(), ...this.#startClosing(isReader)])
     }
     await this.#closeAll()
@@ -330,7 +333,7 @@ export class Client {
 
   #opened<T extends Part>(one: T): T {
     this.#open.set(one, null)
-    // All other kinds of component are active from their creation until they are closed.
+    // Only these kinds of component are suspended while idle. All others are active from their creation until they are closed.
     const maySuspend =
       one instanceof Producer || one instanceof Consumer || one instanceof Queue || one instanceof Jobs
     if (!maySuspend) this.#cluster.activeParts.add(one)

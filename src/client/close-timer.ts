@@ -14,7 +14,7 @@ export class CloseTimer {
   readonly #clock: Clock
   readonly #timeoutMs: number
   readonly #responseCount: () => number
-  /** The response count when a step last timed out. */
+  /** The number of broker responses that the client had received when a shutdown step last timed out. */
   #expiredAtCount = -1
   #expiredAtMs = -Infinity
 
@@ -25,13 +25,13 @@ export class CloseTimer {
     this.#responseCount = responseCount
   }
 
-  /** Whether a step has timed out within the last timeout, and no broker has responded since. */
+  /** Whether a shutdown step has timed out within the last `closeTimeoutMs`, and no broker has responded since. */
   get isSpent(): boolean {
     const isRecent = this.#clock.monotonicMs() - this.#expiredAtMs < this.#timeoutMs
     return isRecent && this.#expiredAtCount === this.#responseCount()
   }
 
-  /** The time that a step gets after an earlier one has timed out, in ms. */
+  /** The time that a shutdown step gets after an earlier step has timed out, in ms. */
   get graceMs(): number {
     return this.#reserveMs / LATER_STEPS
   }

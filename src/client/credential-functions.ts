@@ -13,7 +13,7 @@ export interface CredentialCall {
   readonly signal: AbortSignal | undefined
   /** The beginning of an error's message. */
   readonly failure: string
-  /** The code of the error if the function's own error has `retriable: false`. */
+  /** The error code to report if the application's function throws an error with `retriable: false`. */
   readonly finalCode: 'SASL_AUTHENTICATION_FAILED' | 'CLIENT_CANNOT_CONNECT'
 }
 

@@ -9,7 +9,11 @@ const POLICY = 'cleanup.policy'
 /** The timeout of the config lookup, in ms. It is short, so that a warning does not delay the call that triggers it. */
 const LOOKUP_MS = 2000
 
-/** @param policy - The policy that the topic is about to get. Default: the one that it has. */
+/**
+ * Logs a warning if a dead-letter topic is compacted.
+ * @param policy - The `cleanup.policy` that the topic is about to get.
+ * Default: its current policy.
+ */
 export async function warnIfCompacted(cluster: Cluster, topic: string, policy?: string): Promise<void> {
   if (!(policy ?? (await readPolicy(cluster, topic))).includes('compact')) return
   const { message, advice } = describeCompaction(topic)

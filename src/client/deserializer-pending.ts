@@ -1,6 +1,9 @@
 /** The error that a synchronous deserializer throws when it must wait, for example for a schema that it has to fetch. */
 
-/** A consumer or queue that catches it calls the deserializer again when `ready` resolves. Other partitions continue meanwhile. */
+/**
+ * Thrown by a deserializer that must wait, for example for a schema. The consumer or queue calls the deserializer again when
+ * `ready` resolves. Other partitions continue meanwhile.
+ */
 export class DeserializerPending extends Error {
   override readonly name = 'DeserializerPending'
   /** Never rejects. */

@@ -76,7 +76,10 @@ export interface ClientStats {
     skippedRecords: number
     /** Records copied to a dead-letter topic. */
     deadLetterRecords: number
-    /** Bytes held for records that are undelivered or in a run's look-ahead, including decompressed batches. */
+    /**
+     * Bytes held for undelivered records, and for the unfinished records of `runBatches` and of `run` with `orderByKey`. It
+     * includes decompressed batches.
+     */
     bufferedBytes: number
     /** The partitions assigned to open consumers. */
     partitions: PartitionStats[]

@@ -30,7 +30,7 @@ export class Monitor {
   }
   /** Responses received from any broker. */
   responseCount = 0
-  /** For each open producer or consumer, a function that adds its current values to a snapshot. */
+  /** For each open producer or consumer, a function that adds its current values to a snapshot of the statistics. */
   readonly gauges = new Map<object, (stats: ClientStats) => void>()
   /** Like `gauges`, for suspended consumers. They are held weakly, because the application may have dropped them. @internal */
   readonly weakGauges = new IterableWeakMap<object, (stats: ClientStats) => void>()

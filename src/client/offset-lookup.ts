@@ -38,8 +38,8 @@ export interface LookupOptions {
   readonly deadlineMs: number
   readonly signal?: AbortSignal | undefined
   /**
-   * The topic's partition count. Leaders respond only once no record whose key was placed by a smaller count can follow the
-   * returned offset.
+   * The topic's partition count as the caller knows it. If it is given, a leader responds only once no further record can be
+   * appended whose partition was chosen with a smaller count.
    */
   readonly partitionCount?: number
 }

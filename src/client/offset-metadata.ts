@@ -11,7 +11,7 @@ export function findBaseline(metadata: string | null): number | null {
   return match === null ? null : Number(match[1])
 }
 
-/** Returns the commit metadata as the application gave it: the client's own baseline text becomes ''. */
+/** Returns the commit metadata as the application gave it. The client's own default text (`millrace.partitions=N`) becomes ''. */
 export function applicationMetadata<T extends string | null>(metadata: T): T | '' {
   return findBaseline(metadata) === null ? metadata : ''
 }

@@ -25,7 +25,8 @@ export function checkRequestLimits<A extends ApiName>(
 ): void {
   const pieces = encodeRequest(api, version, 0, null, body)
   const size = pieces.reduce((sum, { length }) => sum + length, 0)
-  // A request this small exceeds neither limit: an item takes at least one byte, and the limit on text is higher.
+  // Skip the check for a request this small. Each array item takes at least one byte, so it cannot exceed the item limit, and the
+  // limit on text is higher.
   if (size <= ITEMS_PER_REQUEST_MAX) return
   const frame = new Uint8Array(size)
   let position = 0

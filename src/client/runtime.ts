@@ -18,7 +18,7 @@ interface Runtime {
   signalListeners: SignalListeners | null
   /** The leases of the locks whose `work` callback the current code runs in. */
   heldLocks: CallContext<readonly object[]> | null
-  /** Identifies the turn (a series of handler calls for one partition) of a group's `run` in which the current code runs. */
+  /** Identifies the series of handler calls (a turn of a group's `run`) in which the current code runs. */
   handlerTurn: CallContext<object> | null
 }
 

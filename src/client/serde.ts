@@ -96,7 +96,8 @@ function checkedJson(schema: StandardSchema, readsGetters: boolean): Serde<unkno
     serialize: withAsyncTwin<unknown>((value) => {
       if (value === null) return null
       const written = stringify(value, readsGetters)
-      // Consumers validate the parsed text, in which a `Date` is a string and `NaN` is null.
+      // Validate the value as it is after parsing its JSON text, because that is what consumers validate. There, a `Date` is a
+      // string and `NaN` is null.
       const result = validate(schema, written === undefined ? undefined : JSON.parse(written))
       return 'value' in result ? written : result.then(() => written)
     }),
@@ -129,7 +130,7 @@ function stringify(value: unknown, readsGetters: boolean): string | undefined {
   const refuse = (cause: string): never => {
     throw new ClientError('CLIENT_BAD_FORMAT', `Cannot encode the value as JSON: ${cause}`)
   }
-  // One copy of each instance, so that `JSON.stringify` detects a cycle.
+  // Make only one copy of each object, so that `JSON.stringify` still detects a cycle.
   const copies = new Map<object, object>()
   return JSON.stringify(value, (_key, item: unknown) => {
     if (typeof item !== 'object' || item === null || Array.isArray(item)) return item

@@ -24,7 +24,7 @@ export interface StandardIssue {
 /** Issues that an error's message lists. Its `cause` has all of them. */
 const LISTED_ISSUES_MAX = 5
 
-/** A schema may be a function, as in ArkType. */
+/** Whether a value implements Standard Schema. A schema may be a function, as in ArkType. */
 export function isStandardSchema(value: unknown): value is StandardSchema {
   const standard = (value as Partial<StandardSchema> | null | undefined)?.['~standard']
   return typeof standard?.validate === 'function'

@@ -9,14 +9,17 @@ import type { Clock } from '../env/index.ts'
 
 /** How long a loop runs before it yields, in ms. A turn of an idle event loop takes a few microseconds. */
 const SLICE_MS = 10
-/** Checks after which a slice ends if the clock has not moved at all, as under fake timers. */
+/** After this many checks during which the clock has not moved at all, as under fake timers, the loop yields anyway. */
 const FROZEN_CHECKS_MAX = 128
 /** `isOverSampled` reads the clock once per this many calls, as long as those calls together take less than `QUICK_MS`. */
 const SAMPLE_STRIDE = 16
 const QUICK_MS = 0.2
 
 export class TimeSlice {
-  /** The monotonic time of the last check or restart. A caller that has just checked can save a clock reading. */
+  /**
+   * The monotonic time of the last check or restart. A caller that has just called `isOver` can use it instead of reading the
+   * clock again.
+   */
   checkedAtMs = 0
   readonly #clock: Clock
   readonly #waiters = new Deque<() => void>()

@@ -12,9 +12,9 @@ const DRY_RUN_NAMES = ['validateonly', 'validate', 'dryrun']
 const ITEM_DRY_RUN_NAME = /^[_-]*(validate[_-]*only|dry[_-]*run)[_-]*$/i
 
 /**
- * Whether a call that has a dry run must change nothing.
+ * Whether the options of an admin call request a dry run (`validateOnly`), in which the call changes nothing.
  *
- * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a request under another name than `validateOnly`.
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT` if a dry run is requested under another name, such as `dryRun`.
  */
 export function isRequested(options: { readonly validateOnly?: boolean | undefined }): boolean {
   const name = requestedNames(options).find((each) => each !== 'validateOnly')

@@ -53,7 +53,10 @@ export interface BalanceStatus {
   /** Why the balancer waits or has failed. */
   readonly reason: string | null
   readonly throttleBytesPerSecond: number
-  /** The number of partitions in the run. `totalBytes` is the data that they copy. Both totals can change during a run. */
+  /**
+   * The number of partitions in the balancer's run. `totalBytes` is the size of the data that they copy. Both totals can change
+   * during a run.
+   */
   readonly totalCount: number
   readonly totalBytes: number
   readonly doneCount: number

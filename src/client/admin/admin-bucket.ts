@@ -20,17 +20,20 @@ const RESTORE_TIMEOUT_MS = 120_000
 const TAKEOVER_MS = 15_000
 
 export interface BucketRestoreOptions extends AdminOptions {
-  /** Default: the whole cluster, with its configs, users, ACLs, quotas and internal topics. */
+  /** The topics to restore. Default: the whole cluster, with its configs, users, ACLs, quotas and internal topics. */
   readonly topics?: readonly string[] | undefined
   /** A prefix for the restored name of each of `topics`. */
   readonly prefix?: string | undefined
-  /** Fails unless the brokers use this bucket. */
+  /** The expected URL of the bucket. The restore fails unless the brokers use this bucket. */
   readonly url?: string | undefined
   /** Default: the replication factor that was saved. */
   readonly replicationFactor?: number | undefined
   /** Whether group positions are restored. Default true. */
   readonly groups?: boolean | undefined
-  /** Whether `topics` get their schemas. The restore then fails if their IDs belong to other schemas. Default true. */
+  /**
+   * Whether the schemas that `topics` need are restored too. The restore then fails if their schema IDs already belong to other
+   * schemas. Default true.
+   */
   readonly schemas?: boolean | undefined
   /** Takes the bucket from a running cluster, replaces existing internal topics, and accepts losses if no point is intact. */
   readonly force?: boolean | undefined
@@ -38,7 +41,10 @@ export interface BucketRestoreOptions extends AdminOptions {
   readonly point?: string | undefined
   /** Uses the newest restore point up to this time, in ms since 1970. */
   readonly atMs?: number | undefined
-  /** Reads a pinned point of another cluster, which keeps the bucket. This cluster then never writes to it. */
+  /**
+   * Makes a trial restore from another cluster's pinned restore point. That cluster remains the bucket's owner, and this cluster
+   * then never writes to the bucket.
+   */
   readonly rehearse?: boolean | undefined
   /**
    * Takes the newest records of every partition, even if that splits transactions, or leaves group positions ahead of the output
@@ -54,7 +60,7 @@ export interface BucketRestoreResult {
   readonly url: string
   /** The time of the restore point. Everything that was committed before it is restored, unless `completeToMs` says otherwise. */
   readonly timestampMs: number
-  /** Absent before Millrace 0.3.0. */
+  /** The ID of the restore point. Absent before Millrace 0.3.0. */
   readonly pointId?: string
   readonly topics: readonly {
     readonly name: string
@@ -73,7 +79,7 @@ export interface BucketRestoreResult {
   }[]
   readonly userCount: number
   readonly aclCount: number
-  /** Listed for single topics only. */
+  /** The saved offsets of groups. Listed only for a restore of single topics, not of the whole cluster. */
   readonly positions: readonly (TopicPartition & {
     readonly groupId: string
     readonly offset: number

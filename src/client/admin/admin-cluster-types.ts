@@ -18,19 +18,22 @@ export interface BrokerDescription {
   readonly host: string
   readonly port: number
   readonly rack: string | null
-  /** Registered, but unresponsive or not ready. It leads no partition and is not advertised to clients. */
+  /** Whether the broker is registered, but unresponsive or not ready. A fenced broker leads no partition and is not advertised to clients. */
   readonly isFenced: boolean
 }
 
 export interface DescribeLogDirsOptions extends AdminOptions {
-  /** Lists only these partitions, each with the `trim` that `deleteRecords` would cause. Nothing is deleted. */
+  /**
+   * Previews a `deleteRecords` call: lists only these partitions, each with the effect that the deletion would have on its disk
+   * (`trim`). Nothing is deleted.
+   */
   readonly trims?: readonly RecordDeletion[] | undefined
 }
 
 export interface LogDirDescription {
   readonly brokerId: number
   readonly path: string
-  /** Null if the broker does not report it. */
+  /** The size of the volume, in bytes. Null if the broker does not report it. */
   readonly totalBytes: number | null
   readonly usableBytes: number | null
   readonly partitions: readonly (TopicPartition & {
@@ -51,15 +54,21 @@ export interface LogDirDescription {
       readonly uploadLagBytes: number
       readonly uploadLagMs: number
     }
-    /** The effect of the requested trim on this replica's disk. Absent without `trims`, for Kafka, and before Millrace 0.6.0. */
+    /**
+     * The effect that the deletion requested in `trims` would have on this replica's disk. Absent without `trims`, for Kafka, and
+     * before Millrace 0.6.0.
+     */
     readonly trim?: {
-      /** The size of the segments that the trim deletes. */
+      /** The size of the segments that the deletion would remove. */
       readonly freedBytes: number
-      /** The size of the oldest segment that stays, because it has records at or after the offset; or 0. */
+      /**
+       * The size of the oldest segment that would stay because it has records at or after the deletion offset. 0 if there is no
+       * such segment.
+       */
       readonly keptBytes: number
       /** The base offset of the oldest segment that stays. If none stays, this and `keptEndOffset` are the log end offset. */
       readonly keptStartOffset: number
-      /** The lowest trim offset that would also free the oldest remaining segment. */
+      /** The lowest `deleteRecords` offset that would also free the oldest remaining segment. */
       readonly keptEndOffset: number
     }
   })[]
@@ -113,7 +122,7 @@ export interface LogDirDescription {
     readonly budget: string
     /** The setting that raises the budget's limit. */
     readonly setting: string
-    /** The user whose share the sizes describe, or null for the whole budget. */
+    /** The user whose share of the budget `usedBytes` and `limitBytes` describe, or null if they describe the whole budget. */
     readonly user: string | null
     readonly usedBytes: number
     readonly limitBytes: number
@@ -128,13 +137,13 @@ export interface LogDirDescription {
     readonly topic: string | null
     readonly partition: number | null
     readonly startOffset: number
-    /** Exclusive. Invalid bytes at the end of the file may hold later offsets. */
+    /** The end of the file's offset range, exclusive. Invalid bytes at the end of the file may hold later offsets. */
     readonly endOffset: number
     readonly bytes: number
     readonly path: string
     /** `torn` (an interrupted write), `corrupt`, or `truncated` (to match a leader). */
     readonly cause: string
-    /** This broker's replica holds the records again, or its log start offset has passed them. */
+    /** Whether this broker's replica holds the records again, or its log start offset has passed them. */
     readonly isRestored: boolean
   }[]
   /** Directories of logs that the broker keeps and does not serve, oldest first. Absent if there are none. */
@@ -142,7 +151,7 @@ export interface LogDirDescription {
     /** `stray` (renamed, and no longer a replica) or `quarantined` (a replica that cannot be opened). */
     readonly kind: string
     readonly startOffset: number
-    /** Exclusive. Invalid bytes at the end may hold later offsets. */
+    /** The end of the log's offset range, exclusive. Invalid bytes at the end may hold later offsets. */
     readonly endOffset: number
     readonly bytes: number
     readonly path: string
@@ -156,7 +165,7 @@ export interface ReplicaDescription extends TopicPartition {
   readonly brokerId: number
   /** Offsets behind the high watermark; 0 for the leader. Null if the broker does not respond or does not know yet. */
   readonly lag: number | null
-  /** Null if the broker does not respond. */
+  /** The replica's size on disk. Null if the broker does not respond. */
   readonly sizeBytes: number | null
 }
 
@@ -176,12 +185,15 @@ export interface QuorumReplica {
   readonly nodeId: number
   readonly directoryId: string | null
   readonly logEndOffset: number | null
-  /** In ms since the Unix epoch, on the leader's clock. For the leader itself, the time of the response. */
+  /** When the node last fetched, in ms since the Unix epoch, on the leader's clock. For the leader itself, the time of the response. */
   readonly lastFetchTimestamp: number | null
   readonly lastCaughtUpTimestamp: number | null
   /** Present if the node does not follow the leader, because it has committed metadata that the leader lacks. */
   readonly refusesLeader?: true
-  /** Present if the controller has moved this vote from an earlier data directory. `removeVoter` accepts either ID. */
+  /**
+   * The ID of the voter's earlier data directory. Present if the controller has moved the vote from that directory to the current
+   * one. `removeVoter` accepts either ID.
+   */
   readonly formerDirectoryId?: string
 }
 

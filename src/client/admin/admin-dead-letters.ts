@@ -48,7 +48,10 @@ type Letter = DeadLetter & { readonly checksum: string | null }
 interface Page {
   readonly range: PendingRange
   readonly letters: readonly Letter[]
-  /** Returns the progress once these letters are handled. It also covers records of other queues that lie between them. */
+  /**
+   * Returns the redrive progress to store once this page's dead letters are handled. The progress also covers other queues'
+   * records that lie between them.
+   */
   readonly progress: () => Progress
 }
 

@@ -23,7 +23,7 @@ export interface QueueCounts {
 export interface JobCounts {
   /** The jobs dropped so far: rejected or at the delivery limit while the queue had no dead-letter topic. */
   readonly dropped?: number
-  /** The unfinished jobs that retention or a trim has deleted so far. */
+  /** The unfinished jobs that retention or `deleteRecords` has deleted so far. */
   readonly expired?: number
   /** Cancelled so far. */
   readonly cancelled?: number
@@ -87,7 +87,7 @@ export interface NewQueue extends QueueSettingsChange {
 export interface CreatedQueue {
   readonly groupId: string
   readonly topic: string
-  /** Empty if the queue has none. */
+  /** The queue's dead-letter topic. Empty if the queue has none. */
   readonly deadLetterTopic: string
   /** False if the queue existed. */
   readonly isNew: boolean
@@ -132,7 +132,7 @@ export interface CancelledJobs {
   readonly cancelledCount: number
   /** The jobs that were already finished or are not in the queue. After a lost response, this call itself may have cancelled them. */
   readonly missing: readonly QueueOffset[]
-  /** Running, or being dead-lettered, and so not cancelled. */
+  /** The jobs that were not cancelled, because they are running or being dead-lettered. */
   readonly started: readonly QueueOffset[]
 }
 

@@ -26,7 +26,7 @@ const UNTIL_END = -1
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkDeletions(deletions: readonly RecordDeletion[]): void {
   checkPartitions('Cannot delete records', deletions)
-  for (const { before } of deletions) if (before !== 'end') wholeNumber('before', before, 0, INT64_MAX) // Negative values are rejected, because -1 would delete all records.
+  for (const { before } of deletions) if (before !== 'end') wholeNumber('before', before, 0, INT64_MAX) // Negative offsets are rejected, because -1 would delete all records.
 }
 
 export async function deleteRecords(

@@ -68,7 +68,7 @@ export async function alterPartitionReassignments(
   }))
   const { allowReplicationFactorChange = true } = options
   const answer = await requests.change('AlterPartitionReassignments', attempted, options, (timeoutMs) => ({
-    // Omit the field when it is true: older versions lack it, and behave as if it were true.
+    // Omit `allowReplicationFactorChange` when it is true: older API versions lack the field, and behave as if it were true.
     ...(allowReplicationFactorChange ? {} : { allowReplicationFactorChange }),
     topics,
     timeoutMs,

@@ -158,8 +158,8 @@ export class AdminRequests {
     const { cluster } = this
     const { clock } = cluster.ports
     const { signal } = options
-    // A cluster that was never reached is reported after `bootstrapTimeoutMs`. The retries below apply only to one that
-    // was reached.
+    // Connect first. If the client has never reached the cluster, this fails after `bootstrapTimeoutMs`, and the retries below do
+    // not apply.
     await cluster.connect(signal)
     const deadlineMs = clock.monotonicMs() + this.timeoutMs(options)
     let hasFailed = false

@@ -6,7 +6,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 
 /** Options of every admin call. */
 export interface AdminOptions {
-  /** In ms. Default: the client's `requestTimeoutMs`. */
+  /** The call's timeout, in ms. Default: the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
@@ -44,9 +44,9 @@ export interface CreateTopicsOptions extends ValidatingOptions {
 /** A topic to create. */
 export interface NewTopic {
   readonly name: string
-  /** Default: the cluster's. */
+  /** The number of partitions. Default: the cluster's default. */
   readonly partitions?: number | undefined
-  /** Default: the cluster's. */
+  /** The number of replicas. Default: the cluster's default. */
   readonly replicationFactor?: number | undefined
   /** Broker ids by partition, the preferred leader first; instead of `partitions` and `replicationFactor`. */
   readonly assignments?: readonly (readonly number[])[] | undefined

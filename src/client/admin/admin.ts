@@ -878,7 +878,7 @@ export class Admin {
     return (await loadBalance()).plan(this.#checked('planBalance', options), 'PLAN', options)
   }
 
-  /** Starts a run, or replans the current one. The controller carries it out. @throws {ClientError} As `planBalance`. */
+  /** Starts a run of the balancer, or replans the current run. The controller carries it out. @throws {ClientError} As `planBalance`. */
   async startBalance(options: BalanceOptions & ValidatingOptions = {}): Promise<BalancePlan> {
     return (await loadBalance()).plan(
       this.#checked('startBalance', options),
@@ -887,12 +887,12 @@ export class Admin {
     )
   }
 
-  /** The progress of the current run, or the outcome of the latest. */
+  /** The progress of the balancer's current run, or the outcome of its latest run. */
   async describeBalance(options: AdminOptions = {}): Promise<BalanceStatus> {
     return (await loadBalance()).status(this.#checked('describeBalance', options), 'DESCRIBE', options)
   }
 
-  /** Reverts the moves in progress of the current run, if there is one, and then turns continuous balancing off. */
+  /** Reverts the replica moves in progress of the balancer's current run, if there is one, and then turns continuous balancing off. */
   async cancelBalance(options: ValidatingOptions = {}): Promise<BalanceStatus> {
     return (await loadBalance()).status(
       this.#checked('cancelBalance', options),

@@ -472,7 +472,8 @@ async function tierDeadLetters(call: Call, name: string, tiering: Configs): Prom
 /**
  * Stores a start position for each partition that has none, so that the queue is listed with its depth.
  *
- * @param asDelivery - Sends whole delivery states, which the coordinator accepts as first positions while workers run.
+ * @param asDelivery - Sends each position as a whole delivery state. In that form, the coordinator accepts a partition's first
+ * position even while workers run.
  */
 async function storePositions(
   { requests, options, attempted, groupId, topic }: Call,

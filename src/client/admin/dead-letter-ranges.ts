@@ -39,7 +39,11 @@ export function redriveGroupOf(groupId: string): string {
   return groupId + REDRIVE_GROUP_SUFFIX
 }
 
-/** @returns The ranges that are not empty, by partition. */
+/**
+ * Finds the offset ranges of a dead-letter topic that the queue has not handled yet.
+ * @returns The ranges that are not empty, by
+ * partition.
+ */
 export async function pendingRanges(
   requests: AdminRequests,
   groupId: string,

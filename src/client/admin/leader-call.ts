@@ -6,7 +6,11 @@ import type { BrokerLink } from '../cluster/broker-link.ts'
 import { callLeaders, orThrow } from '../cluster/leader-calls.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
-/** @param send - Is called again after a retriable error, until the timeout. */
+/**
+ * Sends a request to a partition's leader.
+ * @param send - Sends the request. It is called again after a retriable error, until the
+ * timeout.
+ */
 export async function callLeader<T>(
   requests: AdminRequests,
   location: TopicPartition,

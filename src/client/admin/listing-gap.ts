@@ -14,7 +14,11 @@ const PARTITIONS_NAMED_MAX = 10
 /** The timeout for the metadata lookup. It is short, because the listing itself is already complete. */
 const DESCRIBE_TIMEOUT_MS = 5000
 
-/** @param views - The responses to the listing. */
+/**
+ * Finds what a listing of groups or transactions lacks because a coordinator partition has no leader.
+ * @param views - The brokers'
+ * responses to the listing.
+ */
 export async function findListingGap(
   requests: AdminRequests,
   topic: keyof typeof CONTENTS,
@@ -55,7 +59,7 @@ export function reportListingGap(
     })
 }
 
-/** Converts a gap to an error, for callers that need a complete list. */
+/** Converts the description of an incomplete listing to an error, for callers that need a complete list. */
 export function gapError(attempted: string, { topic, message }: ListingGap): ClientError {
   return new ClientError('COORDINATOR_NOT_AVAILABLE', `${attempted}: ${message}`, { retriable: true, topic })
 }

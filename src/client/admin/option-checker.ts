@@ -51,7 +51,10 @@ export class OptionChecker {
 type OptionsOf<Method extends keyof Admin> =
   Required<Parameters<Admin[Method]>> extends [...unknown[], infer Last] ? NonNullable<Last> : never
 
-/** A method's effect, and the names of its options. The names are null if the method itself rejects unknown options. */
+/**
+ * One row of `METHODS`: whether an `Admin` method reads, changes or supports `validateOnly`, and the names of its options. The
+ * names are null if the method itself rejects unknown options.
+ */
 type Row<Options> = readonly [
   effect: 'validateOnly' extends keyof Options ? 'validates' : 'reads' | 'changes',
   known: Readonly<Record<keyof Options, true>> | null,

@@ -74,9 +74,10 @@ export class BackupClient {
   }
 
   /**
-   * Stops compaction from changing the cut's records for another minute. Call it again after reading, to confirm the pins.
+   * Stops compaction from changing the cut's records for another minute. Call it again after reading, to confirm that compaction
+   * stayed paused.
    *
-   * @returns The pinned ranges that compaction may have changed.
+   * @returns The pinned (compacted) ranges that compaction may have changed.
    */
   renewCut(cut: Cut<unknown>, options: AdminOptions = {}): Promise<CutRange[]> {
     return renewCut(this.#requests, cut, options.signal)
@@ -180,7 +181,7 @@ export class BackupClient {
     })
   }
 
-  /** Needs ALTER on the cluster. */
+  /** Returns the users' SCRAM credentials as the brokers store them. Needs ALTER on the cluster. */
   async exportCredentials(options: AdminOptions = {}): Promise<StoredCredential[]> {
     const attempted = 'Cannot export credentials'
     const response = await this.#requests.ask('ExportCredentials', attempted, options, () => ({

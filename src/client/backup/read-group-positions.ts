@@ -57,7 +57,10 @@ export interface PositionQuery extends AdminOptions {
 
 /** The number of groups per request. With a hundred partitions per group, a response is about 1 MB. */
 const GROUPS_PER_REQUEST = 500
-/** The minimum time for the attempt after a wait for a leader. With less, a timeout would hide the real cause of a failure. */
+/**
+ * The minimum time, in ms, that must be left for one more attempt after waiting for a partition leader. With less, a timeout
+ * would hide the real cause of a failure.
+ */
 const LAST_ATTEMPT_MS = 5000
 /** The versions of OffsetFetch that take several groups, and name topics. */
 const SEVERAL_SINCE_VERSION = 8

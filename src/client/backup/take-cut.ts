@@ -56,7 +56,7 @@ export interface Cut<Positions> {
   readonly arePositionsEarly: boolean
 }
 
-/** @returns Null if the cluster cannot take cuts. */
+/** Takes a consistent cut: end offsets that split no transaction. @returns Null if the cluster cannot take cuts. */
 export async function takeCut<Positions>(
   requests: AdminRequests,
   sources: CutSources<Positions>,
@@ -151,7 +151,11 @@ async function step(
   return response
 }
 
-/** @returns Null if `read` takes too long. It is aborted then. */
+/**
+ * Runs `read` within the time for which the brokers hold back commits.
+ * @returns Null if `read` takes too long, in which case it
+ * is aborted.
+ */
 async function withinHold<T>(
   requests: AdminRequests,
   signal: AbortSignal | undefined,

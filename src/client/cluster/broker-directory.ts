@@ -85,8 +85,8 @@ export class BrokerDirectory {
    */
   #template: Address
   /**
-   * The suspects, by their key in the `LinkPool`. The value is a sequence number, taken from `suspicionCount`: the
-   * higher it is, the more recently the broker became a suspect.
+   * The suspects (brokers whose metadata may be stale), by their key in the `LinkPool`. The value is a sequence number, taken
+   * from `suspicionCount`: the higher it is, the more recently the broker became a suspect.
    */
   readonly #suspects = new Map<string, number>()
   #suspicionCount = 0
@@ -123,7 +123,8 @@ export class BrokerDirectory {
   }
 
   /**
-   * Trusts the suspects again, after an update from a broker that is not cut off.
+   * Trusts the suspects (brokers whose metadata may be stale) again, after an update from a broker that has a session with the
+   * controller.
    *
    * @param upToCount - `suspicionCount` when that update began. Brokers that were suspected later remain suspects.
    */
@@ -187,7 +188,7 @@ export class BrokerDirectory {
     return true
   }
 
-  /** Forgets all brokers and suspects. Only the bootstrap addresses remain. */
+  /** Forgets all brokers, and which of them may have stale metadata. Only the bootstrap addresses remain. */
   clear(): void {
     this.#nodes = new Map()
     this.#former.clear()
@@ -223,7 +224,7 @@ export class BrokerDirectory {
   /**
    * The listed brokers, in the order in which to try them. Each rule breaks the ties of the rule before it:
    * 1. Responsive brokers come before unresponsive ones.
-   * 2. Trusted brokers come before suspects, and earlier suspects before later ones.
+   * 2. Trusted brokers come before suspects (brokers whose metadata may be stale), and earlier suspects before later ones.
    * 3. Connected brokers come before the rest.
    * 4. The broker whose reconnect backoff ends sooner comes first.
    * 5. The remaining order is random.

@@ -74,7 +74,8 @@ export class GroupCoordinator {
         const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates ${this.#subject}`
         throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
       }
-      // Keep a transaction's requests on the connection of its records. Unlike heartbeats, they keep no session alive, so they may wait.
+      // Keep a transaction's requests on the connection that carries its records. A quota may delay them there, which is
+      // acceptable because, unlike heartbeats, they keep no session alive.
       const chosen = this.#kind === 'transactional ID' ? link : this.#cluster.bypassRecords(link)
       const ready = await chosen.unthrottled(`Cannot send ${api}`, options.signal)
       const response = await ready.request(api, bodyFor(ready), options)

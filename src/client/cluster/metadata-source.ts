@@ -46,8 +46,8 @@ export interface SourceParts {
   /** Creates a link that is not part of the pool, for a probe. */
   createLink(address: Address): BrokerLink
   /**
-   * Requests another metadata update. Called when the last update came from a cut-off broker, and another broker may
-   * have newer metadata.
+   * Requests another metadata update. Called when the last update came from a broker that has lost its session with the
+   * controller, and another broker may have newer metadata.
    */
   onBetterSource(): void
 }
@@ -149,8 +149,8 @@ export class MetadataSource {
     }
     const probing = this.#leaveCutOffBroker(reply.link)
     if (!isFirst) return true
-    // The very first metadata came from a cut-off broker, so wait briefly for the probes to find a healthy one. A CLI
-    // command may send only one request, which should not go to the cut-off broker.
+    // The very first metadata came from a broker that is cut off from the controller, so wait briefly for the probes to find a
+    // healthy one. A CLI command may send only one request, which should not go to the cut-off broker.
     await within(ports.clock, Math.min(HEDGE_PATIENCE_MS, config.connectTimeoutMs / 2), probing)
     return this.#probeResult === null ? true : this.#update()
   }
@@ -270,7 +270,8 @@ export class MetadataSource {
     // order, so the Metadata request could time out while it waits. That timeout would close the shared connection.
     if ((link.ready?.channel.remainingMs ?? 0) > config.requestTimeoutMs)
       link = pool.get(address, 'fetches metadata', key)
-    // Do not wait for a producer's quota either, because a heartbeat may need this update to find its coordinator.
+    // Also use a separate connection if a producer's quota has throttled the shared one, because a heartbeat may need this update
+    // to find its coordinator.
     else if (link.carriesRecords && (link.ready?.throttleMs() ?? 0) > 0)
       link = pool.get(address, CONTROL, key)
     const { ready } = link
@@ -346,8 +347,8 @@ export class MetadataSource {
     this.clusterId ??= clusterIdOf(response)
     this.controllerId = response.controllerId
     this.#isCutOff = response.cutOffNodeId >= 0
-    // If the metadata is from a cut-off broker, keep the connected brokers that it does not list. A cut-off broker does
-    // not know which brokers have started since it lost contact.
+    // If the metadata is from a broker that is cut off from the controller, keep the connected brokers that it does not list. A
+    // cut-off broker does not know which brokers have started since it lost contact.
     const connected = this.#isCutOff ? pool.connectedKeys() : null
     directory.mergeBrokers(
       response.brokers,
@@ -365,7 +366,8 @@ export class MetadataSource {
   }
 
   /**
-   * Looks for a better metadata source after an update came from a cut-off broker. Resolves when the search has ended.
+   * Looks for a better metadata source after an update came from a broker that is cut off from the controller. Resolves when the
+   * search has ended.
    * There are two steps:
    * - Mark the cut-off broker as a suspect, so that the next update tries the other listed brokers first.
    * - Probe the addresses that the metadata does not list: bootstrap addresses and those of former brokers.

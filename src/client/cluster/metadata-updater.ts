@@ -30,15 +30,15 @@ import type { BrokerLink } from './broker-link.ts'
 
 /**
  * The maximum age of the metadata, in ms, while the client sends requests such as heartbeats. Those requests succeed
- * even at a cut-off broker, so only a metadata update reveals the problem.
+ * even at a broker that is cut off from the controller, so only a metadata update reveals the problem.
  *
  * The value makes the client leave a cut-off broker within 30 s: the cluster needs 9 s to replace the broker, and the
  * next update follows at most 20 s later.
  */
 export const CUT_OFF_CHECK_MS = 20_000
 /**
- * While the metadata comes from cut-off brokers, its maximum age grows by this many ms with each update. The maximum
- * age is 1 s after the first such update, 2 s after the second, and so on up to 5 s (`CUT_OFF_STEPS_MAX` steps). The
+ * While the metadata comes from brokers that are cut off from the controller, its maximum age grows by this many ms with each
+ * update. The maximum age is 1 s after the first such update, 2 s after the second, and so on up to 5 s (`CUT_OFF_STEPS_MAX` steps). The
  * client slows down because no better source may exist: when the controllers lose their quorum, every broker is cut
  * off.
  *
@@ -124,9 +124,9 @@ interface PendingUpdate {
    * must be logged.
    */
   isInBackground: boolean
-  /** Whether a trigger needs the cached topics updated too. */
+  /** Whether the update must also cover the topics that are already cached. */
   isFull: boolean
-  /** Whether a trigger has a reason in `PACED`. */
+  /** Whether a repeating failure (a reason in `PACED`) requested the update. Such updates are at least `PACE_MS` apart. */
   isPaced: boolean
   readonly waiters: { resolve(): void; reject(error: Error): void }[]
 }
@@ -136,9 +136,12 @@ export class MetadataUpdater {
   readonly #config: Pick<ClientConfig, 'backoff' | 'metadataMaxAgeMs'>
   readonly #host: UpdaterHost
   readonly #alarm: Alarm
-  /** Starts an update that waits for `PACE_MS`. Unlike `#alarm`, it keeps the process alive, since a call may wait. */
+  /**
+   * The timer that starts an update which was delayed to keep failure-triggered updates `PACE_MS` apart. Unlike `#alarm`, it
+   * keeps the process alive, because a call may be waiting for the update.
+   */
   readonly #paceAlarm: Alarm
-  /** When the last paced update began, on the monotonic clock. */
+  /** When the last update that a failure triggered began, on the monotonic clock. */
   #pacedAtMs = -Infinity
   #pending: PendingUpdate | null = null
   #isRunning = false
@@ -220,7 +223,7 @@ export class MetadataUpdater {
     this.#isClosed = true
     this.#alarm.clear()
     this.#paceAlarm.clear()
-    // Run an update that callers wait for, so that they get its `CLIENT_CLOSED`.
+    // If callers are waiting for a pending update, run it now, so that it fails and they get `CLIENT_CLOSED`.
     if (this.#pending !== null && this.#pending.waiters.length > 0) this.#runNow()
   }
 
@@ -288,7 +291,7 @@ export class MetadataUpdater {
     this.#schedule()
   }
 
-  /** Sets the timer for the next update: a paced one, the periodic one, or a quick one while a failover is expected. */
+  /** Sets the timer for the next update: one that was delayed by `PACE_MS`, the periodic one, or a quick one while a failover is expected. */
   #schedule(): void {
     const { clock, random } = this.#ports
     this.#alarm.clear()

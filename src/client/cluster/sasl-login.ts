@@ -116,7 +116,7 @@ export class SaslLogin {
 
   async #handshake(): Promise<void> {
     const mechanism = this.#mechanismName!
-    // Add the time that the requests in flight may still take. The broker responds to them first, and they may be long
+    // Extend the timeout by the time that the requests in flight may still take. The broker responds to them first, and they may be long
     // polls.
     const timeoutMs = this.#channel.remainingMs + this.#options.timeoutMs
     const { errorCode, mechanisms } = await this.#channel.call(

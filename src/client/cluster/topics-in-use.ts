@@ -57,7 +57,7 @@ export interface TopicInUse {
    * with those of the current cluster.
    */
   isOfPreviousCluster: boolean
-  /** The number of the connection that last reported `info`. */
+  /** Identifies the connection that last reported `info`. The number rises whenever metadata arrives on a different connection. */
   connection: number
   /** When the topic was last looked up, on the monotonic clock. */
   usedAtMs: number

@@ -48,16 +48,16 @@ export interface DecodedRecords<K, V> {
   index: number
 }
 
-/** @internal The records that a group's run has taken from a partition, and has not finished (partition-window.ts). */
+/** @internal The unfinished records that `runBatches`, or `run` with `orderByKey`, has taken from a partition (partition-window.ts). */
 export interface TakenRecords {
   readonly heldBytes: number
   readonly isEmpty: boolean
   /** The offset of the first record that waits for the handler, or null. */
   findUndeliveredOffset(): number | null
   findOldest(): UnfinishedRecord | null
-  /** Stops the partition's delivery until the taken records have finished. */
+  /** Stops delivering the partition's records until all records that were already taken from it have finished. */
   holdUntilEmpty(): void
-  /** Called before the position jumps, and before the partition is unassigned. */
+  /** Called before a seek or an offset reset moves the position, and before the partition is unassigned. */
   onJump(): void
   onResume(): void
 }
@@ -86,7 +86,7 @@ export class AssignedPartition {
   readonly guess = new OffsetGuess()
   #isReset = false
   generation = 0
-  /** The `generation` for which a fetch is in flight, or `NOT_IN_FLIGHT`. */
+  /** The value of `generation` (which counts seeks and offset resets) when the fetch in flight was sent, or `NOT_IN_FLIGHT`. */
   inFlightGeneration = NOT_IN_FLIGHT
   /**
    * Whether the partition's next fetch is urgent, because the application is probably waiting for its records. An
@@ -101,7 +101,7 @@ export class AssignedPartition {
    * A seek does not clear this flag, because the handler may still be running.
    */
   isHeldByWorker = false
-  /** @internal The offset of the record that such a worker has passed to the handler; Infinity if there is none. */
+  /** @internal The offset of the record that a worker of `GroupConsumer.run` has passed to the handler; Infinity if there is none. */
   inFlightOffset = Infinity
   /**
    * @internal Cancels the backoff before the retry of a failed record. Null unless the partition is in such a backoff.

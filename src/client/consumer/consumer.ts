@@ -119,7 +119,10 @@ export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 're
   endTurn(current: DecodedRecords<K, V>): void
   /** Stops delivering and fetching the partition for `delayMs`. A seek or a new loop ends the backoff early. */
   backOff(partition: AssignedPartition, delayMs: number): void
-  /** The records that the chunk of `current` has decoded from `startOffset` on, without deserializers, by offset. */
+  /**
+   * Returns the raw (not deserialized) records, by offset, that have been decoded from `startOffset` on in the Fetch response of
+   * `current`.
+   */
   rawRecords(current: DecodedRecords<K, V>, startOffset: number): Map<number, ConsumerRecord>
   /** Deserializes the records of `current` at these ascending offsets again. @throws The error of a deserializer. */
   decodeAgain(current: DecodedRecords<K, V>, offsets: readonly number[]): Promise<ConsumerRecord<K, V>[]>
@@ -347,7 +350,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.#get(topic, partition).nextOffset
   }
 
-  /** The partition's start position or last seek target; null until it is known. */
+  /**
+   * The offset at which reading of the partition started, or to which the last seek or automatic offset reset moved it; null
+   * until it is known.
+   */
   originOf({ topic, partition }: TopicPartition): Origin | null {
     const { origin } = this.#get(topic, partition)
     return origin.offset === UNKNOWN ? null : origin
@@ -520,7 +526,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         found = this.#read(partition)
       } catch (error) {
         if (error === partition.error && this.#dropIfDeleted(partition.topic, error)) return this.#find()
-        // Let the unfinished records before the error finish first. The next read of the partition throws the same error again.
+        // Before throwing the error, let the partition's earlier records that are still being processed finish. The next read of
+        // the partition throws the same error again.
         if (partition.taken?.isEmpty === false) {
           partition.taken.holdUntilEmpty()
           continue
@@ -536,7 +543,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       this.#turnEndMs = nowMs + TURN_MS
       return found
     }
-    // Skipping an unreadable record may have freed the memory for which other partitions were passed over.
+    // Search again if skipping an unreadable record has freed memory. Other partitions may have been passed over above for lack
+    // of memory to decompress a batch.
     return inflatedShare !== undefined && this.#inflatedShare() < inflatedShare ? this.#find() : null
   }
 
@@ -647,7 +655,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #dropIfDeleted(topic: string, error: unknown): boolean {
     if (isUnknownTopic(error) && this.#member?.isMatched(topic) === true) {
-      // The group revokes the partitions of a deleted topic, but a rebalance can take minutes. Retry them until then.
+      // Clear the errors of the deleted topic's partitions, so that they are retried. The group will revoke them, but a rebalance
+      // can take minutes.
       for (const one of this.#partitions)
         if (one.topic === topic && isUnknownTopic(one.error)) one.error = null
       this.#fetcher.schedule()

@@ -176,8 +176,8 @@ export class FetchedChunk {
   }
 
   /**
-   * @internal The decompressed batches that the records of the last `read` keep in memory. Reads that return records of
-   * the same part, as their asynchronous deserializers finish, share one object.
+   * @internal The size of the decompressed batches that the records of the last `read` keep in memory. With asynchronous
+   * deserializers, several reads can return records that were decoded together. Those reads share one such object.
    */
   get partInflated(): { readonly size: number } {
     return this.#partInflated
@@ -242,8 +242,8 @@ export class FetchedChunk {
   }
 
   /**
-   * @internal Copies the bytes if they are a small part of their response. A record that waits for long then keeps about
-   * `size` bytes in memory, and not the records of other partitions.
+   * @internal Copies the chunk's bytes if they are a small part of their Fetch response. A record that is kept for long then
+   * retains only about `size` bytes, and not the records of other partitions.
    */
   detach(): void {
     if (2 * this.size >= this.bytes.buffer.byteLength) return
@@ -304,9 +304,9 @@ export class FetchedChunk {
   }
 
   /**
-   * Whether the next batch is compressed and has more than `count` records. Such a batch is left to the next call of `read`,
-   * because its remaining records would otherwise need a small read of their own. If full reads alternate with tiny ones, `run`
-   * decodes further ahead, and the garbage collector then copies more records.
+   * Whether the next batch is compressed and has more than `count` records. Such a batch is left whole for the next `read`.
+   * Splitting it would make full reads alternate with tiny ones. `run` would then decode further ahead, and the garbage collector
+   * would copy more records.
    */
   #wouldSplitInflated(count: number): boolean {
     return this.mustInflate && recordCountAt(this.bytes, this.#position) > count

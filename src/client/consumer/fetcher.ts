@@ -122,7 +122,7 @@ export class Fetcher {
   readonly #cluster: Cluster
   readonly #config: FetcherConfig
   readonly #responses: FetchResponses
-  /** The `LinkPool` purpose of each lane. Different purposes give separate connections to the same broker. */
+  /** The `LinkPool` purpose of each fetch connection (lane). Different purposes give separate connections to the same broker. */
   readonly #purposes: readonly Purpose[]
   readonly #onProgress: () => void
   #partitions: readonly AssignedPartition[] = []
@@ -313,7 +313,7 @@ export class Fetcher {
       link.ready?.throttleMs() !== 0
     )
       return null
-    // Send no guess if the partition's buffer will be full once the fetch in flight has returned.
+    // Do not pipeline another fetch if the partition's buffer will be full once the fetch in flight has returned.
     if (bufferedBytes + fetch.maxBytes >= PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax)
       return null
     const offset = partition.guess.findNext(
@@ -456,7 +456,8 @@ export class Fetcher {
     const { topics } = fetch
     const failed = (error: Error): void => {
       if (fetch.guessedOffset === null) this.#responses.requestFailed(fetch.requested, error)
-      // Ignore the failure of a guess. An ordinary fetch follows, and reports the error if it persists.
+      // Ignore the failure of a pipelined fetch, whose offset was guessed. An ordinary fetch follows, and reports the error if it
+      // persists.
       else fetch.requested[0]!.partition.guess.forget()
     }
     const { ready } = link
@@ -560,9 +561,9 @@ function canBeFetched(partition: AssignedPartition): boolean {
 }
 
 /**
- * Whether this is a partition's first fetch at a position that is not tied to a topic ID yet. Only the response ties
- * it, so the fetch must be brief. If the topic were recreated during a long poll, the consumer would apply the old
- * offset to the new topic, and skip its first records.
+ * Whether this is a partition's first fetch at a position whose topic ID is not known yet. The response supplies the ID, so this
+ * fetch must not wait long. If the topic were recreated during a long poll, the consumer would apply the old offset to the new
+ * topic, and skip its first records.
  */
 function needsTopicId({ topicId, fetchOffset, needsPromptFetch }: AssignedPartition): boolean {
   return topicId === null && fetchOffset > 0 && needsPromptFetch

@@ -15,7 +15,8 @@ import {
 } from '../../records/batch-header.ts'
 
 /**
- * How far a guess deliberately aims too low, as a fraction of the offsets in the last response. After a response with
+ * How far the guessed offset of a pipelined fetch deliberately aims too low, as a fraction of the offsets in the last response.
+ * After a response with
  * 3,200 offsets, it aims 100 offsets low. A low guess only repeats a few batches, which are skipped. A high guess
  * leaves a gap, so its whole response must be discarded.
  */
@@ -27,9 +28,9 @@ const SHORTFALL = 1 / 32
  */
 const REPEATED_SHARE_MAX = 1 / 8
 /**
- * After a wrong guess, guessing pauses for this many responses. A wrong guess wastes at most two responses: its own,
- * and that of the next guess, which may already have been sent. So even if every guess is wrong, the consumer fetches
- * only about 6 % more bytes (2 responses in 32).
+ * After a pipelined fetch has guessed its offset wrongly, guessing pauses for this many responses. A wrong guess wastes at most
+ * two responses: its own, and that of the next guess, which may already have been sent. So even if every guess is wrong, the
+ * consumer fetches only about 6 % more bytes (2 responses in 32).
  */
 const PAUSE_RESPONSES = 32
 

@@ -89,8 +89,9 @@ export class PositionResolver {
   }
 
   /**
-   * Ties a position to its topic's ID if no fetch response does so, because the partition is paused or its first fetch
-   * has failed. Otherwise the position would be applied to a recreated topic, whose first records would be skipped.
+   * Records which topic ID a position belongs to, for partitions that are paused or whose first fetch has failed. Normally a
+   * fetch response supplies that ID. Otherwise the position would be applied to a recreated topic, whose first records would be
+   * skipped.
    * The metadata is updated first, because the cached ID may belong to a topic that was replaced earlier.
    */
   learnTopicIds(): void {

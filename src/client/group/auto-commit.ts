@@ -51,7 +51,7 @@ export class AutoCommit {
 
   /**
    * Commits the processed offsets of these partitions. With `commit: 'manual'`, this method waits for pending commits
-   * instead. In both modes, it then undoes the effect of a delayed commit. Never rejects.
+   * instead. In both modes, it then commits again if an older commit has arrived late and moved the group back. Never rejects.
    */
   async commitProcessed(partitions: readonly TopicPartitionState[]): Promise<void> {
     let offsets: OwnedOffset[] = []
@@ -88,7 +88,8 @@ export class AutoCommit {
 
   schedule(): void {
     this.#cancelCommit()
-    // With manual commits the timer only looks for delayed commits, which is no reason to keep the process alive.
+    // With manual commits, use a timer that does not keep the process alive. It then only checks whether an unanswered commit has
+    // arrived late and moved the group back.
     const { clock } = this.#ports.cluster.ports
     const timers = this.#ports.config.isAuto ? clock : backgroundClock(clock)
     this.#cancelCommit = timers.after(this.#ports.config.commitIntervalMs, () => {

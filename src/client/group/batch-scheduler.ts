@@ -13,15 +13,15 @@ import type { BatchHandler } from './workers.ts'
 /** Even without `lingerMs`, a batch that is not full waits this long, in ms, for the records that are already fetched. */
 const COLLECT_MS = 1
 /**
- * No record is taken while the partitions with failed records hold this many times `prefetchBytesMax`. In an outage,
- * every partition would otherwise come to hold a fetch.
+ * The memory limit for partitions with failed records, as a multiple of `prefetchBytesMax`. At the limit, no new record is taken.
+ * Otherwise, in an outage, every partition would end up holding a Fetch response in memory.
  */
 const FAILED_BYTES_FACTOR = 4
 
 /** The records of one partition that have not been in a batch yet. */
 interface Collected<K, V> {
   readonly entries: Entry<K, V>[]
-  /** When the first one was taken, on the monotonic clock. */
+  /** When the first of these records was taken from the consumer, on the monotonic clock. */
   readonly sinceMs: number
 }
 
@@ -29,7 +29,7 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
   readonly #ports: SchedulerPorts<K, V>
   readonly #handler: BatchHandler<K, V>
   readonly #config: BatchConfig
-  /** The partition that has waited longest comes first. */
+  /** The records collected for the next batch, by partition. The partition that has waited longest comes first. */
   readonly #collected = new Map<PartitionWindow<K, V>, Collected<K, V>>()
   /**
    * The failed batches, and the halves into which failed batches were split. Each partition's records are in offset order across
@@ -89,8 +89,8 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
   }
 
   /**
-   * Returns the first failed batch that is due for a retry, without its records of blocked partitions. If there is none, it
-   * returns null, and has added all partitions with failed records to `blocked`.
+   * Returns the first failed batch that is due for a retry, leaving out its records of partitions that must wait (`blocked`). If
+   * no batch is due, it returns null, having added all partitions with failed records to `blocked`.
    */
   #takeFailed(mayStart: boolean, blocked: Set<PartitionWindow<K, V>>): Job<K, V> | null {
     const { slice, alarm } = this.#ports
@@ -118,7 +118,10 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
     return found
   }
 
-  /** Takes records until the unblocked partitions together have a full batch. Returns the number of their collected records. */
+  /**
+   * Takes records from the consumer until the partitions that pass `isFree` together have a full batch. Returns the number of
+   * records collected for those partitions.
+   */
   #collect(isFree: (window: PartitionWindow<K, V>) => boolean, mayTake: boolean): number {
     const { lookAhead, slice } = this.#ports
     let count = 0
@@ -140,7 +143,7 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
     const batch: Entry<K, V>[] = []
     let { recordsMax } = this.#config
     for (const [window, { entries }] of free) {
-      // Records of a batch that has timed out go into smaller batches, until the one that hangs is alone.
+      // Retry the records of a timed-out batch in ever smaller batches, until the record that hangs is alone.
       recordsMax = Math.min(recordsMax, this.#ports.timedOut.findRecordsMax(entries[0]!) ?? Infinity)
       if (batch.length >= recordsMax) break
       pushAll(batch, entries.splice(0, recordsMax - batch.length))

@@ -79,7 +79,7 @@ export class ClassicMember {
   #mustJoin = true
   /** The partitions that the last SyncGroup assigned to this member. */
   #granted: readonly TopicPartition[] = []
-  /** The assignment last passed to the host, as JSON. It is kept so that an unchanged one is not passed again. */
+  /** The assignment last passed to the `GroupConsumer`, as JSON. It is kept so that an unchanged one is not passed again. */
   #reportedTarget: string | null = null
   /**
    * The partitions that the last assignment took from this member. Other members get them only after this member has
@@ -204,7 +204,7 @@ export class ClassicMember {
   }
 
   /**
-   * Sends JoinGroup and SyncGroup, and passes the new assignment to the host.
+   * Sends JoinGroup and SyncGroup, and passes the new assignment to the `GroupConsumer`.
    *
    * @returns False if `step` must run again without a delay: either the join must be repeated, or the ID of an assigned
    *   topic must still be looked up.
@@ -283,10 +283,7 @@ export class ClassicMember {
     }))
   }
 
-  /**
-   * Passes the assignment, with the current topic IDs, to the host. Does nothing if the host already has the same
-   * assignment and IDs.
-   */
+  /** Passes the assignment, with the current topic IDs, to the `GroupConsumer`. Does nothing if the assignment and IDs are unchanged. */
   #reportTarget(isInterim: boolean): void {
     const target = [...groupBy(this.#granted, ({ topic }) => topic)].flatMap(([topic, items]) => {
       const topicId = this.#topics.find(topic)?.topicId

@@ -20,7 +20,7 @@ export interface SentOffset extends OffsetToCommit {
 
 /** The commits of one partition that may still arrive. */
 interface Delayed {
-  /** Their offsets, each with the time after which it can no longer arrive, on the monotonic clock. */
+  /** The offsets of the unanswered commits, each with the time after which that commit can no longer arrive, on the monotonic clock. */
   readonly untilMs: Map<number, number>
   /** The last commit that succeeded or got no response. */
   newest: SentOffset
@@ -47,7 +47,7 @@ export class DelayedCommits {
     if (known !== undefined) known.newest = committed
   }
 
-  /** Whether a delayed commit could replace the partition's newest offset with another. */
+  /** Whether an earlier, unanswered commit could still arrive and overwrite the partition's newest committed offset. */
   isAtRisk(owned: TopicPartitionState): boolean {
     const known = this.#partitions.get(owned)
     if (known === undefined || owned.isUnassigned) return false
@@ -55,7 +55,8 @@ export class DelayedCommits {
   }
 
   /**
-   * Returns the offset to commit again, or null if no delayed commit explains the group's offset.
+   * Returns the offset to commit again if an older commit has arrived late and overwritten it. Returns null if no late commit
+   * explains the group's offset.
    *
    * @param groupOffset - The offset that the coordinator has just reported.
    */
@@ -63,7 +64,8 @@ export class DelayedCommits {
     const known = this.#partitions.get(owned)
     if (known === undefined) return null
     const { untilMs, newest } = known
-    // An offset from before a backward seek must not move the group forward: the records below it are unprocessed again.
+    // Do not recommit an offset from before a backward seek if that would move the group forward. After the seek, the records
+    // below that offset must be processed again.
     const wouldSkip = newest.offset > groupOffset && newest.rewindCount !== owned.rewindCount
     if (groupOffset !== newest.offset && untilMs.has(groupOffset) && !wouldSkip) return newest
     const nowMs = this.#clock.monotonicMs()

@@ -692,7 +692,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Called when the engine has skipped the offsets `[from, to)` because a record failed to deserialize. Advances the
+   * Called when the inner consumer has skipped the offsets `[from, to)` because a record failed to deserialize. Advances the
    * processed offset to `to`, but only if all records before `from` are processed.
    */
   #skipped(partition: TopicPartition, from: number, to: number): void {
@@ -813,7 +813,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   #settled(): void {
-    // Wait for `onSubscribed` if this assignment may belong to an earlier subscription.
+    // If this assignment may belong to an earlier subscription, do not treat it as final yet. `onSubscribed` follows when the
+    // group accepts the new one.
     if (!this.#membership.isSubscriptionAccepted) return
     if (!this.#isSettled && this.#topics.length > 0 && this.#progress.all().length === 0)
       // The member has subscribed to topics by name but received no partitions. Warn in the background if those topics

@@ -10,7 +10,10 @@
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
-/** The maximum number of abandoned handlers that may still be running. Each one keeps its batch in memory. */
+/**
+ * The maximum number of abandoned handlers (hung handlers that the member no longer waits for) that may still be running. Each
+ * one keeps its batch in memory.
+ */
 const ABANDONED_MAX = 100
 
 export interface Deadline {
@@ -20,7 +23,10 @@ export interface Deadline {
    */
   dueMs: number
   readonly abandon: () => void
-  /** Raises the limit on abandoned handlers, for a run in which more than that can hang at once. */
+  /**
+   * Raises the limit on hung handlers that the member has stopped waiting for (`ABANDONED_MAX`), for a run in which more can hang
+   * at once.
+   */
   readonly abandonedMax?: number
 }
 

@@ -17,21 +17,22 @@ import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { RecordHandler } from './workers.ts'
 
 /**
- * Keys without unfinished records ("free" keys) are dropped when the number of keys exceeds twice the busy keys by this many. The
- * limit applies to the whole member. With a limit per window, every idle partition would keep up to twice `concurrency` keys.
+ * How many entries for keys without unfinished records may accumulate. They are dropped when the number of all keys exceeds twice
+ * the number of busy keys by this many. The limit applies to the whole member: with a limit per partition, every idle partition
+ * would keep up to twice `concurrency` keys.
  */
 const FREE_KEYS_MAX = 1_000
 /** The longest string key that is stored as it is. A longer key is identified by a hash of its bytes, to save memory. */
 const KEY_LENGTH_MAX = 256
 
-/** The newest unfinished record of one key; null while the key is free. */
+/** The queue of one key's unfinished records. `newest` is the last of them, or null while the key has none. */
 interface KeyQueue<K, V> {
   readonly keyId: unknown
   newest: KeyJob<K, V> | null
 }
 
 interface KeyJob<K, V> extends Job<K, V> {
-  /** Null for a record without a key. */
+  /** The queue of the record's key. Null for a record without a key. */
   readonly queue: KeyQueue<K, V> | null
   /** The next record of the key, which waits for this one. */
   successor: KeyJob<K, V> | null
@@ -49,9 +50,9 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   /** All queues in `#keys`. When their number reaches `#queuesMax`, the empty queues are dropped. */
   #queues: KeyQueue<K, V>[] = []
   #queuesMax = FREE_KEYS_MAX
-  /** The records whose predecessor has finished. */
+  /** The records that may start, because the previous record of their key has finished. */
   readonly #ready = new Deque<KeyJob<K, V>>()
-  /** The records that have failed, and the ready ones whose partition is paused, by window. */
+  /** The records that wait for a retry, or that could start but whose partition is paused. Grouped by partition. */
   readonly #waiting = new Map<PartitionWindow<K, V>, Set<KeyJob<K, V>>>()
   /** The raw key bytes of the most recently decoded records, by offset. They are needed when the deserialized keys are objects. */
   #rawKeys: { readonly inflated: object; readonly records: Map<number, ConsumerRecord> } | null = null
@@ -115,7 +116,10 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
     return null
   }
 
-  /** Takes records from the look-ahead until one has a key that is not busy. */
+  /**
+   * Takes fetched records until one can start, because no earlier record of its key is unfinished. The other records join their
+   * keys' queues.
+   */
   #takeNew(): Job<K, V> | null {
     const { lookAhead } = this.#ports
     for (let window = lookAhead.peek(); window !== null; window = lookAhead.peek()) {
@@ -170,7 +174,10 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   }
 }
 
-/** Unlinks the records queued behind a discarded job. Otherwise `#queues`, or an abandoned handler, would keep them in memory. */
+/**
+ * Unlinks the records queued behind a discarded record. Otherwise `#queues`, or a hung handler that is still running, would keep
+ * them in memory.
+ */
 function discard<K, V>(job: KeyJob<K, V>): void {
   job.successor = null
   if (job.queue !== null) job.queue.newest = null

@@ -40,7 +40,8 @@ export class LateCommits {
   readonly #group: string
   readonly #isManual: boolean
   /**
-   * The running turns, including abandoned ones, each with the value of its async call context, or null without one.
+   * The running turns (series of handler calls), including hung ones that the member no longer waits for, each with the value of
+   * its async call context, or null without one.
    * That value is an empty object, because every promise and timer that a handler leaves behind keeps it alive. The turn
    * itself would keep its fetched records alive.
    */

@@ -33,24 +33,27 @@ const LOOK_AHEAD_RECORDS = 10_000
  * whole group waits meanwhile.
  */
 const FILL_GAPS_MS = 10_000
-/** The limit on abandoned handlers, as a multiple of `concurrency`. At the limit, the member waits for one of them to end. */
+/**
+ * The limit on hung handlers that the member no longer waits for, as a multiple of `concurrency`. At the limit, the member waits
+ * for one of them to end.
+ */
 const ABANDONED_ROUNDS_MAX = 10
 
 /** The records of one call of the handler. */
 export interface Job<K, V> {
   readonly entries: readonly Entry<K, V>[]
-  /** The failed attempts of a batch. A record that is alone counts its own in `Entry.failure`. */
+  /** The number of failed attempts of this batch. A job of a single record counts its attempts in `Entry.failure` instead. */
   failureCount: number
   /** Whether the batch is one half of a failed batch that was split. Such a half gets a single attempt. */
   readonly isHalf: boolean
 }
 
 export interface Scheduler<K, V> {
-  /** Returns the job to start, or null if none may start beside the `runningCount` calls that are running. */
+  /** Returns the records for the next handler call, or null if no call may start while `runningCount` calls are running. */
   next(runningCount: number): Job<K, V> | null
   call(job: Job<K, V>, context: { readonly signal: AbortSignal }): unknown
   finished(job: Job<K, V>): void
-  /** Takes back unfinished jobs, to start each at the `dueMs` of its entries. */
+  /** Returns unfinished jobs to the scheduler, which starts each again at the `dueMs` of its records. */
   retry(jobs: readonly Job<K, V>[]): void
 }
 
@@ -72,7 +75,10 @@ export interface LookAheadRunPorts<K, V> extends WorkerPorts<K, V> {
 
 interface Worker<K, V> extends Deadline {
   job: Job<K, V>
-  /** The signal of the running call. This reference keeps a replaced signal alive (partition-signal.ts). */
+  /**
+   * The abort signal of the running handler call. This reference keeps the signal alive after its partition has switched to a new
+   * one (partition-signal.ts).
+   */
   signal: AbortSignal | null
   /** When the running call times out, on the monotonic clock; Infinity while none runs. */
   timeoutAtMs: number
@@ -133,11 +139,11 @@ export class LookAheadRun<K, V> {
     })
   }
 
-  /** As `Workers.run`. */
+  /** Starts workers until a signal is aborted or the consumer closes, as `Workers.run` does. */
   async run(): Promise<void> {
     const { source, signals, handlers } = this.#ports
     const listeners = signals.map((signal) => onAbort(signal, () => this.#stopWith(signal?.reason)))
-    // A handler may outlast the run, and must still time out then. Its timer must not outlast the consumer.
+    // Stop the timeout timer when the consumer closes, not when the run ends. A handler may outlast the run, and must still time out.
     this.#forgetClose = onAbort(this.#ports.closeSignal, () => this.#timeoutAlarm.clear())
     const stopAfter = (task: Promise<void>): Promise<void> =>
       task.then(
@@ -244,13 +250,13 @@ export class LookAheadRun<K, V> {
     this.#forgetClose()
   }
 
-  /** Hot path. */
+  /** The loop of one worker, which makes one handler call after another. Hot path. */
   async #work(worker: Worker<K, V>): Promise<void> {
     const { slice, source, retries, handlerTimeoutMs } = this.#ports
     for (let job: Job<K, V> | null = worker.job; job !== null;) {
       const { entries } = job
       const first = entries[0]!
-      // The partitions of a member are lost together, so the signal of any of them serves a batch.
+      // Use the abort signal of the first record's partition for the whole batch, because a member loses all its partitions together.
       const { owned } = first.window
       let step = PASS
       worker.job = job
@@ -285,11 +291,12 @@ export class LookAheadRun<K, V> {
           source.copy(first.part.decoded, first.offset, reason, topic),
         )
       this.#apply(worker, step)
-      // `#startWorkers` starts another worker when the event loop has had its turn.
+      // End this worker if it must yield to the event loop. `#startWorkers` starts another one afterwards.
       job = slice.isOver() ? null : this.#nextJob(this.#workers.size - 1)
       this.#wake()
     }
-    // Release the job's records. The discarded internal tables of a `Set` refer to ended workers until a full garbage collection.
+    // Drop the worker's reference to its records. A `Set`'s discarded internal tables keep ended workers alive until a full
+    // garbage collection.
     worker.job = { entries: [], failureCount: 0, isHalf: false }
   }
 

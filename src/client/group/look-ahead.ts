@@ -13,7 +13,10 @@ import { PartitionWindow, type Entry, type WindowPorts } from './partition-windo
 
 export interface LookAheadPorts<K, V> extends Omit<WindowPorts<K, V>, 'total' | 'onEnded'> {
   readonly slice: TimeSlice
-  /** The member's windows, by topic and partition. Those of an earlier run remain while their handlers are running. */
+  /**
+   * The unfinished records of each partition (its window), by topic and partition. The windows of an earlier run remain while
+   * their handlers are running.
+   */
   readonly windows: Map<string, PartitionWindow<K, V>>
 }
 
@@ -48,7 +51,10 @@ export class LookAhead<K, V> {
       if (this.#turn !== null) await new Promise<void>((wake) => (this.#onTurnEnded = wake))
   }
 
-  /** Returns the window into which `take` would put a record, or null if none can be taken now. Hot path. */
+  /**
+   * Returns the window (one partition's unfinished records) to which `take` would add the next record, or null if no record can
+   * be taken now. Hot path.
+   */
   peek(): PartitionWindow<K, V> | null {
     const turn = this.#turn
     if (turn === null) return null
@@ -78,8 +84,8 @@ export class LookAhead<K, V> {
     const owned = ports.progress.get(partition)
     if (owned === null) return true
     const name = nameOf(owned)
-    // Close the partition's old window. If the partition was lost during its revocation, that window may still be processing
-    // unfinished records.
+    // Close the partition's old window (its set of unfinished records). If the partition was lost during its revocation, that
+    // window may still be processing records.
     if (ports.windows.get(name)?.isOpen === false) ports.windows.get(name)!.close()
     const window = ports.windows.get(name) ?? new PartitionWindow(ports, owned, partition)
     ports.windows.set(name, window)

@@ -80,7 +80,7 @@ const COMMITS_WAITING_MAX = 1000
 /** The timeout of `undoDelayed`, in ms. It is short because the application's commits wait behind that call. */
 const UNDO_TIMEOUT_MS = 5_000
 
-/** Commits offsets in the queue of commits. `send` may be called once. */
+/** A task in the queue of commits. It commits offsets by calling `send`, at most once. */
 type CommitTask = (send: (offsets: readonly SentOffset[]) => Promise<void>, limits: Limits) => Promise<void>
 
 export class GroupOffsets {
@@ -128,7 +128,7 @@ export class GroupOffsets {
   }
 
   /**
-   * Commits the newest offset again in each of these partitions where a delayed commit has overwritten it. It sends no
+   * Commits the newest offset again in each of these partitions where an older commit has arrived late and overwritten it. It sends no
    * request unless a commit has gone unanswered.
    *
    * @throws {ClientError} As `commit`.
@@ -322,7 +322,7 @@ export class GroupOffsets {
       const response = await this.#coordinator
         .request('OffsetCommit', bodyFor, { timeoutMs, signal: limits.signal })
         .catch((error: unknown) => {
-          // A request that could not be encoded was not sent.
+          // Remember that the commit may still arrive, unless the request could not be encoded and so was never sent.
           if (!(error instanceof ClientError && error.code === 'CLIENT_BAD_ARGUMENT'))
             this.#delayed.noteUnanswered(sent)
           throw error

@@ -67,8 +67,9 @@ export class PartitionBaseline {
   }
 
   /**
-   * Reads the baselines that earlier members stored in their commit metadata. If an assigned partition has no committed
-   * offset, this also fetches the commits of the topic's other partitions, since any of them may carry the baseline.
+   * Reads the baselines (each topic's partition count when the group began to read) that earlier members stored in their commit
+   * metadata. If an assigned partition has no committed offset, this also fetches the commits of the topic's other partitions,
+   * since any of them may carry the baseline.
    *
    * @throws {ClientError} As `GroupOffsets.committed`.
    */
@@ -97,7 +98,10 @@ export class PartitionBaseline {
     return partition.partition >= this.#countOf(partition) ? 'beginning' : this.#from
   }
 
-  /** The commit metadata that stores the topic's baseline. It is used when the application gives no metadata. */
+  /**
+   * The commit metadata that stores the topic's baseline: its partition count when the group began to read. It is used when the
+   * application gives no metadata.
+   */
   metadataFor(topic: Topic): string {
     return this.#from === 'beginning' ? '' : baselineMetadata(this.#countOf(topic))
   }

@@ -9,9 +9,15 @@
 import { IterableWeakMap } from '../../env/iterable-weak-map.ts'
 import { runtime } from '../runtime.ts'
 
-/** A signal serves at least this many records, and lasts at least `USE_MS_MIN`, so that replacing it costs little. */
+/**
+ * The minimum number of records that share one abort signal before it is replaced. A signal also lasts at least `USE_MS_MIN`, so
+ * that replacing signals costs little.
+ */
 const RECORDS_MIN = 100
-/** The minimum lifetime of a signal, in ms. In that time, a process starts fewer than `LISTENERS_MAX` requests. */
+/**
+ * The minimum time before a partition's abort signal is replaced, in ms. In that time, a handler cannot start `LISTENERS_MAX`
+ * requests that each add a listener.
+ */
 const USE_MS_MIN = 50
 /**
  * The listener limit of a signal, equal to the limit that `fetch` sets. A partition's first signal keeps Node's default, so that
@@ -20,7 +26,7 @@ const USE_MS_MIN = 50
 const LISTENERS_MAX = 1500
 /** The additional listeners allowed for each further handler that shares a signal. It equals Node's default limit. */
 const LISTENERS_PER_HANDLER = 10
-/** How many replaced signals are kept alive for their listeners. The oldest are kept. */
+/** The most abort signals that are kept alive after their replacement because they still have listeners. The oldest are kept. */
 const LISTENED_MAX = 100
 
 export class PartitionSignal {

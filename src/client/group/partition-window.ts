@@ -15,18 +15,21 @@ import type { WorkerSource } from '../consumer/consumer.ts'
 import type { UnfinishedRecord } from '../monitor-types.ts'
 import type { Progress, RecordFailure, TopicPartitionState } from './progress.ts'
 
-/** A full window takes records again once it has room for this many, so that the consumer is not woken for each. */
+/**
+ * A partition that has reached its limit on unfinished records takes new ones only when it has room for this many. The consumer
+ * is thus not woken for each record.
+ */
 const ROOM_RECORDS_MIN = 100
-/** The windows of a member together may hold this many times the records of one window. */
+/** The limit on the unfinished records of all of a member's partitions, as a multiple of the limit for one partition. */
 const MEMBER_RECORDS_FACTOR = 10
-/** The windows of a member together may hold this many times the bytes of one window. */
+/** The limit on the bytes of unfinished records in all of a member's partitions, as a multiple of the limit for one partition. */
 const MEMBER_BYTES_FACTOR = 2
 
 /** An unfinished record. */
 export interface Entry<K, V> {
   readonly window: PartitionWindow<K, V>
   readonly part: Part<K, V>
-  /** The record's index among all records that the window has taken. Offsets cannot serve as a count, because compaction removes some. */
+  /** The record's index among all records taken from its partition. Offsets cannot serve as a count, because compaction removes some. */
   readonly sequence: number
   /** Copies of the record's fields, which a handler may overwrite. */
   readonly offset: number
@@ -37,7 +40,7 @@ export interface Entry<K, V> {
   isRunning: boolean
   /** When a failed record may be delivered again, on the monotonic clock. */
   dueMs: number
-  /** The neighbours among the window's unfinished records. */
+  /** The previous and the next unfinished record of the partition. */
   older: Entry<K, V> | null
   newer: Entry<K, V> | null
 }
@@ -49,7 +52,7 @@ interface Part<K, V> {
   unfinishedCount: number
 }
 
-/** Memory that several parts may share: a fetched chunk, or decompressed batches. */
+/** Memory that several groups of decoded records (`Part`) may share: fetched bytes, or decompressed batches. */
 interface Block {
   readonly size: number
 }
@@ -59,12 +62,18 @@ export interface WindowPorts<K, V> {
   readonly clock: Clock
   readonly source: WorkerSource<K, V>
   readonly progress: Progress
-  /** The limits of one window: the records from its oldest unfinished one on, and the bytes that it keeps in memory. */
+  /**
+   * The limits for one partition: the number of records from its oldest unfinished one on, and the bytes that its unfinished
+   * records keep in memory.
+   */
   readonly recordsMax: number
   readonly bytesMax: number
-  /** How long after a revocation gaps (unfinished records below a finished one) may still start, in ms. */
+  /**
+   * How long after a partition's revocation begins its unfinished records may still start, in ms. It applies to records below a
+   * finished one.
+   */
   readonly fillMs: number
-  /** The sums over all windows, and the windows that wait for room. */
+  /** The number and size of the unfinished records of all partitions, and the partitions that wait until these totals fall. */
   readonly total: { count: number; bytes: number; readonly held: Set<PartitionWindow<K, V>> }
   rewind(owned: TopicPartitionState, offset: number): boolean
   /** Called when records may have become startable, or can no longer start. */
@@ -81,18 +90,18 @@ export class PartitionWindow<K, V> implements TakenRecords {
   /** The offset of the record whose failure has ended the run, or null. */
   failedOffset: number | null = null
   readonly #ports: WindowPorts<K, V>
-  /** How many parts with unfinished records use each block. */
+  /** For each block of memory, how many groups of decoded records (`Part`) with unfinished records still use it. */
   readonly #blocks = new Map<Block, number>()
   #oldest: Entry<K, V> | null = null
   #newest: Entry<K, V> | null = null
   #takenCount = 0
   #runningCount = 0
   #highestFinishedOffset = -1
-  /** Only records below this offset may start. The window is open while the offset is Infinity. */
+  /** Only records below this offset may start. It is Infinity until the partition is revoked or the window is closed. */
   #startEndOffset = Infinity
-  /** Set when the partition is revoked: its last position, and until when gaps may start. */
+  /** Set when the partition is revoked: its last position, and until when unfinished records below a finished one may still start. */
   #revocation: { readonly position: number; readonly endMs: number; readonly cancel: Cancel } | null = null
-  /** The partition whose delivery this window has suspended, and the condition for resuming it. */
+  /** Set while delivery from the partition is suspended because of its unfinished records. `isOver` tells when delivery may resume. */
   #hold: { readonly partition: AssignedPartition; readonly isOver: () => boolean } | null = null
   #isEnded = false
 
@@ -111,7 +120,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
     return this.#oldest === null
   }
 
-  /** Whether the window takes no record until one of its own has finished. */
+  /** Whether no new record is taken from the partition until one of its unfinished records has finished. */
   get isHeld(): boolean {
     return this.#hold !== null
   }
@@ -126,12 +135,18 @@ export class PartitionWindow<K, V> implements TakenRecords {
       : this.owned.isPaused || this.owned.lost.signal.aborted
   }
 
-  /** Whether the record will not start again in this window. It then stays unfinished, and is delivered later. */
+  /**
+   * Whether the record may no longer start, for example after a revocation or a seek. It then stays unfinished, and is delivered
+   * again later.
+   */
   isGivenUp({ offset }: Entry<K, V>): boolean {
     return offset >= this.#startEndOffset || this.owned.isUnassigned
   }
 
-  /** Returns whether the next record of `decoded` fits. If not, the window holds its partition until it has room. */
+  /**
+   * Returns whether the next record of `decoded` fits within the limits on unfinished records. If not, the partition's delivery
+   * is suspended until there is room.
+   */
   reserve(decoded: DecodedRecords<K, V>): boolean {
     const { recordsMax } = this.#ports
     if (this.#span >= recordsMax) this.hold(this.partition, () => this.#span <= recordsMax - ROOM_RECORDS_MIN)
@@ -251,7 +266,10 @@ export class PartitionWindow<K, V> implements TakenRecords {
     return this.#takenCount - (this.#oldest?.sequence ?? this.#takenCount)
   }
 
-  /** Whether the window may keep another part in memory. An empty one always may, so that no partition starves. */
+  /**
+   * Whether the partition may keep another group of decoded records in memory. A partition without unfinished records always may,
+   * so that none starves.
+   */
   readonly #mayGrow = (): boolean => {
     const { total, recordsMax, bytesMax } = this.#ports
     if (this.isEmpty) return true
@@ -266,7 +284,10 @@ export class PartitionWindow<K, V> implements TakenRecords {
     return part
   }
 
-  /** Adds or removes a part. A block counts toward the limits while any part uses it. */
+  /**
+   * Adds (`step` 1) or removes (-1) a group of decoded records in the memory accounting. Shared memory counts toward the limits
+   * for as long as any group uses it.
+   */
   #count({ decoded, inflated }: Part<K, V>, step: 1 | -1): void {
     let bytes = 0
     for (const block of [decoded.chunk, inflated]) {
@@ -308,7 +329,8 @@ export class PartitionWindow<K, V> implements TakenRecords {
 
   #endIfIdle(): void {
     const oldest = this.#oldest
-    // Once nothing is running, only records below the highest finished offset may start. A failed record above that offset is not a gap.
+    // Once no handler is running, only records below the highest finished offset may still start. A failed record above that
+    // offset is left to the partition's next owner.
     if (this.#runningCount === 0)
       this.#startEndOffset = Math.min(this.#startEndOffset, this.#highestFinishedOffset)
     // Start no further record if the oldest unfinished one cannot finish before the revocation ends. The partition's next owner
@@ -322,7 +344,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
     const ports = this.#ports
     this.#isEnded = true
     this.partition.taken = null
-    // Unlink the records, because an abandoned handler may still refer to one of them, and to the window.
+    // Unlink the records, because a hung handler may still refer to one of them, and would keep all of them in memory.
     for (let entry = oldest; entry !== null; entry = this.#oldest) {
       this.#oldest = entry.newer
       entry.older = entry.newer = null

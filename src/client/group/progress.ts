@@ -29,7 +29,10 @@ export interface TopicPartitionState extends OwnedPartition {
    */
   processedOffset: number | null
   committed: number | null
-  /** Whether the last commit that was sent has not been confirmed. The group may then be at its offset instead. */
+  /**
+   * Whether the last commit that was sent has not been confirmed. The group's offset may then be that commit's offset instead of
+   * `committed`.
+   */
   hasUnconfirmedCommit: boolean
   /** How often a seek or an offset reset has moved the processed offset back, or may have. */
   rewindCount: number
@@ -49,7 +52,7 @@ export interface TopicPartitionState extends OwnedPartition {
    * for each such start.
    */
   origin: Origin | null
-  /** The ID of the work that the application is processing in this partition; 0 if there is none. */
+  /** The ID of the record or batch that the application is processing in this partition; 0 if there is none. */
   inFlightId: number
   /**
    * The ID of the work that was in flight at the last offset reset. A reset is the automatic seek after a position was
@@ -259,7 +262,7 @@ export class Progress {
     this.#detached.delete(workId)
   }
 
-  /** Returns an ID for work that the caller times itself. */
+  /** Returns a new ID for a handler call whose timeout the caller checks itself. */
   nextWorkId(): number {
     return ++this.#lastWorkId
   }

@@ -123,7 +123,7 @@ export class Rebalance {
     engine.unassign(lost)
     progress.remove(lost)
     this.start()
-    abortHandlers(lost) // This comes last, because it runs the application's abort listeners synchronously.
+    abortHandlers(lost) // Abort the signals last, because that runs the application's abort listeners synchronously.
   }
 
   /**

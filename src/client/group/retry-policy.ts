@@ -20,7 +20,10 @@ import { RejectError } from '../consumer/reject-error.ts'
 import type { RecordFailure } from './progress.ts'
 import type { RetryConfig } from './run-options.ts'
 
-/** Where a record's failed attempts are counted: its partition's state in plain `run`, and otherwise its own entry. */
+/**
+ * The object that holds a record's failed attempts. In plain `run`, it is the partition's state. With `orderByKey` or
+ * `runBatches`, it is the record's own entry.
+ */
 interface Attempts {
   failure: RecordFailure | null
 }

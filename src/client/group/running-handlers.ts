@@ -38,7 +38,7 @@ export class RunningHandlers {
   readonly #group: string
   readonly #busy = new Set<Runner>()
   readonly #idle: Runner[] = []
-  /** The busy runners whose handlers are awaiting `close()`. A shutdown does not wait for them. */
+  /** The wrappers (`Runner`) of the running handlers that are awaiting `close()`. A shutdown does not wait for those handlers. */
   readonly #excluded = new Set<Runner>()
   #timeoutMs: number | null = null
   /**

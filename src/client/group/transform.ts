@@ -94,12 +94,12 @@ interface InputRange {
 
 const ATTEMPTED = 'Cannot transform records'
 /**
- * How long the loop holds back output after a slow round, in ms. A round is slow if it takes at least half of
- * `transactionTimeoutMs`. Held-back output stays in memory until the end of its round. Each slow round restarts this
- * period.
+ * How long `transform` holds back output after a slow round (the processing of one transaction's records), in ms. A round is slow
+ * if it takes at least half of `transactionTimeoutMs`. Held-back output stays in memory until the end of its round. Each slow
+ * round restarts this period.
  */
 const HOLD_BACK_MS = 600_000
-/** A round ends early when its held-back output reaches this estimated size, in bytes. */
+/** A transaction stops taking records when its unsent output in memory reaches this estimated size, in bytes. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024
 /**
  * Size estimates for held-back output, in bytes. `RECORD_BYTES` is a record's overhead besides its key and value.
@@ -124,7 +124,7 @@ export class TransformLoop<K, V, OutK, OutV> {
   #previousFailure: ConsumerRecord<K, V> | null
   #failed: ConsumerRecord<K, V> | null = null
   readonly #inputs = new Map<TopicPartitionState, InputRange>()
-  /** Rounds that start before this time, on the monotonic clock, send their output only at their end. */
+  /** Transactions that start before this time, on the monotonic clock, send their output only after all their records are handled. */
   #holdBackUntilMs = -Infinity
   #isInHandler = false
   #cancelCloseTimer: Cancel | null = null

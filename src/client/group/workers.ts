@@ -214,7 +214,8 @@ export class Workers<K, V> {
       await previousWorker
       this.#release(waiting)
     }
-    // `TURN_MS` counts from the turn's first record, so that every turn processes at least one record.
+    // Start the `TURN_MS` limit only at the first record, so that a worker always processes at least one record before another
+    // partition gets its turn.
     let turnEndMs = Infinity
     while (current.index < records.length) {
       if (slice.isOver()) await slice.pause()

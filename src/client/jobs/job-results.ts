@@ -32,7 +32,7 @@ const encoder = new TextEncoder()
 interface Waiter {
   readonly job: JobIdentity
   readonly attempted: string
-  /** The times are on the monotonic clock. */
+  /** When the wait for the job began. This and the following times are on the monotonic clock. */
   readonly startMs: number
   nextPollMs: number
   /** When the job was first found ended or failed. */

@@ -106,7 +106,7 @@ async function work<V, R>(
     value: { deserialize: host.deserialize as Deserializer<V> },
   })
   try {
-    // The client is being closed.
+    // Do not start the worker if the client is being closed.
     if (queue.isClosed) return
     await queue.run(handle, {
       ...options,

@@ -54,7 +54,7 @@ export interface AddedJob<R = unknown> extends Delivery {
 
 /** The progress and the outcome of one job, as an event stream of the HTTP gateway. The jobs of one name share a stream. */
 export interface OutcomeStream {
-  /** `topics` and `keys` together are the scope for a `createToken` token that allows only this stream. */
+  /** The stream's topics. Together with `keys`, they are the scope for a `createToken` token that allows only this stream. */
   readonly topics: readonly string[]
   readonly keys: readonly string[]
   /** The path and query at the gateway. The stream begins when the job was added. */
@@ -63,7 +63,7 @@ export interface OutcomeStream {
 
 /** Options of `Jobs.get` and `Jobs.cancel`. */
 export interface NamedJobOptions {
-  /** Default `normal`. */
+  /** The job's priority. Default `normal`. */
   readonly priority?: string | undefined
   readonly signal?: AbortSignal | undefined
   /** Default: the client's `requestTimeoutMs`, for each request. */

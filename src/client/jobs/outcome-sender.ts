@@ -17,7 +17,10 @@ import { json } from '../serde.ts'
 import type { RunningJob } from './jobs-types.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
-/** A delivery may report progress this many times at once, and then once in each interval. The last value of an interval is sent at its end. */
+/**
+ * The rate limit on a running job's progress reports: `burst` reports at once, and then one per `intervalMs`. The last value of
+ * an interval is sent at its end.
+ */
 const PROGRESS = { burst: 20, intervalMs: 250 }
 /** The errors after which the result may not have been stored. The job is then retried, so that another attempt can store it. */
 const OUTAGES: ReadonlySet<string> = new Set([
@@ -30,12 +33,12 @@ const OUTAGES: ReadonlySet<string> = new Set([
 const DONE = Promise.resolve()
 const { serialize } = json<unknown>()
 
-/** The reports of one delivery of a job. */
+/** Reports the progress and the result of one delivery of a job. */
 export interface DeliveryReport {
   readonly progress: (value: unknown) => Promise<void>
   /** @throws {ClientError} If the job must run again for its result to be stored. */
   complete(result: unknown): Promise<void>
-  /** Sends the last progress, if it is waiting. */
+  /** Sends the last progress value, if the rate limit has delayed it. */
   close(): void
 }
 

@@ -8,7 +8,7 @@ export interface QueueLayout {
   readonly groupId: string
   /** The topic of the default priority. */
   readonly topic: string
-  /** Most urgent first. */
+  /** The queue's priorities, most urgent first. */
   readonly priorities: readonly string[]
   readonly hasOutcomes: boolean
 }

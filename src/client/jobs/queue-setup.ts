@@ -15,12 +15,12 @@ import { SETTING_NAMES, type QueueSettings } from '../queue-settings.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
 /**
- * After adding priorities, a process reads them again after a random pause in this range, in ms. It re-adds lost ones at most
- * `countMax` times.
+ * After adding priorities to a queue, a process checks that they are still stored, after a random pause in this range (in ms). It
+ * adds overwritten priorities again at most `countMax` times.
  */
 const RECHECK = { pauseMinMs: 500, pauseMaxMs: 1000, countMax: 10 }
 
-/** The queues of each client whose differences have been logged. */
+/** For each client, the queues for which a warning was already logged that the stored settings differ from the given ones. */
 const warnedQueues = new WeakMap<Cluster, Set<string>>()
 
 type SettingValue = string | number | boolean | readonly string[] | null | undefined
@@ -171,7 +171,8 @@ async function warnOfDifferences(
     ['topic', given.topic, topic],
     ['partitions', given.partitions, partitions.filter((each) => each.topic === topic).length],
   ]
-  // Compare only the priorities that the handle lists, because it need not list those that it does not use.
+  // Compare only the priorities that were passed to `client.jobs()`, because an application need not list priorities that it does
+  // not use.
   pairs.find(([name]) => name === 'priorities')![2] = stored.priorities?.filter((each) =>
     given.priorities?.includes(each),
   )

@@ -47,7 +47,7 @@ export function checkRevision(name: string, revision: number): number {
   return wholeNumber(name, revision, 0, Number.MAX_SAFE_INTEGER)
 }
 
-/** @param payload - A serialized value. Bytes are copied, because a request is encoded later and their owner may reuse them. */
+/** Converts a key's serialized value to bytes. Bytes are copied, because the request is encoded later and their owner may reuse them. */
 export function valueBytes(key: string, payload: unknown): Uint8Array {
   const bytes = typeof payload === 'string' ? encoder.encode(payload) : payload
   if (!isBytes(bytes))

@@ -63,7 +63,7 @@ const CODES: Partial<Record<ErrorName, CoordinationErrorCode>> = {
 export class KeyLink {
   readonly cluster: Cluster
   readonly #coordinator: GroupCoordinator
-  /** Settles when all watches have started; undefined if they have. */
+  /** Settles when every new watch knows its first revision. Undefined if no watch is starting. Writes wait for it. */
   #starting: Promise<unknown> | undefined
 
   constructor(cluster: Cluster) {
@@ -190,7 +190,7 @@ function unknown(attempted: string, cause: ClientError): CoordinationError {
   return new CoordinationError('OUTCOME_UNKNOWN', message, { cause })
 }
 
-/** Whether a watch or observer should retry. They retry during outages, but report a cluster that was never reached. */
+/** Whether a watch or an observer should retry after this error. It retries during an outage, but not if the cluster was never reached. */
 export function isOutage(error: unknown): boolean {
   return isTransient(error) && !(error instanceof ClientError && error.code === 'CLIENT_CANNOT_CONNECT')
 }

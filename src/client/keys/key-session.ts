@@ -26,7 +26,7 @@ export interface LeasedKey {
   readonly key: string
   readonly createRevision: number
   readonly lease: KeptLease
-  /** True if the key is a lock claim that is known to hold its lock. */
+  /** Whether the key is a claim on a lock (a key that holds or queues for the lock), and is known to hold it. */
   readonly isHolder: boolean
 }
 
@@ -40,7 +40,10 @@ export interface LeasedKeyRequest extends KeyCallOptions {
   readonly followsReleases: boolean
 }
 
-/** The prefix of a lock claim's ID. It identifies claims by their key alone, which also works for deletion events. */
+/**
+ * The prefix of the ID in a claim: a key with which a client holds or waits for a lock. With the prefix, a claim can be
+ * recognized by its key alone, even in a deletion event.
+ */
 const CLAIM_MARK = '#claim-'
 const CLAIM_KEY = /\/#claim-[\w-]{22}$/
 /** The maximum entries in one page of a list. The broker also limits a page to a megabyte. */
@@ -53,7 +56,7 @@ export class KeySession {
   readonly link: KeyLink
   readonly leases: LeaseKeeper
   readonly poller: WatchPoller
-  /** Shared by all watches and observers. @internal */
+  /** Makes the loops of all watches and observers yield to the event loop regularly. @internal */
   readonly slice: TimeSlice
   /**
    * The creations of leased keys that are in progress. Each ends when its lease is being renewed or has been abandoned.
@@ -82,7 +85,7 @@ export class KeySession {
 
   /**
    * Creates the key `name/id` under a lease of its own. If the caller aborts or the client closes meanwhile, the lease is
-   * revoked, because an abandoned claim would hold its lock for a whole TTL.
+   * revoked, because an abandoned lock key would hold its lock for a whole TTL.
    */
   async createLeased(request: LeasedKeyRequest): Promise<LeasedKey> {
     const { attempted, signal } = request
@@ -135,7 +138,10 @@ export class KeySession {
     }
   }
 
-  /** Checks whether a claim holds its lock. The response to a retried request shows only that the claim exists. */
+  /**
+   * Checks whether this client's key for a lock (its claim) now holds the lock. The response to a retried request shows only that
+   * the key exists.
+   */
   async #isHeld(key: string, call: KeyCall): Promise<boolean> {
     const pollId = this.link.cluster.ports.random.uuid()
     const request = { pollId, sequence: 0, maxWaitMs: 0, watches: [], claims: [key] }
@@ -283,7 +289,10 @@ export class KeySession {
   }
 }
 
-/** Whether a key belongs to the application. Lock claims do not, and are omitted from the application's lists and watches. */
+/**
+ * Whether a key belongs to the application. The keys that implement locks (claims) do not, and are omitted from the application's
+ * lists and watches.
+ */
 export function isApplicationKey({ key }: { readonly key: string }): boolean {
   return !CLAIM_KEY.test(key)
 }

@@ -99,7 +99,7 @@ export type CompareAndSetResult<V> =
 
 /** The changes of one revision that match a watch. */
 export interface KeyUpdate<V> {
-  /** Resume with this as `afterRevision`. */
+  /** The revision of these changes. To resume a watch after them, pass it as `afterRevision`. */
   readonly revision: number
   /** `entry` is null for a deletion. */
   readonly changes: readonly { readonly key: string; readonly entry: KeyEntry<V> | null }[]
@@ -193,7 +193,7 @@ export interface LockClaim {
 export interface LockDescription {
   readonly name: string
   readonly holder: LockClaim
-  /** In the order in which they will get the lock. */
+  /** The clients that wait for the lock, in the order in which they will get it. */
   readonly waiters: readonly LockClaim[]
 }
 

@@ -21,7 +21,7 @@ const TRUSTED_SHARE = 0.9
  */
 const RENEWAL_SHARE = 0.2
 const RENEWAL_MS_MAX = 5000
-/** The pause between two series of attempts. */
+/** The pause, in ms, after a renewal call has used up its retries and before the next call. */
 const RETRY_MS = 50
 
 export class KeptLease implements Lease {
@@ -81,7 +81,7 @@ export class KeptLease implements Lease {
     this.#ending.abort(reason)
   }
 
-  /** Revokes it in the background. @internal */
+  /** Revokes the lease in the background. @internal */
   release(): void {
     this.end(REVOKED)
     this.#waitForRelease ??= this.#keeper.revocations.revoke(
@@ -139,7 +139,9 @@ export class LeaseKeeper {
   }
 
   /**
-   * @param sentAtMs - A monotonic time no later than when the request that granted the lease was sent.
+   * Starts renewing a lease that was just granted.
+   * @param sentAtMs - A monotonic time no later than when the request that granted
+   * the lease was sent.
    * @param name - The name of the lease's lock or service.
    */
   async keep(id: number, ttlMs: number, sentAtMs: number, name: string | null = null): Promise<KeptLease> {
@@ -160,7 +162,7 @@ export class LeaseKeeper {
   }
 
   /**
-   * Aborts every signal, and then revokes the leases.
+   * Aborts the signal of every lease, and then revokes the leases.
    *
    * @param inUse - Leases of locks whose work still runs. They expire instead.
    */
@@ -204,8 +206,8 @@ export class LeaseKeeper {
   async #send(due: readonly KeptLease[], sentAtMs: number): Promise<void> {
     let ttlMs = Infinity
     for (const lease of this.#leases) ttlMs = Math.min(ttlMs, lease.ttlMs)
-    // Limit the call's duration, because a renewal counts from its first attempt, and a new call starts that count again. The same limit
-    // replaces a stalled connection while the lease can still be saved.
+    // Limit the call's duration. A renewal extends the lease only from the time of the call's first attempt, so a new call gains
+    // more time than a late retry. The same limit replaces a stalled connection while the lease can still be saved.
     const timeoutMs = Math.ceil(Math.min(ttlMs / 3, RENEWAL_MS_MAX))
     const { endedIds } = await this.#link.call(
       'RenewLeases',

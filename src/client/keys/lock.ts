@@ -83,8 +83,8 @@ async function acquire(session: KeySession, name: string, options: LockOptions):
   const waitMs = options.waitMs === undefined ? Infinity : wholeNumber('waitMs', options.waitMs, 0)
   const deadlineMs = clock.monotonicMs() + waitMs
   const value = valueBytes(name, options.value ?? '')
-  // With a limited wait, let this client's pending releases finish first. Otherwise the call could fail because of its
-  // own former claim.
+  // With a limited wait, let this client's pending releases finish first. Otherwise the call could fail because the client's own
+  // earlier key still holds the lock.
   const followsReleases = waitMs < Infinity
   const request = {
     attempted,
@@ -117,7 +117,11 @@ async function acquire(session: KeySession, name: string, options: LockOptions):
   }
 }
 
-/** @returns False if the claim has ended or the time is over. */
+/**
+ * Waits until this client's queued key (its claim) holds the lock.
+ * @returns False if the key's lease has ended or the deadline
+ * has passed.
+ */
 async function awaitTurn(
   { link, poller }: KeySession,
   { key, lease }: LeasedKey,

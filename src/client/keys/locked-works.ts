@@ -24,7 +24,7 @@ interface Work {
 export class LockedWorks {
   readonly #works = new Map<KeptLease, Work>()
   /**
-   * The remainder of a `close()` that returned early because it was called from work under a lock. It releases the locks once all
+   * The promise for the rest of a `close()` that returned early because a lock's callback called it. It releases the locks once all
    * work has settled.
    */
   deferredClose: Promise<void> | null = null

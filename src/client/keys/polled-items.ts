@@ -14,8 +14,8 @@ export type WireEvent = ResponseOf<'WatchKeys'>['events'][number]
 export interface PolledWatch {
   readonly prefix: string
   /**
-   * The watch has received every event up to this revision. While the session keeps the watch, it also has those up to the
-   * session's revision.
+   * The watch has received every event up to this revision. While the coordinator remembers the watch between polls (in its
+   * session), the watch has also received the events up to the session's revision.
    */
   revision: number
   /** True if the watch's reader has fallen behind. The watch is then left out of polls until it resumes. */
@@ -35,23 +35,29 @@ export type PolledItem = PolledWatch | PolledClaim
 
 export interface PollSession {
   readonly kept: Set<PolledItem>
-  /** The revision that the kept watches share, or `ANY_REVISION` before the first watch is kept. */
+  /** The revision shared by all watches that the coordinator remembers for this client, or `ANY_REVISION` while it remembers none yet. */
   revision: number
-  /** The newest poll that the coordinator has confirmed; 0 for none. */
+  /** The sequence number of the newest WatchKeys poll that the coordinator has confirmed; 0 for none. */
   baseSequence: number
-  /** Prefixes and keys that the session must forget, each with the first poll that requests its removal. */
+  /**
+   * The prefixes and keys that the coordinator must stop watching for this client, each with the sequence number of the first
+   * poll that requests the removal.
+   */
   readonly removed: Map<string, number>
 }
 
 export class PolledItems {
-  /** The items that polls must list, each with the sequence number of the first poll that can include it. */
+  /**
+   * The watches and lock waiters that each poll must list, because the coordinator does not remember them yet. Each has the
+   * sequence number of the first poll that can include it.
+   */
   readonly named = new Map<PolledItem, number>()
   readonly watches = new PrefixIndex<PolledWatch>()
   readonly claims = new Map<string, PolledClaim>()
   session = newSession()
   /** The sequence number of the last poll that was sent. */
   sequence = 0
-  /** The number of items for each prefix and key. */
+  /** The number of watches and lock waiters for each prefix and key. */
   readonly #counts = new Map<string, number>()
 
   get count(): number {
@@ -89,7 +95,8 @@ export class PolledItems {
   }
 
   /**
-   * Marks a poll's items as kept by the session. Call it once the coordinator has applied the poll and its response has been delivered.
+   * Notes that the coordinator now remembers a poll's watches and lock waiters, so that later polls need not list them. Call it
+   * once the coordinator has applied the poll and its response has been delivered.
    *
    * @param revision - The revision of the response.
    */
@@ -99,7 +106,8 @@ export class PolledItems {
     session.baseSequence = sequence
     for (const [text, since] of session.removed) if (since <= sequence) session.removed.delete(text)
     for (const item of items) {
-      // Skip an item that was removed and added again after this poll, because a later poll may have dropped it from the session.
+      // Skip a watch or lock waiter that was removed and added again after this poll, because a later poll may have made the
+      // coordinator forget it.
       if ((this.named.get(item) ?? Infinity) > sequence) continue
       if (!('key' in item)) {
         if (item.revision < Math.max(revision, session.revision)) continue
@@ -111,8 +119,8 @@ export class PolledItems {
   }
 
   /**
-   * Starts a new session, so that the next poll lists every item. The old session object keeps its items, for responses that are
-   * still in flight.
+   * Assumes that the coordinator has forgotten this client's watches and lock waiters, so that the next poll lists them all. The
+   * old session object keeps its entries, for responses that are still in flight.
    */
   restart(): void {
     for (const item of this.session.kept) {

@@ -103,7 +103,7 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
       const value = events === undefined ? null : this.#take(events)
       if (value instanceof DeserializerPending) {
         await abortable(value.ready, 'Cannot watch keys', this.#ending.signal).catch(() => undefined)
-        // The schema cannot be fetched after the client has closed.
+        // End the iteration if the client has closed, because the schema for this value can no longer be fetched.
         if (this.#end === 'done') return this.return()
         continue
       }

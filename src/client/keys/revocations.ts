@@ -101,7 +101,7 @@ export class Revocations {
           error: toError(error),
         })
         if (isFinal) return
-        // The next attempt reports that the client has closed.
+        // Ignore an interrupted pause. The next attempt reports that the client has closed.
         await pause(cluster.ports.clock, RETRY_MS, 'Cannot retry', cluster.closeSignal).catch(() => undefined)
       }
     }

@@ -54,7 +54,7 @@ export class WatchPoller {
   readonly #items = new PolledItems()
   readonly #idleConnections = Array.from({ length: CONNECTIONS_MAX }, (_, index) => index)
   readonly #inFlight = new Set<Poll>()
-  /** True while the newest poll is in flight and covers every waiting item. */
+  /** True while the newest WatchKeys poll is in flight and covers every watch and lock waiter. */
   #isCovered = false
   #isScheduled = false
   /** The value of `Cluster.generation` (the count of cluster switches) at the last response. */
@@ -67,7 +67,7 @@ export class WatchPoller {
     this.#pollId = link.cluster.ports.random.uuid()
   }
 
-  /** @returns A function that removes it. */
+  /** Adds a watch or a lock waiter to the polls. @returns A function that removes it. */
   add(item: PolledItem): () => void {
     if (this.#closeError !== null) throw this.#closeError
     if (this.#all.size >= REQUEST_ITEMS_MAX)
@@ -77,7 +77,7 @@ export class WatchPoller {
     return () => void this.#remove(item)
   }
 
-  /** Polls for a watch that is no longer full. @internal */
+  /** Includes a watch in the polls again, after its buffer was full. @internal */
   resume(item: PolledItem): void {
     if (!this.#all.has(item)) return
     this.#items.add(item)
@@ -181,7 +181,11 @@ export class WatchPoller {
     )
   }
 
-  /** @returns Whether a watch's error was deferred, because the response to an earlier poll may still advance its revision. */
+  /**
+   * Applies the response to a WatchKeys poll.
+   * @returns Whether a watch's error was deferred, because the response to an earlier
+   * poll may still advance its revision.
+   */
   #apply(poll: Poll, response: Response): boolean {
     const { sequence, session, afterRevision } = poll
     const items = this.#items

@@ -87,7 +87,7 @@ export class BatchOutcomes {
     return true
   }
 
-  /** Returns whether the client should look for the leader again. */
+  /** Applies one partition's part of a Produce response to its batch. Returns whether the client should look up the leader again. */
   #settle(answer: ProduceAnswer, sent: SentBatch, one: PartitionAnswer | null): boolean {
     const { queue, batch, topicId } = sent
     if (one === null) {
@@ -114,7 +114,7 @@ export class BatchOutcomes {
         this.#tooLarge(queue, batch, error())
         return false
       case 'out-of-order':
-        // The rejection is expected if an earlier batch is being retried or has failed, so send this batch again.
+        // An out-of-order rejection is expected if an earlier batch is being retried or has failed. In that case, send this batch again.
         if (queue.hasGapBefore(batch)) this.#again(queue, batch)
         else this.#lostTrack(queue, batch, error())
         return false
@@ -211,8 +211,8 @@ export class BatchOutcomes {
       counters.bytes += batch.sizeBytes
     }
     batch.settle(baseOffset, appendTimeMs)
-    // A response to the only attempt proves that the broker has read the whole batch, so no socket still holds the
-    // memory.
+    // Reuse the batch's memory only if this was its only attempt. The response then proves that the broker has read the whole
+    // batch, so no socket still refers to the memory.
     this.#ports.onSettled(batch, this.#config.acks !== 0 && batch.attemptCount === 1)
   }
 
@@ -239,7 +239,7 @@ export class BatchOutcomes {
   /** Handles a batch whose sequence or epoch the broker rejects although no earlier batch is missing. */
   #lostTrack(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
     queue.lostTrack()
-    // Only the coordinator may bump a transactional producer's epoch.
+    // Fail the batch of a transactional producer. Recovering needs a new epoch, which only its coordinator may issue.
     if (this.#config.transactions !== null) this.fail(queue, batch, cause)
     else if (!batch.mayBeInLog) this.#again(queue, batch)
     else this.fail(queue, batch, deliveryUnknown(batch, cause))
@@ -256,7 +256,8 @@ export class BatchOutcomes {
       return
     }
     if (batch.predecessorFailure !== null) {
-      // The halves must not be sent after a failed predecessor, so no response can show whether an earlier attempt was written.
+      // Fail the batch instead of splitting it, because the batch that it had to follow has failed. Its halves must not be sent,
+      // so no response can show whether an earlier attempt was written.
       this.fail(queue, batch, batch.mayBeInLog ? deliveryUnknown(batch, error) : error)
       return
     }
@@ -272,8 +273,8 @@ export class BatchOutcomes {
   }
 
   fail(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
-    // Skip a batch that has already failed because the batch that it was to follow has failed. The caller's list of batches may
-    // still include it.
+    // Skip a batch with an expected offset that has already failed together with its predecessor. The caller's list of batches
+    // may still include it.
     if (batch.predecessorFailure !== null && !queue.batches().includes(batch)) return
     const successors = successorsOf(queue, batch)
     const unsent = new Set(successors.length === 0 ? [] : queue.unsent())

@@ -28,7 +28,11 @@ export class BuilderPool {
     return builder
   }
 
-  /** @param batch - The batch that the builder sealed, if its memory can be reused. With null, only the builder's own memory is kept. */
+  /**
+   * Returns a builder to the pool.
+   * @param batch - The batch that the builder sealed, if its memory can be reused. With null, only
+   * the builder's own memory is kept.
+   */
   give(builder: BatchBuilder, batch: Uint8Array | null): void {
     if (batch !== null) builder.recycle(batch)
     const bytes = builder.capacity

@@ -16,14 +16,17 @@ import type { ProducerConfig, SendableRecord } from './producer-options.ts'
 
 type Serializers<K, V> = Pick<ProducerConfig<K, V>, 'serializeKey' | 'serializeValue'>
 
-/** Its public fields are only those of an ordinary record, because the producer warns about unknown fields. */
+/**
+ * A copy of a record as it was when `send` was called. It has only the public fields of an ordinary record, because the producer
+ * warns about unknown fields.
+ */
 export class CapturedRecord<K, V> {
-  /** `Jobs.add` sets it once the queue's topics are known. */
+  /** The topic. For a job, `Jobs.add` sets it once the queue's topics are known. */
   topic: string
   readonly partition: number | undefined
   readonly timestamp: number | undefined
   headers: readonly (readonly [string, Payload])[] | undefined
-  /** The application's key and value. `serialize` releases them, unless the record is held back. */
+  /** The application's key and value. `serialize` releases them, but `holdBack` keeps them. */
   key: K
   value: V
   #keyPayload: Payload = null

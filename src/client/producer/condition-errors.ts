@@ -85,17 +85,18 @@ export function conditionError(
     const { expectedOffset, currentOffset } = conflict
     const cause = `expected offset ${expectedOffset}, but the partition is at ${currentOffset}`
     const error = new OffsetConflictError(batch, cause, currentOffset)
-    // The leader would recognize an idempotent batch that is already in its log, so another writer must have taken the offset.
+    // With idempotence, a log end beyond the expected offset proves that another writer took the offset: the leader would have
+    // recognized this batch if it were already in the log.
     return isIdempotent && currentOffset > expectedOffset ? error : unlessInDoubt(batch, error)
   }
   const keyConflict = parseKeyConflict(message ?? '')
   if (keyConflict !== null) {
     const error = new KeyConflictError(batch, keyConflict.retryOffset, !keyConflict.isCertain)
-    // A certain conflict also rejects any attempt that is still in transit. After an uncertain conflict, such an attempt may
-    // still succeed on a leader that knows more keys.
+    // A key conflict that the leader is certain of also rejects any attempt that is still in transit. After an uncertain
+    // conflict, such an attempt may still succeed on a leader that knows more keys.
     return isIdempotent && keyConflict.isCertain ? error : unlessInDoubt(batch, error)
   }
-  // Earlier releases reject any check that they do not know with this message.
+  // Detect a broker of an earlier release, which rejects any check that it does not know with this message.
   if (
     (batch.keys !== null || batch.duplicateChecks !== 0) &&
     batch.token === NO_CONDITION &&

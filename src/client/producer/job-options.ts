@@ -10,7 +10,7 @@ import type { WriteOptions } from './producer-options.ts'
 
 /** The start of the year 10000. A larger number counts microseconds, and its job would never run. */
 const TIME_MS_MAX = 253_402_300_800_000
-/** A lone surrogate is encoded as U+FFFD, so different IDs would become equal. */
+/** Matches a lone surrogate. UTF-8 encodes one as U+FFFD, so different IDs would become equal. */
 const LONE_SURROGATE = /\p{Cs}/u
 
 const encoder = new TextEncoder()
@@ -65,7 +65,7 @@ export function nameBytesOf(name: string): Uint8Array {
   return bytes
 }
 
-/** @returns No bytes for anything but well-formed text. */
+/** Encodes text as UTF-8. Returns no bytes if the argument is not a string, or has a lone surrogate. */
 function encodeWellFormed(text: unknown): Uint8Array {
   return encoder.encode(typeof text === 'string' && !LONE_SURROGATE.test(text) ? text : '')
 }

@@ -8,11 +8,14 @@ import type { Cluster } from '../cluster/cluster.ts'
 
 export interface KeyRoute {
   readonly partition: number
-  /** The table does not have the key, so the default partitioner chose the partition. */
+  /** Whether the key is missing from the `Table`, so that the default partitioner chose the partition. */
   readonly isNew: boolean
   /** For a new key, the partition count that the partitioner used. It is 0 for a known key, and before the table is ready. */
   readonly partitionCount: number
-  /** The minimum timestamp of the new record. With an earlier one, tables would prefer the key's record in another partition. */
+  /**
+   * The minimum timestamp of the new record. With an earlier timestamp, a `Table` would prefer the same key's older record in
+   * another partition.
+   */
   readonly timestampMin: number
 }
 
@@ -24,7 +27,7 @@ export interface KeyRouter {
    */
   listIssued(key: Uint8Array, nextOffset: number): readonly KeyRoute[]
   findCurrent(key: Uint8Array): KeyRoute | null
-  /** Called when a leader reports more partitions than a route was computed with. */
+  /** Called when a leader reports more partitions than the count with which a key's partition was chosen. */
   onPartitionsAdded(): void
 }
 
@@ -40,7 +43,11 @@ export function addKeyRouter(cluster: Cluster, router: KeyRouter): () => void {
   return () => void own.delete(router)
 }
 
-/** @returns Null if the client has no table of the topic, or none chose the given partition. */
+/**
+ * Finds the partition that one of the client's `Table`s chose for a key.
+ * @returns Null if the client has no table of the topic,
+ * or none chose the given partition.
+ */
 export function findKeyRoute(
   cluster: Cluster,
   topic: string,

@@ -48,13 +48,13 @@ export interface TakeOptions {
 export class PartitionQueue {
   readonly topic: string
   readonly partition: number
-  /** Not sent yet, oldest first. Only the last one may be open. */
+  /** The batches that have not been sent yet, oldest first. Only the last one may still accept records. */
   readonly #fresh = new Deque<ProducerBatch>()
   /** The last of `#fresh`, while records may be appended to it. */
   open: ProducerBatch | null = null
-  /** To be sent again, by order. */
+  /** The batches that must be sent again, sorted by `order`. */
   readonly #retries: ProducerBatch[] = []
-  /** Sent and without an outcome, by order. */
+  /** The batches that were sent and have no outcome yet, sorted by `order`. */
   readonly #inFlight: ProducerBatch[] = []
   #nextOrder = 0
   #identity: ProducerIdentity | null = null
@@ -64,7 +64,10 @@ export class PartitionQueue {
    * then assigned under this identity.
    */
   #isBroken = false
-  /** The leader knows the identity until then, on the monotonic clock; -Infinity before the first acknowledgement under it. */
+  /**
+   * Until this time, the leader is assumed to know the producer ID and epoch. On the monotonic clock; -Infinity before the first
+   * acknowledgement under that ID and epoch.
+   */
   #knownUntilMs = -Infinity
   #topicId: string | null = null
   /** Nothing is sent before this, on the monotonic clock: the pause before a retry. */
@@ -104,12 +107,12 @@ export class PartitionQueue {
     return !mayFollow && this.#nextOrder - oldest.order >= inFlightMax
   }
 
-  /** Nothing waits to be sent. */
+  /** Whether no batch is waiting to be sent. */
   get isIdle(): boolean {
     return this.#fresh.count === 0 && this.#retries.length === 0
   }
 
-  /** Something has to be sent again before anything new. */
+  /** Whether a batch must be sent again before any new batch. */
   get isRetrying(): boolean {
     return this.#retries.length > 0
   }
@@ -118,11 +121,12 @@ export class PartitionQueue {
     return this.#identity
   }
 
-  /** Whether the next batch to be sent must be given numbers under another identity first (`startOver`). */
+  /** Whether the partition needs a new producer ID or epoch (`startOver`) before its next batch can be sent. */
   get needsIdentity(): boolean {
     if (this.#inFlight.length > 0 || this.isIdle) return false
     if (this.#identity === null) return true
-    // If the first retry may be in the log, it is resent under its old numbers first, to learn its outcome.
+    // If the first batch to retry may already be in the log, keep the epoch for now. That batch is first resent with its old
+    // sequence numbers, to learn its outcome.
     return this.#isBroken && this.#retries[0]?.mayBeInLog !== true
   }
 
@@ -141,7 +145,7 @@ export class PartitionQueue {
     this.open = batch
   }
 
-  /** When its oldest unsent batch was begun; Infinity when there is none. */
+  /** When the partition's oldest unsent batch was created; Infinity if there is none. */
   get oldestUnsentAtMs(): number {
     return this.#retries[0]?.createdAtMs ?? this.#fresh.peek()?.createdAtMs ?? Infinity
   }
@@ -152,7 +156,7 @@ export class PartitionQueue {
     this.#topicId = topicId
   }
 
-  /** The batch that may be sent now, or null. It stays where it is until `sent`. */
+  /** The batch that may be sent now, or null. It stays in the queue until `sent` is called. */
   next(options: TakeOptions, isIdempotent: boolean): ProducerBatch | null {
     if (options.nowMs < this.notBeforeMs) return null
     const retry = this.#retries[0]
@@ -163,7 +167,7 @@ export class PartitionQueue {
     // response is lost could not be confirmed.
     if ((this.#inFlight.at(-1)?.duplicateChecks ?? 0) !== 0) return null
     if (isIdempotent) {
-      if (this.#isBroken) return null // `needsIdentity` becomes true once nothing is in flight.
+      if (this.#isBroken) return null // The sequence numbering is broken. `needsIdentity` requests a new epoch once nothing is in flight.
       if (this.#inFlight.length > 0 && options.nowMs >= this.#knownUntilMs) return null
     } else if (this.#inFlight.length > 0 && batch.expectedOffset !== NO_CONDITION) {
       return null // Do not pipeline this batch: without sequence numbers, the broker would append it even after rejecting the batch before it.
@@ -174,7 +178,7 @@ export class PartitionQueue {
     return options.nowMs >= batch.createdAtMs + options.lingerMs ? batch : null
   }
 
-  /** Moves a batch that `next` named to those in flight, and gives it numbers if it has none. */
+  /** Marks the batch that `next` returned as in flight, and assigns its sequence numbers if it has none. */
   sent(batch: ProducerBatch, isIdempotent: boolean): void {
     if (this.#retries[0] === batch) this.#retries.shift()
     else {
@@ -195,14 +199,14 @@ export class PartitionQueue {
     this.trouble = null
   }
 
-  /** The batch goes back to be sent again. */
+  /** Queues an in-flight batch to be sent again. */
   retry(batch: ProducerBatch): void {
     remove(this.#inFlight, batch)
     const place = this.#retries.findIndex((other) => other.order > batch.order)
     this.#retries.splice(place < 0 ? this.#retries.length : place, 0, batch)
   }
 
-  /** The batch will not be sent any more, wherever it is. Its numbers, if it has any, are lost. */
+  /** Removes a batch permanently, whether it is unsent, in flight or awaiting a retry. Its sequence numbers, if it has any, leave a gap. */
   drop(batch: ProducerBatch): void {
     if (!remove(this.#inFlight, batch) && !remove(this.#retries, batch)) this.#dropFresh(batch)
     if (batch.identity !== null && batch.identity === this.#identity) this.#isBroken = true
@@ -211,7 +215,7 @@ export class PartitionQueue {
   /** Replaces a rejected batch with its two parts in the retry list. The parts take over its sequence numbers. */
   replace(batch: ProducerBatch, head: ProducerBatch, tail: ProducerBatch): void {
     remove(this.#inFlight, batch)
-    // Give the tail a fractional order: the next whole number belongs to the next batch, which may not have been sent yet.
+    // Give the second part a fractional `order`: the next whole number belongs to the next batch, which may not have been sent yet.
     const nextOrder = [...this.#inFlight, ...this.#retries].reduce(
       (lowest, { order }) => (order > batch.order ? Math.min(lowest, order) : lowest),
       Math.floor(batch.order) + 1,
@@ -223,9 +227,9 @@ export class PartitionQueue {
   }
 
   /**
-   * Whether an earlier batch has no outcome yet or has failed. This batch's sequence then could not fit, so its
-   * rejection is expected. The exception is a batch that may be in the log after the numbering broke: it was resent
-   * alone, and its rejection means that the broker does not know it.
+   * Whether an earlier batch has no outcome yet or has failed, so that an out-of-order rejection of this batch is expected. There
+   * is one exception: a batch that may be in the log, and was resent alone after the sequence numbering broke. Its rejection
+   * means that the broker does not recognize it.
    */
   hasGapBefore(batch: ProducerBatch): boolean {
     const isBefore = (other: ProducerBatch): boolean => other.order < batch.order
@@ -252,8 +256,8 @@ export class PartitionQueue {
   }
 
   /**
-   * The client has moved to another cluster, which can give the same producer ID to another producer. That cluster has received
-   * none of the batches, so they can all get new numbers. Nothing may be in flight.
+   * Discards the producer ID after the client has moved to another cluster, which can give the same producer ID to another
+   * producer. That cluster has received none of the batches, so they can all get new numbers. Nothing may be in flight.
    *
    * @internal
    */

@@ -9,7 +9,7 @@ import type { SendGroup } from './producer-batch.ts'
 import type { Delivery, SendableRecord } from './producer-options.ts'
 import type { SendConditions } from './send-conditions.ts'
 
-/** The records of one `send` or `sendAll`. While they wait in line, they all belong to one topic. */
+/** The records of one `send` or `sendAll`. While they wait for metadata or buffer space, they all belong to one topic. */
 export interface Waiting<K, V> {
   readonly records: readonly SendableRecord<K, V>[]
   /** The first of `records` that has not entered a batch. */
@@ -34,7 +34,7 @@ export class WaitingLine<K, V> {
     return this.#line.count
   }
 
-  /** The records that have not entered a batch. It walks along the line. */
+  /** The number of waiting records that have not entered a batch. It scans all waiting sends. */
   countRecords(): number {
     let count = 0
     for (const { records, nextIndex } of this.#line) count += records.length - nextIndex
@@ -78,7 +78,7 @@ export class WaitingLine<K, V> {
   }
 }
 
-/** Keeps the order within each topic. */
+/** Groups records by topic, keeping their order within each topic. */
 export function recordsByTopic<K, V>(
   records: readonly SendableRecord<K, V>[],
 ): ReadonlyMap<string, readonly SendableRecord<K, V>[]> {

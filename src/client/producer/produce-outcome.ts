@@ -64,7 +64,7 @@ export function produceOutcome(errorCode: number): ProduceOutcome {
   const { name, retriable } = errorByCode(errorCode)
   switch (name) {
     case 'NONE':
-    case 'DUPLICATE_SEQUENCE_NUMBER': // Written before, too long ago for the broker to report the offset.
+    case 'DUPLICATE_SEQUENCE_NUMBER': // The batch was written earlier, too long ago for the broker to report its offset.
       return { kind: 'written' }
     case 'MESSAGE_TOO_LARGE':
     case 'RECORD_LIST_TOO_LARGE':

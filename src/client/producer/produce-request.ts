@@ -12,7 +12,7 @@ import { describeBatch } from './delivery-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 
-/** From this version on topics go by id. */
+/** The last version of Produce that identifies topics by name. Later versions use topic IDs. */
 export const LAST_VERSION_WITH_NAMES = 12
 
 /**
@@ -22,8 +22,8 @@ export const LAST_VERSION_WITH_NAMES = 12
 const SENT_BATCH_BYTES_MAX = 100 * 1024 * 1024 - 64 * 1024
 
 /**
- * Bytes up to which batches share a request, with their framing. Azure Event Hubs closes a connection that sends more than 1,046,528;
- * the difference is for the request's header, and for data that compression makes larger.
+ * The size limit for a request with several batches, in bytes, including their framing. Azure Event Hubs closes a connection that
+ * sends more than 1,046,528. The margin is for the request's header, and for data that compression makes larger.
  */
 const REQUEST_BYTES_MAX = 1_040_000
 
@@ -57,10 +57,10 @@ export class ProduceRequest {
   #framingBytes = 0
   /** When its oldest batch was begun, on the monotonic clock. */
   oldestAtMs = Infinity
-  /** Highest version in which the topics can be named. */
+  /** The highest Produce version that can identify the request's topics. It is limited if a topic has no ID. */
   versionMax = Infinity
 
-  /** An empty request takes a batch of any size. */
+  /** Whether the batch fits into this request. An empty request takes a batch of any size. */
   hasRoomFor(batch: ProducerBatch): boolean {
     const bytes = this.size + this.#framingBytes + batch.sizeBytes + framingBytesOf(batch)
     return this.size === 0 || bytes <= REQUEST_BYTES_MAX
@@ -73,7 +73,7 @@ export class ProduceRequest {
     this.oldestAtMs = Math.min(this.oldestAtMs, batch.createdAtMs)
     if (topicId === ZERO_UUID) this.versionMax = LAST_VERSION_WITH_NAMES
     const one = { queue, batch, topicId }
-    // Most requests have one batch, and a push to an empty array allocates space for 17.
+    // Start with an array literal. Most requests have one batch, and a push to an empty array would allocate space for 17 elements.
     if (this.#topics.length === 0) this.#topics = [{ name: queue.topic, topicId, sent: [one] }]
     else this.#topicOf(queue.topic, topicId).sent.push(one)
   }

@@ -52,7 +52,7 @@ export interface SenderTransaction {
   fail(error: Error): void
 }
 
-/** Where a partition's batches go, as metadata has it. */
+/** Where a partition's batches go, according to the cached metadata. */
 interface Route {
   readonly target: ProduceTarget
   readonly topicId: string
@@ -66,11 +66,11 @@ export class ProduceSender {
   readonly #onHeldUp: (queue: PartitionQueue) => void
   readonly #identities: IdentitySource
   readonly #schemaIds: SchemaIdGuard
-  /** Compresses; set before the first batch is added, and loaded in the set of codecs. */
+  /** The compression codec, or null. It is loaded and set before the first batch is added. */
   codec: Codec | null = null
   /** Whether a flush is in progress. */
   isFlushing = false
-  /** Set before a transactional producer adds a batch. */
+  /** The current transaction. A transactional producer sets it before it adds a batch. */
   transaction: SenderTransaction | null = null
   /** Queues with something to send. */
   readonly #active = new Set<PartitionQueue>()
@@ -79,7 +79,7 @@ export class ProduceSender {
   readonly #unreachable = new WeakSet<BrokerLink>()
   /** The cached route of each queue. It is cleared when the metadata changes. */
   readonly #routes = new Map<PartitionQueue, Route>()
-  /** What a round of `#drain` sends; empty between rounds. */
+  /** The Produce requests that the running `#drain` is building, by broker. Empty at other times. */
   readonly #requests = new Map<ProduceTarget, ProduceRequest>()
   #isDrainScheduled = false
   #isAcquiring = false
@@ -153,7 +153,8 @@ export class ProduceSender {
   /**
    * Called after a metadata change.
    *
-   * @param hasForgotten - Whether queues were discarded. A new epoch is then needed, because their brokers may still
+   * @param hasForgotten - Whether the queues of some partitions were discarded. A new epoch is then needed, because their brokers
+   * may still
    *   know the old sequence numbers.
    */
   learned(hasForgotten: boolean): void {
@@ -168,7 +169,7 @@ export class ProduceSender {
     return this.#isAcquiring
   }
 
-  /** Stops its timer and watchers until `resume`. It must have no batch. */
+  /** Stops the sender's timer and watchers until `resume`. Call it only while the sender has no batch. */
   suspend(): void {
     this.#isSuspended = true
     this.#alarm.clear()

@@ -11,7 +11,7 @@ import type { ProduceAnswer, ProduceRequest } from './produce-request.ts'
 
 export class ProduceTarget {
   readonly link: BrokerLink
-  /** Oldest first. */
+  /** The requests to this broker that have no response yet, oldest first. */
   readonly unanswered: UnansweredRequest[] = []
   /** A lower bound of the creation times of the in-flight batches without an outcome, on the monotonic clock. */
   oldestAtMs = Infinity
@@ -27,7 +27,7 @@ export class ProduceTarget {
     this.link = link
   }
 
-  /** When the broker becomes late unless it responds first, on the monotonic clock; Infinity if nothing is pending. */
+  /** When the broker will count as slow (`isLate`) unless it responds first, on the monotonic clock. Infinity if nothing is pending. */
   get lateAtMs(): number {
     const sinceMs = this.unanswered[0]?.sentAtMs ?? this.connectingSinceMs
     return sinceMs + HEDGE_PATIENCE_MS
@@ -73,7 +73,7 @@ export class UnansweredRequest implements ResponseHandler<'Produce'> {
   readonly target: ProduceTarget
   readonly ready: ReadyLink
   readonly request: ProduceRequest
-  /** On the monotonic clock. */
+  /** When the request was sent, on the monotonic clock. */
   readonly sentAtMs: number
   readonly #finished: Finished
 

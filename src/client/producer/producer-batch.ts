@@ -52,7 +52,7 @@ export class SendGroup {
     this.#settled(count)
   }
 
-  /** All records were handed over. */
+  /** Called once all records of the `sendAll` have been handed to batches. */
   handedOver(): void {
     this.#settled(1)
   }
@@ -97,14 +97,14 @@ export class ProducerBatch {
   readonly topic: string
   readonly partition: number
   readonly builder: BatchBuilder
-  /** On the monotonic clock: when its first record came. Delivery time counts from here. */
+  /** When the batch got its first record, on the monotonic clock. The delivery timeout counts from here. */
   readonly createdAtMs: number
   /** The sealed batch; null while records may be appended. */
   bytes: Uint8Array | null = null
   recordCount = 0
   /** The bytes that count against `bufferBytesMax`. */
   bufferedBytes = 0
-  /** Set when it is first sent, if the producer is idempotent. */
+  /** The producer ID and epoch. Set when the batch is first sent, if the producer is idempotent. */
   identity: ProducerIdentity | null = null
   baseSequence = -1
   /** The batch's position among the batches of its partition, assigned when it is first sent. Retries are sent in this order. */
@@ -112,7 +112,7 @@ export class ProducerBatch {
   attemptCount = 0
   /** Whether an attempt failed or timed out and may have written the batch. Only a later response can disprove that. */
   mayBeInLog = false
-  /** Shared by the parts of a batch that was split while it may have been in the log. @internal */
+  /** A token shared by the parts of a batch that was split while it may have been in the log. @internal */
   original: object | null = null
   /** Why the last attempt failed. */
   lastFailure: ClientError | null = null
@@ -131,9 +131,12 @@ export class ProducerBatch {
   partitionCount = 0
   /** `CHECKS_ID` if each of its records was sent with an `id`, and `CHECKS_NAME` if each has a name. @internal */
   duplicateChecks = 0
-  /** It holds a conditional `sendAll`, and must not be split. */
+  /** Whether the batch holds a conditional `sendAll`, and so must not be split. */
   isAtomic = false
-  /** The failure of the batch that this batch expects to follow. This batch must then not be appended after another writer's records. */
+  /**
+   * The error of the batch that this batch's expected offset was to follow, if that batch failed. This batch must then not be
+   * sent, or it could be appended after another writer's records.
+   */
   predecessorFailure: Error | null = null
   #firstWaiter: Waiter | null = null
   #lastWaiter: Waiter | null = null
@@ -175,7 +178,7 @@ export class ProducerBatch {
     this.#lastWaiter = waiter
   }
 
-  /** Notes that the record with this index belongs to a group. */
+  /** Notes that the record with this index belongs to a `sendAll` call. */
   awaitGroup(group: SendGroup, index: number): void {
     this.#shares ??= []
     const last = this.#shares.at(-1)

@@ -34,14 +34,14 @@ export class IdentitySource {
     this.#cluster = cluster
   }
 
-  /** Null until `acquire` resolved. */
+  /** The current producer ID and epoch. Null until `acquire` has resolved, and after a switch to another cluster. */
   get current(): ProducerIdentity | null {
     return this.#generation === this.#cluster.generation ? this.#current : null
   }
 
   /**
-   * An identity under which a partition that used `identity` may start over at sequence 0; null when it must be
-   * acquired first.
+   * Returns the producer ID and epoch with which a partition that used `identity` may restart at sequence 0. Null if a new
+   * producer ID must be acquired first.
    */
   after(identity: ProducerIdentity | null): ProducerIdentity | null {
     const { current } = this

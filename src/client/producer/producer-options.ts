@@ -29,8 +29,9 @@ export interface ForwardedRecord<K = Payload, V = Payload> extends Omit<Producer
 }
 
 /**
- * An array of headers. Its elements are checked by index, and its iterator is untyped, which makes it a `HeadersInput` too. Test doubles
- * of `send` can thus treat every record as a `ProducerRecord`. Widening `HeadersInput` would break the programs that read one.
+ * An array of `{ key, value }` headers. Its elements are type-checked by index, but its iterator is untyped, so that the array is
+ * also assignable to `HeadersInput`. A test double of `send` can thus treat every record as a `ProducerRecord`. Widening
+ * `HeadersInput` instead would break programs that read that type.
  */
 interface HeaderList extends ReadonlyArray<{ readonly key: string; readonly value: Payload }> {
   [Symbol.iterator]: (readonly Unchecked[])[typeof Symbol.iterator]
@@ -84,7 +85,7 @@ export interface Delivery {
 export interface DeliveredRange {
   readonly topic: string
   readonly partition: number
-  /** -1 where `Delivery.offset` would be. */
+  /** The offset of the first record. It is -1 in the same cases as `Delivery.offset`. */
   readonly baseOffset: number
   readonly count: number
   /** As in `Delivery`, for a record with `DEDUPLICATION_ID_HEADER`. */

@@ -30,7 +30,7 @@ import { conditionsOf, hasId, noteFailure, spreadError, type SendConditions } fr
 export class Producer<K = Payload, V = Payload> {
   readonly #cluster: Cluster
   readonly #config: ProducerConfig<K, V>
-  /** Replaced when a transaction fails. */
+  /** The buffer of unsent records. It is replaced when a transaction fails. */
   #accumulator: RecordAccumulator<K, V>
   readonly #transactions: TransactionManager<K, V> | null
   readonly #fields: FieldChecker
@@ -118,7 +118,10 @@ export class Producer<K = Payload, V = Payload> {
       : this.#addChained(record, options.signal, conditions)
   }
 
-  /** A separate method, so that a plain `send` allocates no closure context. */
+  /**
+   * Sends a record with conditions, linked to the earlier sends that it must follow. It is a separate method, so that a plain
+   * `send` allocates no closure context.
+   */
   #addChained(
     record: SendableRecord<K, V>,
     signal: AbortSignal | undefined,
@@ -268,7 +271,7 @@ export class Producer<K = Payload, V = Payload> {
   async #finishWork(): Promise<void> {
     let cancel: Cancel = () => undefined
     const late = new Promise<void>((resolve) => (cancel = this.#startCloseTimer(resolve)))
-    // If the abort fails, the broker aborts the transaction after its timeout.
+    // Ignore a failed abort, because the broker aborts the transaction after its timeout anyway.
     const finished = this.#transactions?.finish().catch(() => undefined) ?? this.flush()
     await Promise.race([finished, late])
     cancel()
@@ -318,7 +321,10 @@ export class Producer<K = Payload, V = Payload> {
     })
   }
 
-  /** A separate method, so that an untraced `send` allocates no closure context. */
+  /**
+   * Sends a record and publishes the call on the tracing channel. It is a separate method, so that an untraced `send` allocates
+   * no closure context.
+   */
   #sendTraced(
     record: SendableRecord<K, V>,
     signal: AbortSignal | undefined,

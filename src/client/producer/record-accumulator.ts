@@ -142,7 +142,7 @@ export class RecordAccumulator<K, V> {
     return false
   }
 
-  /** Later batches belong to this transaction. */
+  /** Makes all later batches part of this transaction. */
   attach(transaction: SenderTransaction): void {
     this.#sender.transaction = transaction
   }
@@ -274,7 +274,7 @@ export class RecordAccumulator<K, V> {
   /**
    * Puts records into batches until one must wait. The remaining records join the waiting lines of their topics.
    *
-   * @param own - The slot whose waiting line is being served, so that this line does not block the records. Null for a new send.
+   * @param own - The topic whose waiting records are being served, so that they do not wait behind themselves. Null for a new send.
    */
   #enter(waiting: Waiting<K, V>, own: TopicSlot<K, V> | null, signal?: AbortSignal): void {
     const { records, group, resolve, reject, conditions } = waiting
@@ -283,7 +283,7 @@ export class RecordAccumulator<K, V> {
     for (; waiting.nextIndex < records.length; waiting.nextIndex++) {
       const record = records[waiting.nextIndex]!
       if (slot?.name !== record.topic) slot = this.#slot(record.topic)
-      // An atomic send enters its batch in one turn.
+      // Once an atomic send has begun to enter its batch, its remaining records never wait for buffer space.
       if (conditions?.isAtomic !== true || waiting.nextIndex === 0) {
         if (slot === own ? this.#bufferedBytes >= this.#config.bufferBytesMax : this.#mustWait(slot)) break
         if (slot.lacks(record.partition) && (own === null || waiting.deadlineMs > slot.verifiedDeadlineMs))
@@ -303,8 +303,8 @@ export class RecordAccumulator<K, V> {
   }
 
   /**
-   * Serializes records that are already in line. They are queued first, because a serializer may send other records or close the
-   * producer.
+   * Serializes records that are already queued to wait for metadata or buffer space. They are queued first, because a serializer
+   * may send other records or close the producer.
    */
   #serialize(records: readonly CapturedRecord<K, V>[]): void {
     const free = this.#encoder
@@ -340,7 +340,10 @@ export class RecordAccumulator<K, V> {
     if (nextMs < Infinity) this.#watchLines(nextMs)
   }
 
-  /** Sets the one timer for all lines. All sends have the same timeout, so the earliest send expires first. */
+  /**
+   * Sets the single timer that expires the sends which wait for metadata or buffer space. All sends have the same timeout, so the
+   * earliest send expires first.
+   */
   #watchLines(atMs: number): void {
     if (this.#cancelLineTimer !== null) return
     const { clock } = this.#cluster.ports
@@ -398,7 +401,8 @@ export class RecordAccumulator<K, V> {
   }
 
   #learned(): void {
-    // Forgetting sequence numbers needs a new epoch, which a transactional producer cannot choose itself.
+    // Discard the queues of missing topics only for a non-transactional producer. Forgetting sequence numbers needs a new epoch,
+    // which a transactional producer cannot choose itself.
     const mayForget = this.#config.transactions === null
     let hasForgotten = false
     for (const slot of this.#slots.values()) {
@@ -443,8 +447,8 @@ export class RecordAccumulator<K, V> {
 
   /** Moves waiting records into batches, one topic after another, while there is buffer space. */
   #admit(): void {
-    // During a serializer call, waiting records are admitted later: the record being serialized may be the first in
-    // line.
+    // Do nothing during a serializer call (`#encoder` is null), because the record being serialized may be the first waiting
+    // record. The waiting records are moved later.
     if (this.#preparing !== null || this.#isClosed || this.#encoder === null) return
     for (const slot of this.#crowded) {
       if (slot.partitionCount === 0) {
@@ -599,7 +603,7 @@ export class RecordAccumulator<K, V> {
       }
     }
     this.#sender.schedule()
-    // `Promise.all` takes only about two million promises.
+    // Await in a loop, because `Promise.all` takes only about two million promises.
     for (const outcome of outcomes) await outcome
   }
 

@@ -69,7 +69,7 @@ function hasOffsetCondition(conditions: SendConditions | null): boolean {
   )
 }
 
-/** Distinct unknown fields, and topics with an undefined value, that one producer warns about. */
+/** The most warnings that one producer logs about distinct unknown fields, and about topics with an undefined value. */
 const WARNINGS_MAX = 20
 
 /** Warns once about each option and field that the producer ignores, such as `Key` or `header`, and once per topic about `value: undefined`. */
@@ -84,7 +84,7 @@ export class FieldChecker {
 
   check(record: SendableRecord<unknown, unknown>): void {
     if (record.value === undefined && 'value' in record) this.#reportUndefined(record.topic)
-    // `for … in` and comparisons of constants allocate nothing.
+    // Use `for … in` and a `switch` on constants, because they allocate nothing.
     for (const field in record) {
       switch (field) {
         case 'topic':
@@ -93,8 +93,8 @@ export class FieldChecker {
         case 'headers':
         case 'partition':
         case 'timestamp':
-        case 'offset': // of a consumed record that is being forwarded
-        case 'deliveryCount': // of a job or a failed record that is being forwarded
+        case 'offset': // a field of a consumed record that is being forwarded
+        case 'deliveryCount': // a field of a job or a failed record that is being forwarded
           break
         default:
           this.#report(field)

@@ -47,7 +47,8 @@ export class RecordEncoder<K, V> {
   }
 
   /**
-   * @returns Valid until the next call.
+   * Serializes a record for a batch builder.
+   * @returns An object that is valid only until the next call.
    * @throws {ClientError} `CLIENT_BAD_FORMAT`, `CLIENT_BAD_ARGUMENT`.
    */
   encode(record: SendableRecord<K, V>, nowMs: number): RecordInput {
@@ -116,7 +117,7 @@ const BYTES_PER_UNIT_MAX = 3
 /** Memory for one text or key at a time. */
 class Scratch {
   #bytes = new Uint8Array(0)
-  /** Reused while the size stays the same, as that of most binary keys does. */
+  /** The view that `copy` returned last. It is reused while the size stays the same, as it does for most binary keys. */
   #copy = new Uint8Array(0)
 
   copy(bytes: Uint8Array): Uint8Array {

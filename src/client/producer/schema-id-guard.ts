@@ -15,7 +15,10 @@ import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { Payload } from '../serde.ts'
 
-/** Marks a serializer with its `SchemaIdHolder`, for the producers of other clients. */
+/**
+ * The property under which a serializer exposes its schema ID (a `SchemaIdHolder`), so that the producers of other clients can
+ * check that ID.
+ */
 export const SCHEMA_ID_HOLDER = Symbol.for('millrace.schemaIdHolder')
 
 /** A cluster whose registry has issued an ID. */
@@ -25,17 +28,17 @@ export interface Issuer {
   readonly urls: readonly string[]
 }
 
-/** The ID that the serializers of one schema write. */
+/** Holds the schema ID that all serializers of one schema write. */
 export interface SchemaIdHolder {
   readonly id: number
   /** The cluster that issued the ID. Null if the ID comes from an external registry, given by URL. */
   readonly issuer: Issuer | null
-  /** Makes the holder call `SchemaIdGuard.offer` at its next use. */
+  /** Makes this object announce its schema ID to all clients again (`SchemaIdGuard.offer`) when a serializer next uses it. */
   offerAgain(): void
   /**
    * Looks the schema up again. It never rejects.
    *
-   * @param cluster - The producer's. It serves the lookup if the serializer's own client is closed.
+   * @param cluster - The producer's cluster. It serves the lookup if the serializer's own client is closed.
    * @param hasMoved - False if the producer's cluster has never been the registry's, so that an unreachable registry proves nothing.
    * @returns A function that applies the result, and returns the valid ID or null.
    */
@@ -45,12 +48,12 @@ export interface SchemaIdHolder {
 /** The error for a record with this key and value, or null if it has no outdated schema ID. */
 export type FindStaleId = (key: Payload, value: Payload) => ClientError | null
 
-/** The state at the time when a holder was added or last checked. */
+/** A serializer's schema ID and the cluster's state, as they were when the ID was added or last checked. */
 interface Checked {
   readonly id: number
   readonly issuer: Issuer | null
   readonly generation: number
-  /** The guard's `#resetCount` at that time, or -1 if the ID must be checked once in any case. */
+  /** The number of suspected cluster resets (`#resetCount`) at the last check, or -1 if the schema ID must be checked once in any case. */
   readonly resetCount: number
   /** The cluster for which the ID was valid. */
   readonly clusterId: string | null
@@ -67,14 +70,17 @@ const guardsByCluster = new WeakMap<Cluster, SchemaIdGuard>()
 const offered = new IterableWeakMap<SchemaIdHolder, null>()
 
 export class SchemaIdGuard {
-  /** The producers with work. Each passes its unsent records to `findStaleId`, which is null after a check that changed no ID. */
+  /**
+   * A callback for each producer that has work, called after each check of the schema IDs. The producer passes its unsent records
+   * to `findStaleId`, which is null if no ID changed.
+   */
   readonly watchers = new Set<(findStaleId: FindStaleId | null) => void>()
   readonly #cluster: Cluster
-  /** One for each schema that the client's serializers have used. */
+  /** The schema IDs that the client's serializers have used, each with the state at its last check. */
   readonly #holders = new Map<SchemaIdHolder, Checked>()
-  /** The schema ID holders whose check is postponed until a serializer uses them again. */
+  /** The schema IDs whose check is postponed until a serializer uses them again. */
   readonly #deferred = new Map<SchemaIdHolder, Checked>()
-  /** The schema ID holders of other clients' serializers, which this client's producers may or may not use. */
+  /** The schema IDs of other clients' serializers, which this client's producers may or may not use. */
   readonly #offers = new IterableWeakMap<SchemaIdHolder, Checked>()
   /** The clusters that the client has written to. */
   readonly #clusterIds = new Set<string | null>()
@@ -94,8 +100,8 @@ export class SchemaIdGuard {
   /**
    * Tells the guard of every client in the process that the holder's schema ID is in use.
    *
-   * @param isDisconnected - Whether its client has lost its connection or is closed, and so may not have noticed that the cluster
-   * was wiped and restarted.
+   * @param isDisconnected - Whether the client that owns the schema ID has lost its connection or is closed, and so may not have
+   * noticed that the cluster was wiped and restarted.
    */
   static offer(holder: SchemaIdHolder, isDisconnected: boolean): void {
     offered.set(holder, null)
@@ -110,7 +116,7 @@ export class SchemaIdGuard {
     }
   }
 
-  /** An open client that uses the holder, or null. */
+  /** Finds an open client whose producers use this schema ID, or null. */
   static findOpenUser(holder: SchemaIdHolder): Cluster | null {
     for (const [guard] of guards)
       if (!guard.#cluster.isClosed && guard.#holders.has(holder)) return guard.#cluster
@@ -132,7 +138,11 @@ export class SchemaIdGuard {
     return this.#generation === this.#cluster.generation || this.check() === null
   }
 
-  /** @param generation - The `Cluster.generation` in which the holder got its ID. */
+  /**
+   * Starts guarding a serializer's schema ID.
+   * @param generation - The `Cluster.generation` (count of cluster switches) in which
+   * the ID was issued.
+   */
   add(holder: SchemaIdHolder, generation: number): void {
     // Keep the ID that was recorded earlier. If the cluster was wiped and restarted without the client noticing yet, unsent
     // records still have that ID.
@@ -140,7 +150,7 @@ export class SchemaIdGuard {
     this.#takeUp(holder, { ...this.#stateOf(holder), id, generation })
   }
 
-  /** Adds the holder of a serializer that another client has created. */
+  /** Starts guarding the schema ID of a serializer that another client has created. */
   addSerializer(serialize: object): void {
     const holder = (serialize as { readonly [SCHEMA_ID_HOLDER]?: SchemaIdHolder })[SCHEMA_ID_HOLDER]
     if (holder === undefined || this.#holders.has(holder) || this.#deferred.has(holder)) return
@@ -150,7 +160,10 @@ export class SchemaIdGuard {
     this.#takeUp(holder, last.issuer === null ? last : { ...last, resetCount: -1 })
   }
 
-  /** Call it before the first batch for a topic after each change of the metadata. */
+  /**
+   * Records a topic's ID, because a changed ID may mean that the cluster was wiped. Call it before the first batch for a topic
+   * after each change of the metadata.
+   */
   noteTopic(name: string, topicId: string): void {
     if ((this.#topicIds.get(name) ?? topicId) !== topicId) {
       this.#topicIds.clear()
@@ -161,7 +174,7 @@ export class SchemaIdGuard {
       this.#topicIds.delete(this.#topicIds.keys().next().value!)
   }
 
-  /** Starts a check if one is due. Returns the check in progress, or null. */
+  /** Starts a check of the serializers' schema IDs if one is due. Returns the check in progress, or null. */
   check(): Promise<void> | null {
     if (this.#checking !== null) return this.#checking
     const { generation, clusterId } = this.#cluster
@@ -188,7 +201,7 @@ export class SchemaIdGuard {
     await Promise.resolve()
     const due = this.#deferUnused(candidates, generation)
     const results: (() => number | null)[] = []
-    // One at a time, so that schemas that are registered again keep the order of their versions.
+    // Check the schemas one at a time, so that those that must be registered again keep the order of their versions.
     for (const [holder, last] of due) results.push(await holder.check(this.#cluster, this.#hasMoved(last)))
     const staleIds = new Set<number>()
     for (const [index, [holder, last]] of due.entries()) {
@@ -208,8 +221,9 @@ export class SchemaIdGuard {
   }
 
   /**
-   * A new topic ID mostly means that the topic was recreated. Its schemas may have been deleted on purpose, so a serializer that the
-   * application has dropped must not register its schema again. Returns the holders that need their check now.
+   * Returns the schema IDs that need their check now, and postpones the others until a serializer uses them again. A new topic ID
+   * mostly means that the topic was recreated. Its schemas may have been deleted on purpose, so a serializer that the application
+   * has dropped must not register its schema again.
    */
   #deferUnused(candidates: readonly Due[], generation: number): readonly Due[] {
     const mayWait = ([, last]: Due): boolean =>

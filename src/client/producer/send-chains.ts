@@ -13,10 +13,10 @@ interface Link {
 }
 
 export class SendChains {
-  /** By the offset after their last record. */
+  /** The sends without an outcome, by the offset after their last record. */
   readonly #unsettled = new Map<number, Set<Link>>()
 
-  /** Runs `send` as a link of its chain. */
+  /** Runs a send with an expected offset, and links it to the unsettled sends that it expects to follow directly. */
   run<T>(
     conditions: SendConditions,
     records: readonly (Partial<SendableRecord<unknown, unknown>> | null)[],

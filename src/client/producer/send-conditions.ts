@@ -31,9 +31,12 @@ type ConditionValues = Readonly<Record<(typeof NAMES)[number], number>>
 /** The conditions of one `send` or `sendAll`. */
 export interface SendConditions extends ConditionValues {
   readonly job: JobOptions | null
-  /** Several records with an expected offset or a key condition. They get a batch of their own, or none of them is sent. */
+  /**
+   * Whether the send has several records with an expected offset or a key condition. They get a batch of their own, or none of
+   * them is sent.
+   */
   readonly isAtomic: boolean
-  /** The sends at whose end this one expects to be appended. */
+  /** The earlier sends whose records end at this send's expected offset. */
   readonly predecessors: SendConditions[]
   /** The queue of the first record, and the send's failure. Set only for an atomic send, or a send with an expected offset. */
   queue: PartitionQueue | null
@@ -76,7 +79,10 @@ export function noteFailure(conditions: SendConditions | null, error: Error): vo
   if (conditions !== null && conditions.expectedOffset !== NO_CONDITION) conditions.failure ??= error
 }
 
-/** Where a table of the client expects a record with a key condition. Null if the application chooses the partition itself. */
+/**
+ * Finds the partition in which one of the client's `Table`s expects a record with a key condition. Null if the application
+ * chooses the partition itself.
+ */
 export function findRoute(
   cluster: Cluster,
   { partitioner }: { readonly partitioner: Partitioner },
@@ -96,7 +102,8 @@ export function checkQueue(conditions: SendConditions, queue: PartitionQueue, ke
   if (conditions.isAtomic || conditions.expectedOffset !== NO_CONDITION) conditions.queue = queue
   if (conditions.keyUnchangedSince !== NO_CONDITION && key === null)
     throw badArgument(`Cannot send to '${queue.topic}' with keyUnchangedSince: the record has no key`)
-  // A send that failed before it had a partition may have been meant for this one.
+  // Fail this send if a send that it expects to follow has failed in the same partition. One that failed before it had a
+  // partition counts too, because it may have been meant for this partition.
   for (const { failure, queue: other } of conditions.predecessors)
     if (failure !== null && (other ?? queue) === queue)
       throw successorError({ topic: queue.topic, partition: queue.partition, recordCount: 1 }, failure)

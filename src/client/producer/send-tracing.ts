@@ -47,6 +47,6 @@ function withHeaders<K, V>(
     if (record instanceof CapturedRecord) return Object.assign(record, { headers: all })
     return { topic, partition, key, value, timestamp, headers: all }
   } catch {
-    return record // The encoder rejects its headers, as it does without tracing.
+    return record // The headers are invalid. The encoder rejects them later, as it does without tracing.
   }
 }

@@ -26,7 +26,7 @@ export function findStaleBatchError(
   codecs: CodecSet,
   findStaleId: FindStaleId,
 ): ClientError | null {
-  // A builder can be read only by sealing it, which empties it. So its records are appended again.
+  // Seal an open batch to read it. That empties its builder, so the records are appended again afterwards.
   const bytes = batch.bytes ?? batch.builder.seal()
   let cause: ClientError | null = null
   for (const record of decodeRecords(bytes, codecs, { checksCrc: false })) {

@@ -9,7 +9,7 @@ import { WaitingLine } from './pending-records.ts'
 
 export class TopicSlot<K, V> {
   readonly name: string
-  /** By partition; empty until the topic is known. */
+  /** The queue of each partition. Empty until the topic is known. */
   readonly queues: PartitionQueue[] = []
   /**
    * The topic's partition count; 0 while the topic is missing. It is less than the number of queues if the topic was
@@ -24,8 +24,8 @@ export class TopicSlot<K, V> {
   /** A lookup is finding out whether the batches beyond `partitionCount` can ever be sent. @internal */
   isCheckingCount = false
   /**
-   * A metadata refresh has confirmed that a partition is missing. Sends whose waiting deadline is at most this value were queued
-   * before that refresh, and need no further one.
+   * Sends whose waiting deadline is at most this value were queued before the last metadata refresh that confirmed a missing
+   * partition. They need no further refresh.
    */
   verifiedDeadlineMs = -Infinity
 

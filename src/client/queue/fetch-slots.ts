@@ -30,11 +30,14 @@ import { Alarm } from '../../base/alarm.ts'
 import type { Clock } from '../../env/index.ts'
 import { URGENCY } from '../../protocol/messages/share-fetch.ts'
 
-/** How long a fetch reserves its slots, in ms. After that it is overdue, and other sessions may use the slots. */
+/**
+ * How long a fetch reserves part of the worker's capacity, in ms. After that the fetch is overdue, and the sessions with other
+ * brokers may use that capacity.
+ */
 const GRANT_MS = 3_000
 /**
- * How long the worker first stops acquiring records when a broker has a suspect waiting, in ms. The pause lets the
- * running handlers finish, because a worker may take a suspect only while it holds no other record.
+ * How long the worker first stops acquiring records when a broker has a suspect (a record that may have crashed other workers)
+ * waiting, in ms. The pause lets the running handlers finish, because a worker may take a suspect only while it holds no other record.
  *
  * If handlers are still running after the pause, the worker alternates between pausing and acquiring records: 5 s of
  * each, then 10 s of each, and so on. The length doubles up to `PAUSE_MS_MAX`.
@@ -48,9 +51,9 @@ const PAUSE_MS_MAX = 3_600_000
  */
 const TURN_FETCHES = 16
 /**
- * With more free slots than this, no session takes a turn, and the slots are divided among the sessions. Each session's
- * share is then large enough to justify the write that a fetch costs. Dividing also lets one session fetch while the
- * handlers process another's records.
+ * If the worker has capacity for more records than this, the capacity is divided among the brokers' sessions, instead of going to
+ * one session at a time. Each session's share is then large enough to justify the write that a fetch costs. Dividing also lets
+ * one session fetch while the handlers process another's records.
  */
 const TURN_RECORDS_MAX = 64
 /**
@@ -70,14 +73,14 @@ export interface SlotHost {
   isIdle(): boolean
   /** How many leases (record locks) the worker holds, including those whose acknowledgement is not confirmed yet. */
   leaseCount(): number
-  /** Wakes the sessions, because a session that was denied a grant may get one now. */
+  /** Wakes the share sessions, because one that was denied capacity for a fetch may get some now. */
   wake(): void
 }
 
 export interface Grant {
   readonly recordsMax: number
   readonly isAlone: boolean
-  /** When the grant expires, on the monotonic clock. */
+  /** When the fetch's reservation of worker capacity expires, on the monotonic clock. */
   readonly endsAtMs: number
 }
 
@@ -92,12 +95,12 @@ export class FetchSlots {
   readonly #waiting = new Set<Session>()
   /** The sessions whose brokers have a suspect waiting: a record that may have crashed other workers. */
   readonly #withSuspect = new Set<Session>()
-  /** How long each session held its last grant, in ms. */
+  /** How long each session's last fetch kept its reservation of worker capacity, in ms. */
   readonly #fetchMs = new Map<Session, number>()
   #turn: { readonly session: Session; fetchCount: number } | null = null
   #holdsSuspect = false
   #suspectSinceMs = 0
-  /** Until this time, ordinary records take precedence over suspects. On the monotonic clock. */
+  /** Until this time, ordinary records take precedence over records that are suspected of crashing workers. On the monotonic clock. */
   #othersUntilMs = 0
   /** The sessions whose brokers may have ordinary (non-suspect) records ready. */
   readonly #withOthers = new Set<Session>()
@@ -125,7 +128,8 @@ export class FetchSlots {
   }
 
   /**
-   * Requests a grant of slots for a session's next fetch.
+   * Requests a grant (a reservation of worker capacity, in slots of one record each) for a session's next fetch. A suspect is a
+   * record that may have crashed other workers.
    *
    * @param want.hasRecords - Whether the session wants ordinary (non-suspect) records. It does if its broker probably
    *   has some ready, is due to be polled, or is the worker's only broker. If false, the session gets a grant only to
@@ -184,7 +188,8 @@ export class FetchSlots {
     const grant = { recordsMax, isAlone, endsAtMs: nowMs + GRANT_MS }
     this.#grants.set(session, grant)
     this.#waiting.delete(session)
-    // During a turn, the waiting sessions get no slots, so wake them only if this fetch becomes overdue.
+    // While one session has all of the worker's capacity (its turn), the waiting sessions get none. So wake them only if this
+    // fetch becomes overdue.
     if (this.#turn !== null) this.#alarm.set(grant.endsAtMs)
     else if (this.#waiting.size > 0) this.#host.wake()
     return grant
@@ -195,7 +200,7 @@ export class FetchSlots {
     if (this.#waiting.delete(session) && this.#waiting.size > 0) this.#host.wake()
   }
 
-  /** Ends the session's grant, if it has one. Call it after the fetched records were passed to the handlers. */
+  /** Ends the session's reservation of worker capacity, if it has one. Call it after the fetched records were passed to the handlers. */
   release(session: Session): void {
     const grant = this.#grants.get(session)
     if (grant === undefined) return
@@ -205,15 +210,15 @@ export class FetchSlots {
   }
 
   /**
-   * Records what a session's last response reported: whether a suspect is waiting, whether one was acquired, and
-   * whether other records are ready.
+   * Records what a session's last response reported about suspects (records that may have crashed other workers): whether one is
+   * waiting, whether one was acquired, and whether ordinary records are ready too.
    */
   noteSuspects(session: Session, { isWaiting = false, wasAcquired = false, hasOthers = false } = {}): void {
     this.#holdsSuspect ||= wasAcquired
     if (wasAcquired) this.#suspectSinceMs = this.#clock.monotonicMs()
-    // After acquiring a suspect, assume that the broker also has ordinary records, because some may arrive while the
-    // suspect's handler runs. Without this assumption, the worker could take suspect after suspect, and starve the
-    // ordinary records.
+    // After acquiring a suspect (a record that may have crashed other workers), assume that the broker also has ordinary records,
+    // because some may arrive while the suspect's handler runs. Without this assumption, the worker could take suspect after
+    // suspect, and starve the ordinary records.
     if (hasOthers || wasAcquired) this.#withOthers.add(session)
     else this.#withOthers.delete(session)
     if (isWaiting) this.#withSuspect.add(session)
@@ -250,7 +255,7 @@ export class FetchSlots {
     this.#host.wake()
   }
 
-  /** Whether the session's broker is much slower than that of another session that holds or awaits slots. */
+  /** Whether the session's broker is much slower than that of another session that is fetching or waiting to fetch. */
   #isSlow(session: Session): boolean {
     const ownMs = this.#fetchMs.get(session) ?? 0
     for (const [other, fetchMs] of this.#fetchMs) {

@@ -80,8 +80,8 @@ export class HandlerPool<K, V> {
   readonly #running = new Map<RecordLease, (() => void) | null>()
   readonly #slice: TimeSlice
   /**
-   * The records with a handler that is running beyond its timeout, by `jobKey`. Each may have one parked retry, which
-   * occupies no slot.
+   * The records with a handler that is running beyond its timeout, by `jobKey`. Each may have one redelivery that waits for that
+   * handler, and does not count towards `concurrency`.
    */
   readonly #overdue = new Map<string, OverdueJob>()
   /** The leases of the handlers that are running beyond their timeout. */
@@ -387,7 +387,7 @@ export class HandlerPool<K, V> {
       overdue.retry = { lease, cancel }
       return
     }
-    // Release the retry if it is still parked after `PARK_MS`. The reason `HUNG` can make that release count towards
+    // Release the retry if it is still waiting for the old handler after `PARK_MS`. The reason `HUNG` can make that release count towards
     // the delivery limit, so give the reason only if both of these hold:
     // - The old handler is at least `HUNG_MS` past its timeout.
     // - `handlerGraceMs` is over or infinite. Otherwise the record could reach the limit before its retry may start.
@@ -410,7 +410,7 @@ export class HandlerPool<K, V> {
 
   /**
    * Called when a handler has ended. If the handler had timed out or was an overlapping retry, removes it from
-   * `#overdue`. The record's parked retry, if any, then tries to start.
+   * `#overdue`. The record's waiting redelivery, if any, then tries to start.
    */
   #leaveOverdue(lease: RecordLease): void {
     const overdue = this.#findOverdue(lease)

@@ -46,7 +46,7 @@ export class ShareMembership {
   /** The `Cluster.generation` (count of cluster switches) and the topic IDs at the last assignment that had partitions. */
   #generation: number
   #topicIds: ReadonlySet<string> = new Set()
-  /** Whether the member was fenced since that assignment. */
+  /** Whether the member was fenced since the last assignment that had partitions. */
   #wasFenced = false
   #epoch = JOINING
   #mayBeKnown = false

@@ -108,8 +108,8 @@ const SHARED_WAIT_MS = 10
  */
 const POLL_MS = 100
 /**
- * In a queue with priorities on several brokers, a session without a grant asks its broker this often which priority is
- * ready, in ms. The interval is random, so that the sessions do not always queue for slots in the same order.
+ * In a queue with priorities on several brokers, a session that is waiting for worker capacity asks its broker this often which
+ * priority is ready, in ms. The interval is random, so that the sessions do not always queue for that capacity in the same order.
  */
 const URGENCY_POLL_MS = { min: 150, spread: 100 }
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
@@ -298,7 +298,7 @@ export class ShareSession {
   /**
    * Decides the record limit and the wait of the next fetch.
    *
-   * @returns 'queued' if the session must wait for a grant of slots; null if it has nothing to fetch.
+   * @returns 'queued' if the session must wait for free worker capacity; null if it has nothing to fetch.
    */
   #plan(due: Due, nowMs: number): FetchPlan | 'queued' | null {
     const host = this.#host

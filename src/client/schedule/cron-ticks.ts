@@ -21,7 +21,8 @@ export class CronTicks {
 
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
   constructor(cron: string, timeZone: string) {
-    // Reject a colon and an empty zone, which the parser would read as a single date and as the machine's zone.
+    // Reject an expression with a colon, which the parser would read as a single date. Also reject an empty time zone, which it
+    // would read as the machine's zone.
     const { hour } = checked('cron', cron, 'an expression such as "0 9 * * MON-FRI"', () =>
       cron.includes(':') ? null : new CronPattern(cron),
     )

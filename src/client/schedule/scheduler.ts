@@ -51,7 +51,7 @@ interface SchedulerParts {
 }
 
 interface Progress {
-  /** No tick up to this time will be sent. */
+  /** No tick at or before this time will be sent any more. */
   readonly timeMs: number
   readonly revision: number
 }
@@ -75,8 +75,8 @@ export class Scheduler implements Schedule {
   /** The last tick that this instance has sent, even if storing its time failed. */
   #sentMs = -Infinity
   /**
-   * The last tick that another instance with a wrong clock had already sent early. It is not stored, because this machine's clock
-   * may be wrong too.
+   * The last tick that this instance skipped, because another instance with a wrong clock had already sent it early. The tick is
+   * not stored as sent, because this machine's clock may be wrong too.
    */
   #passedMs = -Infinity
   #isRemoved = false
@@ -202,7 +202,8 @@ export class Scheduler implements Schedule {
       const id = `${this.name}@${new Date(tickMs).toISOString()}`
       const { timestamp, duplicate } = await this.#producer.send(this.#record, { id })
       const isEarly = tickMs - timestamp > CLOCK_AHEAD_MS_MAX
-      // A duplicate has the timestamp of its original, so it cannot be used to check this clock.
+      // The tick seems early, but it is a duplicate, which has the timestamp of its original. That timestamp says nothing about
+      // this machine's clock, so just skip the tick.
       if (isEarly && duplicate === true && this.#brokerOffsetMs === Infinity) {
         this.#passedMs = tickMs
         return 0

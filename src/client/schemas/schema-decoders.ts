@@ -45,7 +45,7 @@ export class SchemaDecoders {
     throw new DeserializerPending(message, this.#waitFor(id))
   }
 
-  /** Rejects if the registry stays unreachable. */
+  /** Decodes a value, fetching its schema first if necessary. Rejects if the registry stays unreachable. */
   async fetchAndDecode(bytes: Uint8Array, options: SchemaCallOptions): Promise<unknown> {
     const id = idOf(bytes)
     for (;;) {
@@ -62,7 +62,8 @@ export class SchemaDecoders {
     const isCurrent = entry.untilMs > this.#cluster.ports.clock.monotonicMs()
     const previous = this.#previous.get(id)
     if (typeof previous === 'function') {
-      // The next record tries again if this fails.
+      // Look up the schema in the new registry in the background, and use the previous cluster's decoder meanwhile. If the lookup
+      // fails, the next record tries again.
       if (!isCurrent) this.#fetch(id, {}).catch(() => undefined)
       return previous
     }

@@ -88,7 +88,7 @@ export async function exportSchemas(
         requests.send('GET', `${versionPath(subject, number)}?deleted=true`, null, options, isVersionBody),
       )
       if (body === null) continue
-      // Confluent's registry numbers messages by their text.
+      // Confluent's registry numbers nested Protobuf messages by the schema's text, not by its descriptor.
       const isByText = highest === null && body.schemaType === 'PROTOBUF'
       const version = toVersion({ ...body, subject, ...(isByText && { messageIndexes: 'text' }) })
       versions.push({ ...version, isDeleted: numbers!.live?.has(number) !== true })

@@ -118,8 +118,8 @@ export class SchemaSerdes {
       'CLIENT_BAD_ARGUMENT',
     )
     const guard = SchemaIdGuard.of(this.#cluster)
-    // First let the existing serializers look up their schema IDs again, if the cluster has changed. Otherwise a record of this
-    // new serializer could be mistaken for one with an outdated ID.
+    // If the client has moved to another cluster, first let the existing serializers look up their schema IDs again. Otherwise a
+    // record of this new serializer could be mistaken for one with an outdated ID.
     const checking = guard.check()
     if (checking !== null) await abortable(checking, `Cannot use schema ${id}`, options.signal)
     const holder = this.#holderOf(options, schema, source)

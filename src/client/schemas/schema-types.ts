@@ -86,9 +86,12 @@ export interface SchemaDiffLine {
 
 /** The contents of a registry, as plain JSON. */
 export interface SchemaExport {
-  /** New schemas get IDs above it. */
+  /** The highest schema ID of the registry. New schemas get IDs above it. */
   readonly highestId: number
-  /** The source is not Millrace. Below feature level 4, an import then leaves out metadata and `messageIndexes` instead of failing. */
+  /**
+   * Set if the source registry is not Millrace. Below feature level 4, an import then leaves out metadata and `messageIndexes`
+   * instead of failing.
+   */
   readonly isForeign?: true | undefined
   readonly settings: SchemaSettings
   /** The names of the source's settings that Millrace does not support. */
@@ -127,7 +130,7 @@ export interface SubjectImport {
   readonly hasConflict: boolean
   /** An error for each version that was left out, and for the subject's settings if they failed. */
   readonly errors: readonly ClientError[]
-  /** Sentences on unchecked versions, rules, later deletions and omitted settings. */
+  /** Human-readable notes on versions that could not be parsed (`unchecked`), rules, later deletions and omitted settings. */
   readonly notes: readonly string[]
 }
 

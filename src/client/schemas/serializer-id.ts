@@ -33,11 +33,14 @@ export class SerializerId implements SchemaIdHolder {
   #cluster: Cluster
   readonly #isRemote: boolean
   readonly #find: FindId
-  /** The cached prefix. Null until the `SchemaIdGuard`s have been told that the ID is in use, and while `#failure` is set. */
+  /**
+   * The cached first bytes of a record, which hold the schema ID. Null until every client's `SchemaIdGuard` has been told that
+   * the ID is in use, and while `#failure` is set.
+   */
   #prefix: Uint8Array | null = null
   /** Why the schema has no valid ID. */
   #failure: Error | null = null
-  /** On the monotonic clock; Infinity during a lookup. */
+  /** When the next lookup of a missing schema may start, on the monotonic clock. Infinity during a lookup. */
   #retryAtMs = 0
 
   constructor(cluster: Cluster, isRemote: boolean, find: FindId) {

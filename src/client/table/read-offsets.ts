@@ -33,7 +33,11 @@ export class ReadOffsets {
     for (const waiter of progress.waiters) if (waiter.nextOffset <= nextOffset) waiter.settle()
   }
 
-  /** @param timeoutMs - The longest time without progress, so that a large topic needs no larger timeout. */
+  /**
+   * Waits until the table has read a partition up to `nextOffset`.
+   * @param timeoutMs - The longest time without progress, so that
+   * a large topic needs no larger timeout.
+   */
   wait(
     partition: number,
     nextOffset: number,

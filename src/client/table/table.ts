@@ -70,7 +70,7 @@ export class Table<K = string, V = ConsumedBytes> {
   readonly #bytesMax: number
   readonly #offsets: ReadOffsets
   readonly #onClosed: () => void
-  /** By the bytes of the key. */
+  /** The table's rows, keyed by the bytes of their record key. */
   readonly #rows = new Map<string, Row<K, V>>()
   /** Aborts when the table fails or closes. Every later call throws its reason. */
   readonly #ending = new AbortController()
@@ -335,7 +335,7 @@ export class Table<K = string, V = ConsumedBytes> {
     }
   }
 
-  /** Finds a partition's start offset, which may be above 0 without any record that shows it. */
+  /** Looks up the offset at which reading of a partition starts. It may be above 0 even if the partition has no record to read. */
   async #findStart(partition: number, deadlineMs: number): Promise<void> {
     const { topic } = this
     const isAssigned = (): boolean => this.#consumer.assignment.some((one) => one.partition === partition)

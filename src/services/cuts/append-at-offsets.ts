@@ -94,7 +94,7 @@ export async function appendAtOffsets(
     partition.whenAcked(endOffset, ACKS_ALL, deadlineMs, settle),
   )
   if (failure !== null) return outcomeOf(failure, null)
-  // Trim the log up to the requested start offset, but keep the records of the last complete cut until the next one.
+  // Advance the log start offset to the requested one, but keep the records of the last complete consistent cut until the next cut.
   const offset = Math.min(logStartOffset, partition.visibleEndOffset)
   if (offset <= 0) return SUCCESS
   if (partition.findRefusal(writer) !== null) return CHANGED
@@ -171,7 +171,7 @@ async function validate(
  * Gives the batch's zstd frames a window that a streaming decoder can read, if that is allowed. The correction changes the
  * CRC, and a leader of an earlier release recognizes a repeated batch only by its original CRC.
  *
- * @returns The CRC that the batch would have otherwise, with which an earlier attempt may have stored it.
+ * @returns The CRC of the batch's other form (corrected or uncorrected), in which an earlier attempt may have stored it.
  */
 function correctWindows(batch: Uint8Array, windowBytes: number, isAllowed: boolean): number {
   const originalCrc = crcAt(batch, 0)

@@ -95,7 +95,10 @@ export class CutParticipant {
     return { marks: [], failures: pinned.map(({ topicId, partition }) => ({ topicId, partition, cause })) }
   }
 
-  /** @returns The partition, or why its high watermark may lack committed records. */
+  /**
+   * Looks up a partition in which a consistent cut's position is to be recorded.
+   * @returns The partition, or the reason why its high watermark may lack committed records.
+   */
   #findMarkable(topicId: string, index: number): Partition | string {
     const { partitions } = this.#parts
     const topic = partitions.findTopicName(topicId)

@@ -62,8 +62,8 @@ export interface CutPartition {
   readonly endOffset: number
   readonly dropped: readonly DroppedTransaction[]
   /**
-   * Whether the partition's compaction is held back for as long as `renew` is called. Always false with `uploads`, where the
-   * receiver of the mark renews it.
+   * Whether the leader holds back the partition's compaction for as long as the caller keeps calling `renew`. Always false for a
+   * cut with the `uploads` option, where the `onMarked` callback takes over the renewal.
    */
   readonly isPinned: boolean
 }
@@ -72,7 +72,7 @@ export interface Cut {
   readonly id: string
   /** The metadata image, which includes every partition that a transaction in the cut wrote to. */
   readonly image: ClusterImage
-  /** The wall-clock time just before the first mark. */
+  /** The wall-clock time just before the cut's position was recorded in the first partition. */
   readonly timestampMs: number
   readonly partitions: readonly CutPartition[]
 }
@@ -92,7 +92,7 @@ export type CutPhases = (image: ClusterImage) => readonly (readonly string[])[]
 export interface CutOptions {
   /** Whether the cut fails if a partition of this topic is unavailable. Unavailable partitions of other topics are left out. */
   isRequired(topic: string): boolean
-  /** Whether leaders pass their marks to `onMarked`. */
+  /** Whether each partition's leader passes the cut's position in that partition (a `Mark`) to the `onMarked` callback. */
   readonly uploads: boolean
   /** The principal that may renew the compaction pins. Used only if `uploads` is false. */
   readonly owner?: string
@@ -162,7 +162,7 @@ export class Cuts {
     }
   }
 
-  /** The remaining steps of a cut: marks the partitions, and releases the hold. @throws {CutError} */
+  /** The remaining steps of a cut: records each partition's end offset, and releases the held commits. @throws {CutError} */
   async finish({ id, metadataOffset }: Hold, phases: CutPhases, options: CutOptions): Promise<Cut> {
     try {
       const image = await this.#awaitImage(metadataOffset)
@@ -214,7 +214,10 @@ export class Cuts {
     return this.#getImage()
   }
 
-  /** @returns The highest metadata offset among the coordinators. */
+  /**
+   * Sends HoldCommits to the leader of every transaction shard.
+   * @returns The highest metadata offset that those leaders report.
+   */
   async #callShards(image: ClusterImage, fields: Omit<RequestOf<'HoldCommits'>, 'shards'>): Promise<number> {
     const byLeader = shardsByLeader(image)
     const [leaderless] = byLeader.get(null) ?? []

@@ -18,7 +18,7 @@ export interface PinnedMark {
 interface PinnedCut {
   readonly owner: string
   readonly marks: readonly PinnedMark[]
-  /** The number of the cut's marks and their dropped transactions, as a measure of its memory. */
+  /** A measure of the cut's memory: the number of its partitions, plus the open and aborted transactions recorded for them. */
   readonly weight: number
 }
 
@@ -26,7 +26,10 @@ export class PinnedMarks {
   /** The pinned cuts by ID, oldest first. */
   readonly #cuts = new Map<string, PinnedCut>()
 
-  /** @returns False, after releasing the marks, if there is no capacity for them. */
+  /**
+   * Keeps a cut's positions (marks), which hold back compaction.
+   * @returns False, after releasing the marks, if there is no capacity for them.
+   */
   add(cutId: string, owner: string, marks: readonly PinnedMark[]): boolean {
     if (marks.length === 0) return true
     for (const [id, cut] of this.#cuts)
@@ -41,7 +44,10 @@ export class PinnedMarks {
     return false
   }
 
-  /** @returns The marks that are still valid. */
+  /**
+   * Extends the time for which a cut's positions (marks) hold back compaction.
+   * @returns The marks that are still valid.
+   */
   renew(cutId: string, owner: string): PinnedMark[] {
     const marks = this.#find(cutId, owner)?.marks ?? []
     for (const { mark } of marks) mark.renew()

@@ -69,7 +69,7 @@ interface Window {
   readonly durationMs: number
   readonly table: IdTable
   readonly account: Account
-  /** The end of the window's chain of lookups, which run one at a time. */
+  /** The promise of the last queued log read that confirms duplicates. A partition's reads run one at a time. */
   lookups: Promise<void>
   /** The leader's `dataBatchCount` that the table reflects. */
   batchCount: number
@@ -83,7 +83,10 @@ interface Window {
 interface Batch {
   readonly window: Window
   readonly fingerprints: readonly number[]
-  /** The IDs of earlier records with one of the fingerprints, by offset. Null if the record is gone. */
+  /**
+   * The deduplication IDs of earlier records whose hash matches that of an ID in this batch, by offset. An entry is null if its
+   * record is gone.
+   */
   readonly texts: Map<number, string | null>
   /** Why the log could not be read. */
   cause: string | null
@@ -284,7 +287,7 @@ export class Deduplication implements DeduplicationPort {
     return `the leader cannot read the earlier IDs (${cause})`
   }
 
-  /** @returns Null unless this broker leads. */
+  /** Returns the partition's deduplication state, and creates it if needed. Null unless this broker leads the partition. */
   #open(partition: Partition): Window | null {
     const known = this.#windows.get(partition)
     if (known !== undefined && this.#isCurrent(partition, known)) return known
@@ -319,7 +322,7 @@ export class Deduplication implements DeduplicationPort {
     try {
       for await (const ids of readStoredIds(this.#ports, partition, sinceMs)) {
         if (this.#windows.get(partition) !== window) break
-        // Clamp timestamps to the present. One from a clock that was far ahead would keep every later ID in memory.
+        // Clamp timestamps to the present. A timestamp from a clock that was far ahead would keep every later ID in memory.
         const latestMs = Math.floor(clock.wallTimeMs()) + CLOCK_TOLERANCE_MS
         for (const { text, offset, timestamp } of ids)
           window.table.add(this.#fingerprintOf(text), offset, Math.min(timestamp, latestMs))

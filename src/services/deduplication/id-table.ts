@@ -44,7 +44,7 @@ export class IdTable {
     return this.#startIndex < this.#endIndex ? this.#originalAt(this.#startIndex) : null
   }
 
-  /** The records of the window that may have the ID, the newest first. Null if there is none. */
+  /** Finds the records in the deduplication window whose ID has this fingerprint (hash), newest first. Null if there is none. */
   find(fingerprint: number, start: WindowStart): Original[] | null {
     let found: Original[] | null = null
     let index = this.#buckets[this.#bucketOf(fingerprint)]!

@@ -51,7 +51,10 @@ export class KeyIndex {
     this.#bytesMax = bytesMax
   }
 
-  /** Indexes the records of a chunk, except those that an existing block already covers. */
+  /**
+   * Indexes the keys of a chunk's records, except for records that an existing block already covers. Records without a key are
+   * skipped, and so is a chunk that spans more than `BLOCK_OFFSETS_MAX` offsets.
+   */
   add(generation: LogGeneration, chunk: RecordChunk): void {
     if (chunk.end.offset - chunk.start.offset > BLOCK_OFFSETS_MAX) return
     const blocks = this.#blocks.get(generation) ?? []

@@ -52,9 +52,9 @@ export class ScanLimit {
     this.scannedBytes = 0
     const indexStart = feed.findIndexStart()
     const end = indexStart.offset > offset ? indexStart : feed.position!
-    // Skip to `count` offsets before `end`. From `end` on, no scanning is needed: either the key index covers the
-    // records, or the stream has caught up. `count` is chosen to fill only half of the allowance, in case the records
-    // there are larger than those of the last read.
+    // Skip to `count` offsets before `end`, the position from which no scanning is needed (the key index covers the records, or
+    // the stream has caught up). Those offsets should fill only half of the bytes that the stream may still scan, in case their
+    // records are larger than in the last read.
     const count = Math.floor(this.#allowanceBytes / 2 / bytesPerOffset)
     if (end.offset - count <= offset) return null
     return count === 0 ? end : { offset: end.offset - count, epoch: -1, isExact: false }

@@ -135,8 +135,8 @@ export class GroupCoordination {
   }
 
   /**
-   * Yields the committed offsets of consumer groups, and then the positions of share groups, that are included in the metrics
-   * (see `isReported` for the limits).
+   * Yields the positions that the metrics report: first the committed offsets of consumer groups, then the positions of share
+   * groups. `isReported` sets the limits.
    */
   *reportedPositions(): IterableIterator<CommittedPosition | SharePosition> {
     let count = 0

@@ -28,7 +28,10 @@ export interface GroupCensus {
   readonly loadingCount: number
   /** The committed offsets. Iterated once, synchronously. */
   readonly offsets: Iterable<CommittedPosition>
-  /** The positions of share groups. They count towards the same limit as `offsets`, but the queue service reports their metrics. */
+  /**
+   * The positions of share groups. They count towards the same limit per scrape as `offsets`, but the queue service reports their
+   * metrics.
+   */
   readonly shares?: Iterable<SharePosition>
 }
 

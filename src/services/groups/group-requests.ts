@@ -63,7 +63,7 @@ function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupS
 /**
  * Maps an error to one that the client can handle. Classic members do not expect COORDINATOR_LOAD_IN_PROGRESS from Heartbeat or
  * SyncGroup, and aiokafka's consumer treats it as fatal. As in Kafka, a loading coordinator therefore accepts their heartbeats. A
- * member that syncs has to join again. Our client gets the true error, because it takes an accepted heartbeat as proof that it
+ * member that syncs has to join again. Millrace's client gets the true error, because it takes an accepted heartbeat as proof that it
  * still owns its partitions.
  */
 function expectedError(api: OneGroupApi, error: ErrorName, context: RequestContext): ErrorName {

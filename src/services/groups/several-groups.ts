@@ -21,7 +21,7 @@ type FetchedGroup = ResponseOf<'OffsetFetch'>['groups'][number]
 const FETCH_ERROR_SINCE_VERSION = 2
 const FETCH_SEVERAL_SINCE_VERSION = 8
 
-/** Calls `answer` with the group's shard, or `refuse` with the error if that is not available. */
+/** Calls `answer` with the group's shard. If the shard is not available, calls `refuse` with the error instead. */
 function ask<R>(
   { groups }: GroupServices,
   groupId: string,

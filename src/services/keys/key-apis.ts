@@ -33,8 +33,8 @@ export const keyApis: ApiDeclarations<KeyApi, KeyServices> = {
     'GetKey',
     'pipelined read',
     {
-      // Only the response is accounted here, since ChangeKeys accounts for the stored state. A pipelined response holds the value
-      // until it is sent.
+      // Count only the response's memory here, because ChangeKeys accounts for the stored keys. A pipelined response keeps the
+      // key's value in memory until it is sent.
       limits: { ...BY_STATE, workBytes: ({ key }, services) => valueBytes(services, key) },
       retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
       ...READ_ONLY,
@@ -183,7 +183,8 @@ function changeKeys(
     clientId: (context.clientId ?? '').slice(0, CLIENT_ID_LENGTH_MAX),
     clientHost: context.clientHost.slice(1),
     findLimit() {
-      // Measure the user's size again, because deletions and expiries may have changed it since the last charge.
+      // Measure the memory of the user's keys again, because deletions and expiries may have changed it since it was last counted
+      // against the limits.
       limits.state.charge(owner, keyKind, user)
       const limit = limits.state.findLimit(owner, keyKind, user, true)
       if (limit !== null) limits.report('ChangeKeys', context, limit)

@@ -21,7 +21,7 @@ const CLUSTER_DENIED: RequestFailure = {
 
 export const keyRules: Rules<KeyApi, KeyServices> = {
   GetKey: readOf('GetKey', ({ key }) => key),
-  // The handler also hides the keys below the prefix that an ACL denies.
+  // The rule checks only the prefix. The handler also hides individual keys under the prefix that an ACL denies.
   ListKeys: readOf('ListKeys', ({ prefix }) => prefix),
   ChangeKeys: allowIf(
     'ChangeKeys',
@@ -42,8 +42,8 @@ export const keyRules: Rules<KeyApi, KeyServices> = {
       ...request,
       maxWaitMs: deniedWatches.length > 0 ? 0 : request.maxWaitMs,
       watches: watches.filter((_, index) => isAllowed[index]),
-      // Replace the key of each lock claim that the client may not read with the empty key. No claim has that key, so the
-      // response reports the claim as lost.
+      // A claim is the key with which a client holds or waits for a lock. Replace each claim that the client may not read with
+      // the empty key, which never exists, so that the response reports the claim as lost.
       claims: claims.map((key) => (checkKey(access, 'READ', key) ? key : '')),
     })
     const { current } = access

@@ -94,7 +94,7 @@ export class Acquisition {
     if (this.#isComplete() || this.#window.deliverable === null) return null
     if (this.#request.takesSuspects) return this.#window.findSuspect(this.#offset)
     const offset = this.#window.findReadOffset(this.#offset)
-    // Return only an offset at or after the scan position. Otherwise a batch that was admitted to the window only in part would
+    // Return only an offset at or after the scan position. Otherwise a batch of which the delivery window tracks only a part would
     // be processed twice.
     return offset !== null && offset >= this.#offset ? offset : null
   }
@@ -176,7 +176,10 @@ export class Acquisition {
     )
   }
 
-  /** @param fit - Returns how many of `count` consecutive offsets fit in the response. */
+  /**
+   * Locks the available records in an offset range.
+   * @param fit - Returns how many of `count` consecutive offsets fit in the response.
+   */
   #lock(span: OffsetSpan, fit: (startOffset: number, count: number) => number): RecordRange[] {
     const { memberId, recordsMax, isLimitExact, takesSuspects } = this.#request
     const window = this.#window
@@ -226,7 +229,11 @@ export class Acquisition {
   }
 }
 
-/** Admits the new records of a batch, as far as the window has room. @param nowMs - Wall clock. */
+/**
+ * Adds a batch's new records to the delivery window (the records tracked for delivery), as far as it has capacity.
+ * @param nowMs -
+ * Wall clock.
+ */
 export function admitBatch(
   window: DeliveryWindow,
   config: ShareConfig,
@@ -240,8 +247,8 @@ export function admitBatch(
   const isFull = (): boolean => window.freeWaitingCount === 0
   while (window.nextOffset < span.endOffset && !isFull()) {
     const endOffset = window.admissionEnd(span.endOffset)
-    // Not-before times are ignored, so end the delay spans here. Otherwise a span would also claim the new records with a
-    // not-before header, and deliver them twice.
+    // The queue ignores not-before times, so end the delay spans (offset ranges of delayed records) here. Otherwise a span would
+    // also cover new records that have a not-before header, and they would be delivered twice.
     if (!honorsNotBefore) window.spans.endAt(window.nextOffset)
     if (honorsNotBefore || order !== null) {
       const batch = indexed()

@@ -49,7 +49,7 @@ export class BatchCache {
   /**
    * Returns the whole batch in indexed form, from the cache if possible.
    *
-   * @param stored - Borrowed.
+   * @param stored - The batch as it is in the log. It is only borrowed.
    * @throws {RecordError}
    */
   index(stored: Uint8Array): IndexedBatch {

@@ -57,7 +57,7 @@ export interface DeadLetterOwner {
   readonly window: DeliveryWindow
   readonly config: () => ShareConfig
   readonly commit: () => Promise<ErrorName>
-  /** @returns NONE, or an error after which a retry may succeed. */
+  /** Writes the outcomes of failed jobs to the queue's outcome topic. @returns NONE, or an error after which a retry may succeed. */
   readonly writeOutcomes: (consumers: readonly Requester[], jobs: Iterable<EndedJob>) => Promise<ErrorName>
   /** Called when the window, `copiedCount` or `error` has changed. */
   readonly onChange: () => void
@@ -88,7 +88,7 @@ export class DeadLetters {
     return this.#copiedCount
   }
 
-  /** Why the last pass left records behind, or null. */
+  /** Why the last attempt to copy failed records to the dead-letter topic left some uncopied, or null. */
   get error(): string | null {
     return this.#error
   }

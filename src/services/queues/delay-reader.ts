@@ -45,7 +45,7 @@ export class DelayReader {
     this.#owner = owner
   }
 
-  /** Starts reading if a span needs it. */
+  /** Starts reading due times from the log, if a delay span (an offset range of delayed records) has none cached. */
   start(): void {
     if (this.#isBusy || this.#isClosed) return
     const span = this.#owner.window.spans.findUnread(this.#lastStartOffset, this.#ports.clock.wallTimeMs())

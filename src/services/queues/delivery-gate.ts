@@ -32,7 +32,7 @@ export class DeliveryGate {
   #permitCount = 0
   /** When the current permits become valid, or the next request for permits may be sent, on the monotonic clock. */
   #opensAtMs = -Infinity
-  /** How long the last request for permits took. Null unless it got fewer than it wanted. */
+  /** How long the last request for rate limit permits took, in ms. Null unless the request got fewer permits than it asked for. */
   #askedForMs: number | null = null
   #lastCycleMs = 0
 
@@ -70,7 +70,7 @@ export class DeliveryGate {
       this.#permitCount = count
       this.#opensAtMs =
         clock.monotonicMs() + (count > 0 ? waitMs : RETRY_MS.min + random.below(RETRY_MS.spread))
-      // Set the alarm here, because other fetches may be waiting and this fetch may be about to end.
+      // Schedule the wake-up for when delivery may resume. Other fetches may be waiting, and the current fetch may end before then.
       if (!this.isOpen()) this.#alarm.set(this.#opensAtMs)
     }
     return this.isOpen() ? Math.min(wantedCount, this.#permitCount) : 0

@@ -52,7 +52,7 @@ async function handleFindOutcome(
     if (!(await outcomes.update(partition)))
       return failure('OFFSET_NOT_AVAILABLE', 'the leader is still reading the outcome topic')
     const endOffset = request.endOffset < 0 ? Infinity : request.endOffset
-    // Start both lookups in this turn, while the index is known to be complete.
+    // Start the lookups of the outcome and of the progress in this event-loop turn, while the index is known to be complete.
     const [outcome, progress] = await Promise.all([
       outcomes.find(partition, { key, sinceMs, endOffset, isProgress: false }),
       includesProgress

@@ -33,7 +33,7 @@ export class IndexedBatch implements OffsetSpan {
   readonly startOffset: number
   readonly endOffset: number
   readonly count: number
-  /** Whether a record of the stored batch has a name. */
+  /** Whether any record of the stored batch has a job name. */
   readonly hasNames: boolean
   /** The header of the stored batch. */
   readonly #header: BatchHeader
@@ -71,7 +71,7 @@ export class IndexedBatch implements OffsetSpan {
     return new IndexedBatch(header, contents, hasNames && !isTransactional(header.attributes))
   }
 
-  /** Whether it has every record of the stored batch. */
+  /** Whether this object still holds every record of the stored batch. */
   get isWhole(): boolean {
     return this.count === this.#header.recordCount
   }

@@ -41,7 +41,7 @@ const notYet = (cause: string): Outcome => failure('OFFSET_NOT_AVAILABLE', cause
 /** Applies the job changes of one request. Its methods throw `LogError`, `FileError` or `RecordError` if the log cannot be read. */
 export class JobChanges {
   readonly #source: JobSource
-  /** The last read, which often has the next job too. */
+  /** The result of the last log read. It is kept because it often contains the next job to change too. */
   #last: {
     readonly startOffset: number
     readonly slice: NonNullable<Awaited<ReturnType<ReadBatches>>>
@@ -62,7 +62,7 @@ export class JobChanges {
     )
   }
 
-  /** @param dueMs - Wall clock. */
+  /** Changes a job's due time. @param dueMs - The new due time, on the wall clock. */
   async move(offset: number, dueMs: number): Promise<Outcome> {
     const { window, clock } = this.#source
     const record = await this.#findRecord(offset)
@@ -76,7 +76,8 @@ export class JobChanges {
     const span = findSpan(window.ranges.all, offset) === null ? findSpan(window.spans.all, offset) : null
     const earlier = await this.#readDelayed(span?.startOffset ?? offset, offset)
     if (earlier === null) return LEADER_CHANGING
-    // Check again after the awaits: the job may have started, and another request may have split its span.
+    // Check the job again after the awaits. It may have started, and another request may have split the delay span (offset range
+    // of delayed records) that holds it.
     const job = this.#findJob(record)
     if ('error' in job) return job
     const isInSpan = findSpan(window.ranges.all, offset) === null
@@ -105,7 +106,8 @@ export class JobChanges {
     }
     const batch = findSpan(this.#last.slice.batches, offset)
     if (batch?.has(offset) !== true) return MISSING
-    // Apply pending replacements first. Otherwise cancelling a replacement could bring back the job that it replaced.
+    // A job with a name replaces the older job of that name. Cancel the replaced jobs first: otherwise, cancelling the newer job
+    // could bring the older one back.
     if (batch.hasNames && !(await this.#source.applyNames()))
       return notYet('the names of jobs are still being read')
     return { offset, dueMs: batch.dueAt(batch.indexOf(offset)) }
@@ -120,7 +122,10 @@ export class JobChanges {
     return hasFailed(job) ? failure('INVALID_RECORD_STATE', 'it has failed, and is being dead-lettered') : job
   }
 
-  /** Admits records to the window up to this offset. Only an admitted record can have a due time that differs from the log's. */
+  /**
+   * Makes the delivery window track all records up to this offset. Only a tracked record can have a due time that differs from
+   * the one in the log.
+   */
   async #admit(offset: number): Promise<Outcome> {
     const { window, clock, stableEndOffset } = this.#source
     if (offset < window.nextOffset) return DONE

@@ -30,15 +30,16 @@ import { batchesOf, loadCodecs } from './acquisition.ts'
 
 /** The estimated memory of a name, besides its text. */
 const ENTRY_BYTES = 200
-/** The minimum table size for a sweep. The names of finished jobs are dropped each time the table has doubled. */
+/** The smallest size at which the name table is cleaned up. The names of finished jobs are dropped each time the table has doubled. */
 const SWEPT_COUNT_MIN = 1024
 /** The bytes per log read: `sparse` where most records are finished, `dense` in a backlog or a delay span. */
 const READ_BYTES = { sparse: 65_536, dense: 1_048_576 }
 /** The pause after a failed read, in ms. */
 const RETRY_MS = 1000
 /**
- * A job is withheld from delivery (while it or its replacement must wait) by delaying it repeatedly by this many ms. The current
- * leader ends the delay early when the job may run. A new leader cannot tell it from any other delay, and waits until it ends.
+ * The delay, in ms, with which a job is kept from delivery while a replacement by name is incomplete. It is applied repeatedly.
+ * The current leader ends the delay early when the job may run. A new leader cannot tell it from any other delay, and waits until
+ * it ends.
  */
 const WITHHOLD_MS = 2000
 
@@ -127,7 +128,7 @@ export class JobNames {
   }
 
   /**
-   * Whether records may be locked now. Call it after admitting the records and before locking them.
+   * Whether records may be locked now. Call it after adding the records to the delivery window, and before locking them.
    *
    * @param hasNames - Whether a record of their batch has a name.
    * @returns False if they must wait until the names are read.
@@ -308,8 +309,8 @@ export class JobNames {
         const dueMs = notBeforeOf(headers) ?? 0
         const job = this.#owner.window.findJob(offset, dueMs)
         if (job === null) continue
-        // Register the job under its name. If it is a replacement, its `firstOffset` is unknown (0), because the earlier jobs
-        // that it replaced are finished and are not read again.
+        // Register the job under its name. If it replaced earlier jobs of that name, the offset of the oldest (`firstOffset`) is
+        // unknown and is set to 0, because those jobs are finished and are not read again.
         if (isReplaced(job))
           this.#replaced.set(offset, { name: nameText(name), dueMs, replacementOffset: offset })
         else this.#add(nameText(name), { offset, timestamp, dueMs }, isReplacement(headers) ? 0 : offset)

@@ -23,7 +23,7 @@ export class NamedAppends implements JobNamesPort {
   readonly #clock: Clock
   readonly #partitions: NodeParts['partitions']
   readonly #shares: ShareCoordination
-  /** For each batch, the listed queues that do not read the topic. */
+  /** For each batch, the queues in the topic's `retention.share.groups` that do not actually read the topic. */
   readonly #absent = new WeakMap<readonly NamedRecord[], Set<string>>()
 
   constructor(clock: Clock, partitions: NodeParts['partitions'], shares: ShareCoordination) {

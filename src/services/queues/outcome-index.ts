@@ -60,7 +60,7 @@ export class OutcomeIndex {
   /**
    * Indexes the records that are committed now.
    *
-   * @returns False if that takes longer than a request may.
+   * @returns False if indexing takes longer than a request may wait.
    * @throws {LogError | FileError}
    */
   async update(partition: Partition): Promise<boolean> {

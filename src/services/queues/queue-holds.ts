@@ -36,14 +36,17 @@ export class QueueHolds implements HoldSource {
     )
   }
 
-  /** @returns -1 if the queue has no position, and null if its coordinator cannot tell. */
+  /**
+   * Asks the queue's coordinator for the first unfinished offset in a partition.
+   * @returns -1 if the queue has no position there, and null if its coordinator cannot tell.
+   */
   async #findStart(groupId: string, { topic, topicId, index }: Partition): Promise<number | null> {
     const clock = this.#clock
     const { groups, calls } = this.#parts
     const brokerId = groups.findCoordinator(groupId)
     if (brokerId === null || clock.monotonicMs() < (this.#pausedUntilMs.get(brokerId) ?? -Infinity))
       return null
-    // With `includeDelivery`, a position that may lie in a truncated part of the log is an error.
+    // Set `includeDelivery`, so that the coordinator returns an error instead of a position that may lie in a truncated part of the log.
     const request = {
       groups: [
         {

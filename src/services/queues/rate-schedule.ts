@@ -8,13 +8,19 @@
 import type { ShareConfig } from '../../metadata/config-share.ts'
 
 /**
- * The default length of a turn, in ms. A turn carries the permits for that much time, and at least one. A late turn may also
- * catch up by this much.
+ * The default length of a turn (a time slot for which a partition leader gets rate limit permits), in ms. A turn carries the
+ * permits for that much time, and at least one. A late turn may also catch up by this much.
  */
 const TURN_MS = 50
-/** The maximum length of a turn, in ms. A leader whose workers have high latency needs longer turns to reach the rate limit. */
+/**
+ * The maximum length of a turn (a time slot for which a partition leader gets rate limit permits), in ms. A leader whose workers
+ * have high latency needs longer turns to reach the rate limit.
+ */
 const TURN_MS_MAX = 500
-/** How far ahead turns are granted at most, in ms. A changed limit, or a leader that has gone away, thus matters only briefly. */
+/**
+ * How far in the future rate limit permits may be granted, in ms. Grants made under an old limit, or to a leader that has gone
+ * away, thus matter only briefly.
+ */
 const HORIZON_MS = 1000
 
 export interface PermitRequest {
@@ -25,7 +31,10 @@ export interface PermitRequest {
 }
 
 export class RateSchedule {
-  /** The last granted turn, on the monotonic clock. The next turn begins when the time that its permits stand for has passed. */
+  /**
+   * The last granted time slot (turn), on the monotonic clock. The next slot begins when this slot's permits would be used up at
+   * the rate limit.
+   */
   #last = { ownerId: '', startMs: -Infinity, count: 0, cycleMs: 0 }
 
   /**

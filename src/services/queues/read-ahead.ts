@@ -1,6 +1,6 @@
 /**
- * Admits records to a delivery window without locking any. This is needed to count the ready records for a rate limit, or to
- * reschedule a job that no worker has reached yet.
+ * Reads records from the log into a delivery window (the records tracked for delivery), without locking any. This is needed to
+ * count the ready records for a rate limit, or to reschedule a job that no worker has reached yet.
  */
 import type { ShareConfig } from '../../metadata/config-share.ts'
 import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
@@ -17,6 +17,7 @@ export interface ReadAheadSource {
 }
 
 /**
+ * Reads new records into the delivery window, without locking them.
  * @param nowMs - Wall clock, read before the window's last `expire`.
  * @param isEnough - Called before each batch; true stops the reading.
  * @returns Whether another call can get further.

@@ -108,7 +108,10 @@ export function findLedPartition(
   return typeof found === 'string' ? { error: found, message: null } : found
 }
 
-/** @param includesEmpty - Whether a partition without acknowledgements gets a result. */
+/**
+ * Applies a request's acknowledgements to their share partitions.
+ * @param includesEmpty - Whether a partition without acknowledgements gets a result.
+ */
 export function applyAcknowledgements(
   call: ShareCall,
   { topics, isRenewAck }: Pick<Request, 'topics' | 'isRenewAck'>,

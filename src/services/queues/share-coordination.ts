@@ -66,7 +66,7 @@ export class ShareCoordination {
   }
   readonly #ports: DeadLetterPorts
   readonly #parts: ShareCoordinationParts
-  /** By group id. A promise is a load in progress. */
+  /** The loaded share partitions, by group ID and partition. A promise stands for a load in progress. */
   readonly #loaded = new Map<string, Map<Partition, SharePartition | Promise<Loaded>>>()
   /** The rate limit schedules of the groups that this broker coordinates. An entry is garbage-collected with its group or shard. */
   readonly #schedules = new WeakMap<ShareGroup, RateSchedule>()

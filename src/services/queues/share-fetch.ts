@@ -116,7 +116,7 @@ function targetsByPriority(
   return priorities.length === 1 ? [targets] : byPriority(session.groupId, priorities, targets)
 }
 
-/** The targets from which a fetch may take records now, given the queue's priorities. */
+/** The partitions from which a fetch may take records now, given the queue's priorities. */
 function servedTargets(call: ShareCall, targets: readonly Target[]): readonly Target[] {
   const lists = targetsByPriority(call, targets)
   return lists.length === 1 ? targets : lists.flat()
@@ -233,7 +233,7 @@ async function fetchRecords(
       context.answerBytesMax,
     )
     const minBytes = clock.monotonicMs() < deadlineMs ? Math.min(request.minBytes, bytesMax) : 0
-    // A negative bound means that the client is over its quota.
+    // A negative `bytesMax` means that the client is over its quota.
     const hasBudget = request.maxBytes > 0 && bytesMax >= 0
     if (hasBudget) await acquire(call, request, targets, { bytesMax, minBytes })
     onAttempt()
@@ -247,9 +247,9 @@ async function fetchRecords(
       (isProbe && servedTargets(call, targets).some(({ source }) => source?.mayHaveRecords === true))
     const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
     if (hasNews || !canWait) return targets
-    // Return at once if other records are blocked behind a record that this member holds. The member's acknowledgement would
-    // otherwise queue behind this fetch on the connection. This is needed only once: after the response has told the worker, it
-    // stops long-polling this broker.
+    // With key ordering, return at once if other records wait for a record that this member has locked. The member's
+    // acknowledgement would otherwise queue behind this fetch on the connection. This is needed only once: after the response has
+    // told the worker, it stops long-polling this broker.
     const isOurs = request.workerState !== WORKER_STATES.unknown
     if (isOurs && session.isAwaited !== true && isAwaited(session, targets)) return targets
     // After the deadline, make one last attempt that ignores `minBytes`.
@@ -454,7 +454,7 @@ function deliver(call: ShareCall, target: Target): void {
   else source.cancel(acquisition)
 }
 
-/** Waits until a target may have records, the connection ends, or the deadline. */
+/** Waits until a partition of the share session may have records, the connection ends, or the deadline passes. */
 async function wait(
   { clock }: QueueServices,
   { connection }: RequestContext,

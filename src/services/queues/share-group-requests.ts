@@ -151,9 +151,10 @@ async function describeTopic(
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
   const responding = await shares.logStarts.refresh(topicName, states)
-  // The states keep changing, so read them before querying the leaders. An end offset is then never older than its state.
+  // Read the delivery states before querying the leaders for end offsets. The states keep changing, and this order ensures that
+  // no end offset is older than its state.
   const described = states.map((state, index) => ({
-    // The lag is the end offset minus this.
+    // The partition's lag is its end offset minus this count.
     finishedCount: state.head.nextOffset - state.unfinishedCount,
     nextOffset: state.head.nextOffset,
     partition: {

@@ -81,7 +81,7 @@ export interface SharePartitionOptions {
   readonly nextOffset: number
   readonly ranges: readonly RecordRange[]
   readonly spans: readonly DelaySpan[]
-  /** The cancellation marks, in packed form. */
+  /** The offsets of cancelled records, run-length encoded. */
   readonly marks: Uint8Array
   readonly deadLetteredCount: number
   /** The consumer whose request opens the share partition; null for an admin request. */
@@ -123,7 +123,10 @@ export class SharePartition {
     else if (this.names.enforce()) this.#changed()
     else this.#wake()
   }
-  /** The end of the chain of acquisitions. They run one at a time, because concurrent ones would all read the same batches. */
+  /**
+   * The promise of the last queued acquisition (a fetch's attempt to lock records). Acquisitions run one at a time, because
+   * concurrent ones would all read the same batches.
+   */
   #lastAcquisition: Promise<unknown> = Promise.resolve()
   #bytesPerRecord: number | null = null
   #wakeCount = 0
@@ -244,7 +247,7 @@ export class SharePartition {
     )
   }
 
-  /** The number of suspect records, in any state. */
+  /** The number of records, in any state, that are suspected of crashing workers. */
   get suspectCount(): number {
     return this.#window.ranges.suspectCount
   }
@@ -321,7 +324,10 @@ export class SharePartition {
     return failure
   }
 
-  /** @param reconnectMs - How long the member has to renew the locks from a new session. */
+  /**
+   * Releases all locks of a member whose session has ended.
+   * @param reconnectMs - How long the member has to renew the locks from a new session before they are released.
+   */
   releaseAll(memberId: string, reconnectMs: number): void {
     if (reconnectMs > 0) this.#window.disconnect(memberId, reconnectMs)
     else this.#window.releaseAll(memberId)
@@ -451,7 +457,7 @@ export class SharePartition {
     return offset !== null && offset < this.#visibleEndOffset()
   }
 
-  /** @returns False if the names are still being read. */
+  /** Cancels the jobs that a newer job of the same name has replaced. @returns False if the job names are still being read from the log. */
   async #applyNames(): Promise<boolean> {
     const reading = this.names.load()
     if (reading !== null) await within(this.#ports.clock, ADMIN_WAIT_MS, reading)
@@ -475,7 +481,7 @@ export class SharePartition {
   }
 
   /**
-   * Admits records until the request can be filled.
+   * Reads records from the log into the delivery window, without locking them, until there are enough for the request.
    *
    * @returns How many records the request could acquire.
    */
@@ -541,7 +547,7 @@ export class SharePartition {
       this.#bytesPerRecord === null
         ? FIRST_READ_BYTES
         : Math.ceil(recordCount * this.#bytesPerRecord * READ_MARGIN)
-    // Reads grow while they find only records that are delayed or skipped.
+    // Double the read size with each read, for as long as the reads find only delayed or skipped records.
     const wantedBytes = Math.max(
       READ_BYTES_MIN << (acquisition.recordCount === 0 ? readCount : 0),
       expectedBytes,
@@ -715,8 +721,8 @@ export class SharePartition {
   /** Starts the background work that the window needs now. */
   #followUp(): void {
     if (this.#isClosed) return
-    // End due locks and delays now. If the locks just taken have used up the due records from the delay spans, the next due
-    // records are then stored in the same write as those locks.
+    // End the locks and delays that are due now, instead of at the next timer. That can make more delayed records available, and
+    // this change is then stored in the same write as the locks that were just taken.
     const hasExpired = this.#window.expire()
     if (this.names.enforce() || hasExpired) {
       void this.commit()

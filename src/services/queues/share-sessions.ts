@@ -37,7 +37,7 @@ export interface SessionPartition {
 export interface ShareSession {
   readonly groupId: string
   readonly memberId: string
-  /** By `partitionKey`. */
+  /** The session's partitions, keyed by `partitionKey`. */
   readonly partitions: Map<string, SessionPartition>
   /** The epoch that the next request must have. */
   readonly epoch: number
@@ -50,7 +50,7 @@ export interface ShareSession {
 interface Entry extends ShareSession {
   epoch: number
   isOpen: boolean
-  /** Null if the session is forwarded. */
+  /** The client's connection. Null if another broker forwards the session's requests. */
   readonly connection: SessionConnection | null
   readonly onEnd: () => void
 }

@@ -11,7 +11,7 @@ export interface RegistryCall {
   /** Null if the broker makes the request for itself. */
   readonly requester: Requester | null
   readonly timeoutMs: number
-  /** Resolves when the response has been sent, or never will be. If absent, the caller accounts for the response once it has it. */
+  /** Resolves when the response has been sent, or never will be. If absent, the caller itself accounts for the response's memory. */
   readonly whenSent?: Promise<void> | undefined
 }
 

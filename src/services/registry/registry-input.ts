@@ -151,7 +151,7 @@ export class RegistryInput {
       type: this.choice('schemaType', SCHEMA_TYPES, 'INVALID_SCHEMA') ?? 'AVRO',
       text: typeof schema === 'string' ? cleanText(schema) : null,
       references: parseReferences(references ?? []),
-      // Clients send `false` by default, which must not override the subject's config.
+      // Treat `normalize=false` as unset. Clients send it by default, and it must not override the subject's config.
       normalizes: this.flag('normalize') || undefined,
     }
   }
@@ -194,7 +194,7 @@ export class RegistryInput {
     })
   }
 
-  /** See `SchemaInput.metadata`. */
+  /** Reads the body's `metadata` or `ruleSet` field as canonical JSON. Null if it is empty, and undefined if it is omitted. */
   #extra(name: string): string | null | undefined {
     const value = withoutNulls(this.body[name], 0)
     if (value === undefined || value === null) return undefined

@@ -16,7 +16,7 @@ export interface RouteContext {
   readonly missingUpgrade: string | null
 }
 
-/** Runs on the broker that receives the request, and again on the leader. @throws {RegistryError} */
+/** Authorizes a request. It runs on the broker that receives the request, and again on the registry's leader. @throws {RegistryError} */
 export type Authorize = (access: SubjectAccess, input: RegistryInput) => void
 
 /** Resolves to the response: a string is sent as it is, and anything else as JSON. */

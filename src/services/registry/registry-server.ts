@@ -73,15 +73,15 @@ interface Admitted {
 }
 
 export class RegistryServer {
-  /** The slots for request bodies that are still being received. */
+  /** Limits the number and size of the request bodies that are still being received. */
   readonly uploads = new RequestSlots(() => this.#budgets)
   readonly #ports: Pick<Env, 'clock' | 'random'>
   readonly #parts: RegistryServerParts
   readonly #jobs: SchemaJobs
   readonly #received = new RequestSlots(() => this.#budgets)
   /**
-   * The slots for forwarded requests. They are separate, because a connection responds in order: a request that queued behind its
-   * user's local requests would block other users.
+   * Limits the requests in progress that other brokers forwarded. They have their own queues, because responses on a connection
+   * are ordered: a forwarded request that waited behind its user's local requests would block other users.
    */
   readonly #forwarded = new RequestSlots(() => this.#budgets)
   readonly #closing = new AbortController()
@@ -96,7 +96,7 @@ export class RegistryServer {
     return this.#parts.coordination.budgets
   }
 
-  /** What each user has stored, while this broker leads the registry; see `RegistryState`. */
+  /** The memory of each user's schemas and settings. Null unless this broker leads the registry. See `RegistryState`. */
   get bytesByOwner(): ReadonlyMap<string, number> | null {
     const shard = this.#parts.coordination.findShard()
     return typeof shard === 'string' ? null : shard.bytesByOwner

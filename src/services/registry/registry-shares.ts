@@ -44,7 +44,8 @@ export function registryShares({
       },
       charge: (owner) => state.charge(owner ?? null, kind, owner ?? ''),
     },
-    // A request always passes if the user has no other in progress, so that a small share cannot reject it permanently.
+    // Always accept a request if the user has no other in progress. Otherwise a request that is larger than the user's memory
+    // share could never succeed.
     takeForRequest: (user, bytes) =>
       requests.usedBy(user) > 0 && requests.usedBy(user) + bytes > Math.max(requests.shareOf(user), 2 * bytes)
         ? null

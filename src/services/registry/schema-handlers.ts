@@ -191,7 +191,7 @@ export const checkCompatibility: Handle = ({ shard, input, run }) =>
   })
 
 function* subjectsOf({ input, access }: RouteContext, state: RegistryState): Generator<string> {
-  // `:*:` stands for every context.
+  // The subject prefix `:*:` selects every schema context.
   const given = input.text('subjectPrefix') || (input.context === '' ? ':*:' : '')
   const isAnywhere = given.startsWith(':*:')
   const prefix = isAnywhere ? given.slice(3) : inContext(given, input.context)

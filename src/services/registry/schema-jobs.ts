@@ -20,7 +20,9 @@ export class SchemaJobs {
   }
 
   /**
-   * @param deadlineMs - No job starts later, on the monotonic clock.
+   * Returns a function that runs the parsing and comparison jobs of one request.
+   * @param deadlineMs - No job starts after this
+   * time, on the monotonic clock.
    * @param onSpent - Gets the duration of each job, in ms.
    */
   runner(deadlineMs: number, onSpent: (ms: number) => void): RunJob {

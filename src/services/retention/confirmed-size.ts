@@ -21,9 +21,12 @@ const LINE = /^(\d+) (\d+) (-1|\d+) ([01]) \d+\n$/
 
 export interface SizeAgreement {
   readonly witnessId: number
-  /** The larger of the two brokers' defaults. */
+  /** The larger of the two brokers' default retention sizes. */
   readonly sizeBytes: number
-  /** The limit in the witness's settings file, which applies if a run-time config is removed; -1 for no limit. */
+  /**
+   * The size limit in the settings file of the other broker (the witness), which applies if a run-time config is removed. -1 for
+   * no limit.
+   */
   readonly witnessFileBytes: number
   readonly deletesByDefault: boolean
 }
@@ -41,7 +44,10 @@ export class ConfirmedSize {
   readonly #directory: string
   /** Serializes access to the file. Each task writes the newest agreement, and does no I/O if that is already stored. */
   readonly #queue = new SerialQueue(Infinity, true)
-  /** The current agreement; null for no limit. Undefined until the file is read or a witness reports. */
+  /**
+   * The size limit that this broker and a second one agreed on; null for no limit. Undefined until the file is read or the second
+   * broker reports.
+   */
   #agreement: SizeAgreement | null | undefined
   /** The file's text, empty if it is absent, and null if that is unknown. */
   #stored: string | null = null
@@ -63,7 +69,7 @@ export class ConfirmedSize {
       if (this.#stored !== null) return
       const bytes = await readWhole(this.#ports.files, `${this.#directory}/${CONFIRMED_RETENTION}`)
       this.#stored = bytes === null ? '' : new TextDecoder().decode(bytes)
-      // Do not overwrite an agreement that a witness reported during the read; it is newer than the file.
+      // Keep an agreement that the other broker reported while the file was being read, because it is newer than the file.
       if (this.#agreement === undefined) this.#agreement = parse(this.#stored)
     })
   }

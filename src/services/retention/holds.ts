@@ -15,7 +15,10 @@ import { abridge } from './retention-notes.ts'
 export class Holds implements HoldsPort {
   readonly #partitions: NodeParts['partitions']
   readonly #sources: HoldSource[] = []
-  /** The holds that kept expired records from deletion at the last retention check, keyed by the partition's leader state. */
+  /**
+   * The holds (offsets that a service still needs) that kept expired records from deletion at the last retention check, keyed by
+   * the partition's leader state.
+   */
   readonly #binding = new WeakMap<object, readonly Hold[]>()
 
   constructor(partitions: NodeParts['partitions']) {

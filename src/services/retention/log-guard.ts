@@ -45,11 +45,12 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
     log: PartitionLog,
     apply: (clusterBounds?: RetentionBounds) => Promise<number>,
   ): Promise<number> {
-    // Skip holds for a tiered log: evicting a local segment that the bucket has deletes no record.
+    // Do not check whether services still need the records of a tiered log: evicting a local segment that the bucket has deletes
+    // no record.
     if (log.config.keepsUncopied === true || !this.#holds.appliesTo(log.topic))
       return this.#confirm(log, apply)
-    // The first pass deletes nothing, and only finds how far records have expired. The holds are then requested outside the log's
-    // maintenance queue, so that a slow request does not block that queue.
+    // The first pass deletes nothing, and only finds how far records have expired. The services are then asked which records they
+    // still need (their holds). That happens outside the log's maintenance queue, so that a slow request does not block that queue.
     let expiredEndOffset = 0
     const applyBelow = (offset: number): Promise<number> =>
       this.#confirm(log, (clusterBounds) =>

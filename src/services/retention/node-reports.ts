@@ -22,13 +22,16 @@ export const DESCRIBE_RETENTION: PeerCall<'DescribeRetention', { readonly retent
   handle: ({ retention }) => retention.report(),
 }
 
-/** How long a round waits for responses. */
+/** How long one round of requests for the other nodes' clocks and settings waits for responses, in ms. */
 const ROUND_MS = 2000
-/** How long a round waits for a node that missed the previous round. */
+/** How long a round of requests waits for a node that did not respond in the previous round, in ms. */
 const RETRY_ROUND_MS = 200
-/** How long after a round its reports are reused for all decisions. */
+/** How long the other nodes' reported clocks and settings are reused before they are requested again, in ms. */
 const REUSE_MS = 1000
-/** How long a report can confirm the time. This covers its round and the reuse period. */
+/**
+ * How long another node's reported clock may be used to confirm a deletion, in ms. It covers one round of requests and the period
+ * in which the responses are reused.
+ */
 const CURRENT_MS = ROUND_MS + 2 * REUSE_MS
 
 export interface NodeReport {
@@ -67,7 +70,7 @@ export class NodeReports {
     return !calls.isAlone && isVersionFinalized(image(), DESCRIBE_RETENTION.level)
   }
 
-  /** Resolves when the reports are as recent as they can be. */
+  /** Requests the other nodes' clocks and settings, unless they were just fetched. Resolves when the round of requests has ended. */
   async refresh(): Promise<void> {
     if (!this.isEnabled || this.#isClosed || this.#clock.monotonicMs() < this.#reusedUntilMs) return
     await (this.#round ??= this.#runRound().finally(() => (this.#round = null)))
@@ -147,7 +150,7 @@ export class NodeReports {
     this.#inFlight.add(nodeId)
     const response = await this.#parts.calls.toNode(nodeId, DESCRIBE_RETENTION, {})
     this.#inFlight.delete(nodeId)
-    // A node that cannot be reached confirms nothing.
+    // Store only successful responses. An unreachable node thus confirms no deletion.
     if (typeof response !== 'string') {
       const receivedMs = this.#clock.monotonicMs()
       this.latest.set(nodeId, {

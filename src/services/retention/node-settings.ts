@@ -47,7 +47,7 @@ export function settingsOf(config: BrokerConfig): ConfigEntries {
   return settings
 }
 
-/** The topic defaults in these layers. Names and values are normalized, so that equal settings have equal text. */
+/** The topic defaults that these config layers set. Names and values are normalized, so that equal settings have equal text. */
 export function topicDefaultsIn(layers: readonly ConfigLayer[]): Map<string, string> {
   return new Map(
     TOPIC_DEFAULTS.map((definition) => {

@@ -25,9 +25,12 @@ import { clockNotes, heldBackNotes, settingNotes } from './retention-notes.ts'
 import { Witnesses } from './witnesses.ts'
 import { Holds } from './holds.ts'
 
-/** How often the other nodes' reports are refreshed, so that `clock` stays current even while nothing is deleted. */
+/** How often the other nodes' clocks and settings are fetched, so that `clock` stays current even while nothing is deleted. */
 const REFRESH_MS = 30_000
-/** How long DescribeLogDirs waits for fresh reports. It must not seem unresponsive because another node is. */
+/**
+ * How long DescribeLogDirs waits for the other nodes' clocks and settings, in ms. The wait is short, so that one unresponsive
+ * node does not make this node seem unresponsive too.
+ */
 const DESCRIBE_WAIT_MS = 200
 
 export class Retention implements RetentionPort {

@@ -59,8 +59,8 @@ export class Witnesses {
   }
 
   /**
-   * Whether deletions need a witness, that is, whether the cluster has another broker. A broker that is down still counts, or a
-   * misconfigured broker could delete data whenever it is alone.
+   * Whether a second node (a witness) must confirm deletions. That is so whenever the cluster has another broker. A broker that
+   * is down still counts, or a misconfigured broker could delete data whenever it is alone.
    */
   get areNeeded(): boolean {
     const { brokers } = this.#parts.image()
@@ -86,7 +86,8 @@ export class Witnesses {
     }))
     const committed = this.committedOpinionOn(topic).map(({ config }) => ({ config, nowMs: controllerMs }))
     const current = opinions.filter(({ nowMs }) => nowMs > -Infinity)
-    // Do not fall back on the last confirmed size limit if another broker has applied newer configs, because those may retain more.
+    // Do not fall back on the size limit that another broker last confirmed, if any broker has applied newer configs than this
+    // one. Those configs may retain more.
     const isAlone = current.length === 0 && !brokers.some(({ id }) => this.#reports.isAhead(id))
     return [...(isAlone ? this.#confirmedOpinionOn(topic) : current), ...committed]
   }
@@ -126,14 +127,15 @@ export class Witnesses {
     const file = new Map([...KEEPING_DEFAULTS, ['log.retention.bytes', String(agreement.witnessFileBytes)]])
     const config = resolveTopicConfig(topicLayers(topic, this.#parts.image(), agreement.witnessId, file))
     if (!config.cleanupPolicy.includes('delete')) return []
-    // Include this broker's current size limit. Otherwise it could combine its own age limit and clock with an outdated, smaller size.
+    // Also respect this broker's current size limit. Otherwise it could delete by its own age limit and clock, together with a
+    // smaller size limit that is outdated.
     const { nodeId, given } = this.#parts.config
     const own = resolveConfigs(SIZE_SHAPE, topicLayers(topic, this.#parts.image(), nodeId, given))
     const retentionBytes = [config.retentionBytes, own.retentionBytes].reduce(
       largerLimit,
       agreement.sizeBytes,
     )
-    // Set the policy to `delete` only, because this opinion must not confirm a compaction.
+    // Set the policy to `delete` only: a remembered size limit may allow deletion, but must not allow compaction.
     return [{ nowMs: -Infinity, config: { ...config, cleanupPolicy: ['delete'], retentionBytes } }]
   }
 
@@ -152,13 +154,14 @@ export class Witnesses {
   }
 
   /**
-   * Returns a function that limits an expiry to what a witness confirms. The function uses the reports as they are now, however
-   * late it is called.
+   * Returns a function that limits this node's expiry (a time and a retention period) to what a second node confirms. The
+   * function uses the other nodes' clocks and settings as they are now, however late it is called.
    */
   confirmExpiry(state: ExpiringState): (own: Expiry) => Expiry {
     const { name, unitMs } = EXPIRY_SETTINGS[state]
     const retentionMsIn = (settings: ConfigEntries): number => Number(settings.get(name) ?? Infinity) * unitMs
-    // Respect the dedicated controllers' values too. If only they use a setting, the brokers' files may all lack it.
+    // Also respect the values of the dedicated controllers. If only controllers use this setting, it may be missing from every
+    // broker's settings file.
     const ofControllers = (state === 'restore points' ? this.#parts.image().dedicatedControllers : [])
       .flatMap((id) => this.#reports.latest.get(id) ?? [])
       .map(({ settings }) => retentionMsIn(settings))
@@ -170,7 +173,10 @@ export class Witnesses {
     return (own) => agreedExpiry(own, others)
   }
 
-  /** The clock offset of the slowest other machine; -Infinity with fewer than two, which cannot outvote this one. */
+  /**
+   * The clock offset of the other machine whose clock is furthest behind. -Infinity if there are fewer than two other machines,
+   * because one cannot outvote this machine.
+   */
   slowestClockOffsetMs(): number {
     const { latest } = this.#reports
     const ids = this.#preferOtherHosts([...latest.keys()])

@@ -34,8 +34,8 @@ async function handleReadReplica(
     const { batches, endOffset } = await found.log.scrub.read(offset)
     if (batches.length === 0) return errorResponse('OFFSET_NOT_AVAILABLE')
     const sizeBytes = batches.reduce((sum, batch) => sum + batch.length, 0)
-    // A larger response would close the connection that other repairs share. Fail a check-only request too: a replica that cannot
-    // send a batch is not complete.
+    // Reject an oversized batch, because the response would close the connection that other repairs share. Reject it for a
+    // check-only request too: a replica that cannot send one of its batches is not complete.
     if (sizeBytes > REPLICATED_BATCH_BYTES_MAX) return errorResponse('MESSAGE_TOO_LARGE')
     return { errorCode: errorCode('NONE'), endOffset, sizeBytes, records: isCheckOnly ? [] : batches }
   } catch (error) {

@@ -58,7 +58,7 @@ export class BucketKeeper {
   restorePointMs: number | null = null
   readonly #env: Env
   readonly #parts: KeeperParts
-  /** Serializes claims, sweeps and client operations on the bucket. */
+  /** Serializes the work on the bucket: claiming ownership, deleting unused objects, and client operations. */
   readonly #queue = new SerialQueue(OPERATIONS_MAX + 2)
   #operationCount = 0
   readonly #running = new Set<ProblemKind>()
@@ -98,7 +98,7 @@ export class BucketKeeper {
     return { generation, intervalMs, ...confirm({ retentionMs, nowMs: nowMs() }) }
   }
 
-  /** Runs an operation while nothing is deleted. A sweep in progress ends early. @throws {Rejection} */
+  /** Runs an operation while no object is being deleted from the bucket. A cleanup in progress ends early. @throws {Rejection} */
   async runExclusively<T>(operation: () => Promise<T>): Promise<T> {
     if (this.#operationCount >= OPERATIONS_MAX)
       throw new Rejection(
@@ -124,7 +124,10 @@ export class BucketKeeper {
     return { error: 'UNSUPPORTED_VERSION', message: `Cannot use the bucket: ${cause}` }
   }
 
-  /** The rejection for a claim that failed. After NOT_CONTROLLER, the broker sends the request to the next controller. */
+  /**
+   * Builds the error for a failed attempt to take ownership of the bucket. After NOT_CONTROLLER, the broker sends the request to
+   * the next controller.
+   */
   rejectClaim(attempted: string): Rejection {
     if (!this.#parts.controller.isActive)
       return new Rejection('NOT_CONTROLLER', `Cannot ${attempted}: the controller has changed. Try again`)

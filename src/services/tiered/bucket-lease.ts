@@ -37,8 +37,8 @@ import { BEHIND, silenceMsFor, type Bucket, type TimedView } from './bucket.ts'
 import { readNewestPoint } from './restore-point-writer.ts'
 
 /**
- * The number of heartbeats before this controller may delete objects. A rival cluster needs two heartbeats to see that this one
- * is running, and one more period to record the conflict.
+ * The number of heartbeats that this controller writes to the bucket before it may delete objects. A rival (a clone of this
+ * cluster) needs two heartbeats to see that this one is running, and one more period to record the conflict.
  */
 const HEARTBEATS_BEFORE_DELETION = 5
 
@@ -120,7 +120,7 @@ export class BucketLease {
 
   /**
    * Makes this cluster the bucket's owner for a generation (a numbered period of ownership), with a new owner ID. Call it from
-   * the serial queue.
+   * the queue that serializes work on the bucket.
    *
    * @returns Whether this cluster is now the owner.
    * @throws {ObjectStoreError}
@@ -191,8 +191,8 @@ export class BucketLease {
     const { controller } = this.#parts
     if (controller.epoch !== run.epoch) return
     const tick = await this.advance(claim.generation)
-    // Send a heartbeat even if the tick counter could not be advanced in the metadata. A controller whose disk is full commits
-    // nothing, but its cluster is still running.
+    // Send a heartbeat even if the heartbeat's sequence number (tick) could not be advanced in the metadata. A controller whose
+    // disk is full commits nothing, but its cluster is still running.
     if (tick === null && !(controller.isActive && controller.epoch === run.epoch)) return
     await this.#sendHeartbeat(tick?.claim ?? claim)
     if (tick !== null) run.heartbeatCount++
@@ -221,8 +221,8 @@ export class BucketLease {
       await bucket.check()
       return
     }
-    // Judge by the time of the read, since only a read shows that heartbeats have stopped. Allow half a period of slack, because
-    // reads are a period apart.
+    // Decide whether the other cluster's heartbeats have stopped. Use the time at which the bucket was read, because only a read
+    // can show that. Allow half a period of slack, because reads are a period apart.
     const isSilent = view.startMs + bucket.periodMs / 2 >= watch.endMs
     const branch = async (): Promise<boolean> =>
       controller.image.bucketClaim?.generation !== generation || this.branch(owner!, false)

@@ -29,7 +29,7 @@ const LEASE_PERIODS = 3
 export const DEFAULT_DIRECTORY = 'remote-storage'
 
 export interface TimedView extends BucketView {
-  /** The monotonic time at which its reads began. */
+  /** The monotonic time at which the reads of the bucket's owner and heartbeat objects began. */
   readonly startMs: number
 }
 

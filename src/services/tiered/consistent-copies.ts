@@ -17,8 +17,8 @@ import { isInherited } from './store/layout.ts'
 import type { BehindPartition, PartitionCopy, RestorePoint } from './store/restore-points.ts'
 
 /**
- * A pseudo producer ID that links the partitions that the previous point held back. The real producers that linked them may have
- * expired since.
+ * A pseudo producer ID, shared by all partitions for which the previous restore point kept an older copy. It keeps them together,
+ * because the real producers whose transactions linked them may have expired since.
  */
 const EARLIER_LINK = -1
 
@@ -39,7 +39,10 @@ interface Node {
   readonly entry: CutEntry
   readonly earlier: PartitionCopy | undefined
   readonly wasBehind: BehindPartition | undefined
-  /** The IDs of the producers that have written since `earlier`. Null if unknown, so any producer may have. */
+  /**
+   * The IDs of the transactional producers that have written to the partition since the previous restore point. Null if they are
+   * unknown, in which case any producer may have written.
+   */
   readonly links: readonly number[] | null
 }
 
@@ -49,7 +52,7 @@ export function emptyCopy(topicId: string, partition: number, endOffset: number)
 }
 
 /**
- * Chooses each partition's entry for a restore point, and holds partitions back where consistency requires it.
+ * Chooses each partition's entry for a restore point, keeping its entry from the previous point where consistency requires that.
  *
  * @param image - The metadata at the cut, so that none of its manifest pointers is past the cut.
  */
@@ -94,7 +97,10 @@ function keyOf({ topicId, partition }: { readonly topicId: string; readonly part
   return remoteLogKey(topicId, partition)
 }
 
-/** Whether holding the partition back would change nothing, because it is not copied or has no new records. */
+/**
+ * Whether reusing the partition's entry from the previous restore point would change nothing, because the partition is not copied
+ * or has no new records.
+ */
 function isUnchanged({ copy }: CutEntry, earlier: PartitionCopy | undefined): boolean {
   if (copy === null) return false
   const { directory, endOffset } = copy.log
@@ -114,7 +120,10 @@ function linksOf(
   return [...recent.map(({ id }) => id), ...(wasBehind?.isLinked === true ? [EARLIER_LINK] : [])]
 }
 
-/** Finds the partitions to hold back: late partitions, partitions with group offsets, and all that transactions link to either kind. */
+/**
+ * Finds the partitions that must keep their entry from the previous restore point: those whose upload is late, those with group
+ * offsets, and all that transactions link to either kind.
+ */
 function findHeld(nodes: readonly Node[]): Set<Node> {
   const isPositions = ({ entry, earlier }: Node): boolean =>
     entry.topic === CONSUMER_OFFSETS_TOPIC && !isUnchanged(entry, earlier)
@@ -122,7 +131,7 @@ function findHeld(nodes: readonly Node[]): Set<Node> {
   const pairs = nodes.flatMap((node) => (node.links ?? []).map((id) => ({ id, node })))
   const byProducer = groupBy(pairs, ({ id }) => id)
   const unknown = nodes.filter(({ links }) => links === null)
-  // The loop also visits the nodes that it adds.
+  // Follow the links transitively: the loop also visits the partitions that it adds to `held`.
   for (const { links } of held) {
     if (links?.length !== 0) for (const node of unknown.splice(0)) held.add(node)
     for (const id of links ?? [...byProducer.keys()]) {

@@ -17,7 +17,7 @@ export interface ControllerStatusParts {
 }
 
 export class ControllerStatus {
-  /** Null unless the active controller is a dedicated one and has reported a restore point. */
+  /** The time of the newest restore point. Null unless the active controller is a dedicated one and has reported a restore point. */
   restorePointMs: number | null = null
   keepsBranches = false
   readonly #parts: ControllerStatusParts

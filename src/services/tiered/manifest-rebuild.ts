@@ -27,7 +27,9 @@ export interface Rebuilt {
 }
 
 /**
- * @param known - The entries of the current manifest, or null if it is lost.
+ * Finds the entries of a new manifest from the objects in the bucket and the local disk.
+ * @param known - The entries of the
+ * current manifest, or null if it is lost.
  * @returns Null if the current manifest can be kept.
  * @throws {ObjectStoreError}
  */
@@ -39,8 +41,8 @@ export async function rebuildManifest(
   const { store, nowMs } = ports
   const found = await findSegments(store, remote, { nowMs: nowMs(), ...(known && { known }) })
   const segments: Part[] = []
-  // Store each segment that the old manifest may not have listed again under a new name. A cleanup based on the old manifest may
-  // be deleting such objects now, but it leaves objects of later manifest versions alone.
+  // Copy a segment object to a new name if the old manifest may not have listed it. A cleanup based on the old manifest may be
+  // deleting such objects now, but it leaves objects of later manifest versions alone.
   for (const segment of found.segments)
     segments.push(found.possibleOrphans.has(segment) ? await duplicate(ports, segment) : segment)
   const gaps: Gap[] = []

@@ -71,7 +71,7 @@ export interface UploaderPorts extends RetentionParts {
    * @param gaps - The offset ranges found neither in the bucket nor on the disk.
    */
   readonly onRebuilt: (partition: Partition, gaps: readonly Gap[]) => void
-  /** Tells the sweeper of objects that may be unused now. */
+  /** Reports objects that may be unused now to the sweeper, which deletes them from the bucket. */
   readonly onReplaced: (directory: string, names: readonly string[]) => void
   /** Resolves when this broker has applied the change. @throws {CommitError} */
   readonly commit: (
@@ -110,7 +110,7 @@ export class PartitionUploader {
   #hasGap = false
   /** The copy's version in the last restore point. */
   #markedVersion = -1
-  /** The objects written by the current step that no committed manifest lists yet. */
+  /** The objects that the current upload step has written, and that no committed manifest lists yet. */
   #names: ObjectNames | null = null
 
   constructor(ports: UploaderPorts, partition: Partition) {
@@ -179,7 +179,8 @@ export class PartitionUploader {
     if (kind === 'tiered' && this.#isManifestLost) return () => this.#rebuild(remote, null)
     if (isCheckDue && !this.#isManifestLost) return () => this.#check(remote)
     if (kind === 'compacted') return marked && (() => this.#copyCompacted(remote, marked, config))
-    // Only an empty copy follows the local log start offset. Otherwise, the bucket's own retention decides when records leave the copy.
+    // Move the start offset of the copy in the bucket to the local log start offset only if the copy is empty. Otherwise the
+    // bucket's own retention decides when records leave the copy.
     if (remote.startOffset === remote.endOffset && log.logStartOffset > remote.endOffset)
       return () => this.#commit(RemoteLogStep.TRIM, { ...remote, startOffset: log.logStartOffset })
     const endOffset = isCopying ? this.#findDueEnd(remote, marked) : 0
@@ -204,7 +205,7 @@ export class PartitionUploader {
     this.#checked = { era: writerEpochOf(remote.version), atMs: clock.monotonicMs() }
   }
 
-  /** @param known - The entries of the manifest, or null if it is lost. */
+  /** Rebuilds the copy's manifest. @param known - The entries of the manifest, or null if it is lost. */
   async #rebuild(remote: RemoteLogImage, known: readonly Part[] | null): Promise<void> {
     const { partition } = this
     const { manifests, clock, nowMs, duplicate, onRebuilt } = this.#ports
@@ -373,7 +374,10 @@ export class PartitionUploader {
     return isWasteful || ageMs >= config.deleteRetentionMs / 2
   }
 
-  /** Completes the partition's copy for a cut. By now the live copy reaches the mark's stable offset, unless uploads are disabled. */
+  /**
+   * Completes the partition's copy for a restore point. By now, the regular uploads have reached the last stable offset at the
+   * point's cut, unless uploads are disabled.
+   */
   async #finishMark(remote: RemoteLogImage, marked: MarkedUpload, isCopying: boolean): Promise<void> {
     const { mark } = marked
     let cut: Extended = {
@@ -480,7 +484,10 @@ export class PartitionUploader {
     return this.#ports.commit(this.partition, this.leaderEpoch, step, log)
   }
 
-  /** @param cut - The token that tags objects used only by a restore point. */
+  /**
+   * Creates the name generator for the objects of the copy's next version.
+   * @param cut - The token that tags objects used only by a restore point.
+   */
   #namesFor({ directory, version, manifest }: RemoteLogImage, cut = ''): ObjectNames {
     const suffix = (): string => `${this.leaderEpoch}-${this.#randomToken()}`
     return (this.#names = new ObjectNames(

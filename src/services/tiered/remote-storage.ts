@@ -58,7 +58,10 @@ export class RemoteStorage {
   readonly #env: Env
   readonly #parts: RemoteStorageParts
   readonly #commits: CommitPorts
-  /** The replicas whose logs are being trimmed, and whether their copies have changed since that began. */
+  /**
+   * The replicas whose local segments are being deleted after an upload, each with whether its copy in the bucket has changed
+   * since the deletion began.
+   */
   readonly #trimming = new Map<Partition, boolean>()
   #cancelReview: Cancel = () => undefined
   #cancelCheck: Cancel = () => undefined
@@ -182,7 +185,7 @@ export class RemoteStorage {
     }
   }
 
-  /** Null unless this broker leads the partition and it is tiered. */
+  /** The size and upload lag of the partition's copy in the bucket. Null unless this broker leads the partition and it is tiered. */
   statusOf(partition: Partition): RemoteStatus | null {
     const { remoteLog, log, isLeader, stopped, topic } = partition
     if (

@@ -66,7 +66,7 @@ export interface StoredPoint extends Pick<RestorePoint, 'partitions' | 'behind' 
 
 type Poll = ResponseOf<'PollUploads'>
 
-/** What the leaders have reported, by `remoteLogKey`. */
+/** The upload results that the partition leaders have reported for a restore point, keyed by `remoteLogKey`. */
 interface Reports {
   readonly copies: Map<string, PartitionCopy>
   readonly details: Map<string, Pick<Poll['partitions'][number], 'cause' | 'producers'>>

@@ -34,7 +34,7 @@ export interface SavedCopy extends PartitionCopy {
 
 export interface SavedTopic {
   readonly saved: TopicImage
-  /** By partition. */
+  /** The topic's saved copies, indexed by partition. */
   readonly copies: readonly SavedCopy[]
 }
 
@@ -95,7 +95,10 @@ export async function findSource(
   }
   const notes: string[] = []
   const seen = new Set<number>()
-  /** Remember the topics found to be restored: an older point may list such a topic without the objects that identify it. */
+  /**
+   * Remember which topics were found to be restored already. An older restore point may list such a topic without the objects
+   * that show this.
+   */
   const restoredIds = new Set<string>()
   let withoutRecords = null as RestoreSource | null
   let withoutUserTopics: RestoreSource | null = null

@@ -71,8 +71,8 @@ export async function planConfigs(
       acceptConfigs({ own, inherited: values }, replicationFactorOf(topic.saved, request))
     if (isInternalTopic(name)) return { id, configs: accept({}).own, notes: [] }
     const configs = withInherited(accept({ ...inherited, ...policyShownBy(topic), ...certain }), reliable)
-    // The inherited limits that are stricter than the target's defaults. They came from only one node's settings, so they are not
-    // treated as certain.
+    // The retention limits that the saved topic inherited from defaults, and that are stricter than this cluster's defaults. They
+    // came from only one node's settings, so they are not treated as certain.
     const stricter = stricterInherited(configs, own, defaults)
     const isKnown = (key: string): boolean => key in own || (key in certain && !stricter.includes(key))
     const extent = {

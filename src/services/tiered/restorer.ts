@@ -51,7 +51,7 @@ export interface RestorerParts {
 
 /** What a dry run and the restore both derive from a restore point. */
 interface Plan extends Pick<BucketRestore, 'groupIds' | 'withheldUsers'> {
-  /** By saved topic ID. */
+  /** The configs of the restored topics, by saved topic ID. */
   readonly configs: ReadonlyMap<string, Configs>
   readonly positions: SavedPositions
   readonly notes: readonly string[]
@@ -118,7 +118,7 @@ export class Restorer {
       // attempt may have taken over the bucket without completing that wait.
       if (isOwner) await sleep(clock, silenceMsFor(await readHeartbeat(bucket.store)))
       else await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
-      // Choose again: the previous owner may have stored a newer restore point, and deleted objects of the older one.
+      // Choose the restore point again: the previous owner may have stored a newer one, and deleted objects of the older one.
       const checked = source
       source = await choose(source)
       if (source !== checked) plan = await this.#plan(source, request)

@@ -15,7 +15,7 @@ type Position = SavedPositions['positions'][number]
 
 const PARALLEL_MAX = 8
 
-/** @param topicIds - By name. @throws {ObjectStoreError} */
+/** Reads the groups' saved positions in some topics. @param topicIds - The IDs of those topics, by name. @throws {ObjectStoreError} */
 export async function readSavedPositions(
   manifests: Manifests,
   offsetsTopic: readonly PartitionCopy[],

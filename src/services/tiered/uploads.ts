@@ -30,7 +30,7 @@ const STEPS_MAX = 16
 /** The most concurrent upload steps for partitions with a backlog. The remaining slots stay free for other partitions. */
 const BACKLOG_STEPS_MAX = 12
 const BACKLOG_BYTES = 2 ** 20
-/** Objects above this size are uploaded in one of a few lanes, which bounds their memory. */
+/** Objects above this size count as large. Only `LANE_COUNT` large objects are uploaded at once, which bounds their memory. */
 const SMALL_OBJECT_BYTES = 2 ** 21
 const LANE_COUNT = 3
 /**
@@ -65,7 +65,7 @@ interface Task {
   readonly uploader: PartitionUploader
   /** The partition's position (mark) in the newest cut. It waits here until the uploader has finished the upload for the previous cut. */
   nextMark: Mark | null
-  /** The stable offset of the uploader's last mark. */
+  /** The partition's last stable offset at the last consistent cut that the uploader worked on. */
   markedOffset: number
   isActive: boolean
   failure: {
@@ -86,7 +86,7 @@ export class Uploads {
   readonly #buffers = new BufferPool(FREE_BYTES_MAX)
   readonly #tasks = new Map<Partition, Task>()
   readonly #waiting = new Set<Task>()
-  /** The newest cut that marked a partition here. */
+  /** The newest consistent cut that recorded a position in a partition that this broker leads. */
   #cut: { readonly id: string; readonly tasks: Task[] } | null = null
   /** The names of replaced objects that have not been reported to the controller yet, by directory. */
   #replaced = new Map<string, string[]>()
@@ -328,7 +328,8 @@ export class Uploads {
     this.#backlogCount += Number(isBacklog)
     try {
       await step().catch((error: unknown) => {
-        // Ignore a failure caused by a concurrent trim of the log. The next step continues from the new start offset.
+        // Ignore a failure caused by a concurrent deletion of the log's oldest records. The next step continues from the new
+        // start offset.
         if (partition.startOffset === startOffset || !isEffectOfTrim(error)) throw error
       })
       task.failure = null
@@ -387,8 +388,8 @@ export class Uploads {
 }
 
 /**
- * Whether a concurrent trim can explain the error: the records or their file are gone, or the controller has a later end offset
- * for the copy.
+ * Whether a concurrent deletion of the log's oldest records can explain the error: the records or their file are gone, or the
+ * controller has a later end offset for the copy.
  */
 function isEffectOfTrim(error: unknown): boolean {
   if (error instanceof CommitError) return error.error === 'INVALID_UPDATE_VERSION'

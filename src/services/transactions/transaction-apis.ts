@@ -108,7 +108,8 @@ export const transactionApis: ApiDeclarations<TransactionApi, TransactionService
     authorize: transactionRules.AddPartitionsToTxn,
     handle: handleAddPartitionsToTxn,
     pipelining: 'none',
-    // The coordinator accounts for the partitions' memory itself, including partitions that a Produce adds.
+    // Count only the request's memory here. The coordinator accounts for a transaction's partitions itself, including those that
+    // a Produce adds.
     limits: BY_REQUEST,
     retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
     isReadOnly: false,

@@ -11,7 +11,7 @@ import { TransactionWrites, type TransactionBuffer } from './transaction-writes.
 import { Transaction } from './transaction.ts'
 
 interface ProducerPorts<K, V> extends TransactionBuffer, Pick<Transaction<K, V>, 'send' | 'sendAll'> {
-  /** Later batches belong to this transaction. */
+  /** Makes all later batches part of this transaction. */
   attach(writes: TransactionWrites): void
 }
 
@@ -38,7 +38,8 @@ export class TransactionManager<K, V> {
 
   initialize(): Promise<void> {
     this.#initializingCount++
-    // A transaction from the previous cluster must end before the producer has an epoch with which it could commit.
+    // After a switch to another cluster, first end the transaction from the previous cluster. With a new epoch, the producer
+    // could otherwise commit it.
     const initializing =
       this.#session.findClusterChange() === null
         ? this.#session.initialize()
@@ -77,7 +78,7 @@ export class TransactionManager<K, V> {
       await transaction.commit()
       return result
     } catch (error) {
-      // The next transaction repeats a failed abort.
+      // Ignore a failed abort. The next transaction repeats it.
       await transaction[Symbol.asyncDispose]().catch(() => undefined)
       // The abort may have revealed that the producer is fenced.
       if (error instanceof TransactionError && error.kind === 'abortable') this.#session.throwIfFatal()

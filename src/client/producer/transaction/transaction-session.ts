@@ -24,7 +24,7 @@ import type { ProducerIdentity } from '../producer-batch.ts'
 import type { TransactionConfig } from '../producer-options.ts'
 import { asClientError, TransactionError, uncommittedError } from './transaction-error.ts'
 
-/** The last request versions of the older protocol. */
+/** The last request versions of the transaction protocol from before KIP-890. */
 const OLD_VERSIONS: Partial<Record<ApiName, number>> = {
   Produce: 11,
   AddPartitionsToTxn: 3,
@@ -37,7 +37,7 @@ const MARKER_WAITS_MS = [1, 2, 4, 8, 16, 32]
 const CONCURRENT_TRANSACTIONS = errorCode('CONCURRENT_TRANSACTIONS')
 const NOT_ATTEMPTED = errorCode('OPERATION_NOT_ATTEMPTED')
 
-/** The clusters for which the last epoch is remembered. A mirror's switch and return need two. */
+/** The number of clusters for which the producer's last epoch is remembered. Switching to a mirror and back needs two. */
 const CLUSTERS_MAX = 8
 
 /** EndTxn errors that prove that this attempt had no effect. */
@@ -58,7 +58,7 @@ const AFTER_TIMEOUT: ReadonlySet<string> = new Set([
 ])
 
 interface Call<A extends ApiName> {
-  /** Completes "Cannot …". */
+  /** The operation as an error message names it after "Cannot". */
   readonly action: string
   /** The request body. It belongs to the current epoch, so it is sent only to that epoch's cluster. */
   readonly body?: RequestInputOf<A>
@@ -109,7 +109,7 @@ export class TransactionSession {
     return this.#config.id
   }
 
-  /** A new object for each epoch. */
+  /** The producer ID and epoch. Each epoch gets a new object. */
   get identity(): ProducerIdentity {
     return this.#identity
   }
@@ -239,13 +239,13 @@ export class TransactionSession {
     try {
       if (hasStarted) await this.#end(false)
     } catch (thrown) {
-      // The older protocol rejects the abort of a transaction to which no partition was added.
+      // Tolerate INVALID_TXN_STATE before KIP-890: that protocol rejects the abort of a transaction to which no partition was added.
       const isEmpty = this.isOldProtocol && asClientError(thrown).code === 'INVALID_TXN_STATE'
-      // The cluster that the client has left aborts the transaction after its timeout.
+      // Also ignore the failure if the client has switched to another cluster. The old cluster aborts the transaction after its timeout.
       if (!isEmpty && this.findClusterChange() === null) throw this.#sessionError(thrown)
     }
-    // The older protocol needs a new epoch even if nothing was sent: the sequence numbers were discarded, and restarted ones
-    // would look like duplicates.
+    // The protocol from before KIP-890 needs a new epoch even if nothing was sent: the sequence numbers were discarded, and
+    // restarted ones would look like duplicates.
     this.#needsEpoch = this.isOldProtocol
   }
 
@@ -333,7 +333,8 @@ export class TransactionSession {
       const options = { timeoutMs, signal: this.#closing.signal, versionMax: this.versionMax(api) }
       for (;;) {
         const response = await coordinator.request(api, bodyFor, options).catch((error: unknown) => {
-          // Only `bodyFor` throws this code, before anything is sent.
+          // Treat the request's outcome as unknown, except after TRANSACTION_ABORTABLE. Only `bodyFor` throws that code, before
+          // anything is sent.
           if (!(error instanceof ClientError && error.code === 'TRANSACTION_ABORTABLE'))
             this.#inDoubt.add(api)
           throw error
@@ -346,7 +347,8 @@ export class TransactionSession {
           continue
         }
         const error = brokerError(attempted, code)
-        // A coordinator that loses its partition returns an error for a write that may survive.
+        // Treat the outcome as unknown after these errors too. A coordinator that loses its partition returns an error for a
+        // write that may still survive.
         if (coordinator.handleTransientError(code) || (error.retriable && code !== CONCURRENT_TRANSACTIONS))
           this.#inDoubt.add(api)
         throw error

@@ -74,7 +74,10 @@ export class TransactionWrites implements SenderTransaction {
     return this.#partitions.get(queue)!
   }
 
-  /** The older protocol's abort marker does not fence a late batch, so an abort waits for the requests in flight. */
+  /**
+   * Counts a Produce request in flight. Before KIP-890, the abort marker does not fence a late batch, so an abort must wait for
+   * these requests.
+   */
   requestSent(): void {
     if (this.#session.isOldProtocol) this.#pendingCount++
   }
@@ -88,7 +91,7 @@ export class TransactionWrites implements SenderTransaction {
     const failure = this.#session.failed(thrown)
     this.#failure = failure
     this.#failing.abort()
-    // Deferred, because the sender may be iterating over its batches.
+    // Discard the buffered records in a later microtask, because the sender may be iterating over its batches.
     void this.track(Promise.resolve().then(() => this.#buffer.discard(failure)))
     return failure
   }

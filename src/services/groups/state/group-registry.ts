@@ -181,10 +181,7 @@ export class GroupRegistry {
     this.#consumer.clear()
   }
 
-  /**
-   * Creates a classic group. It replaces the empty group of that name, which is closed with all its pending
-   * work.
-   */
+  /** Creates a classic group. An empty classic group with the same ID is replaced, and is closed with all its pending work. */
   #beginClassic(groupId: string, ...[value, pendingIds]: Parameters<Successor['begin']>): void {
     this.#classic.get(groupId)?.close('REBALANCE_IN_PROGRESS')
     const group = new ClassicGroup(this.#context, groupId)

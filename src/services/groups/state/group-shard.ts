@@ -272,8 +272,8 @@ export class GroupShard {
         'Cannot create the group: the coordinator has reached its group limit',
       )
     const answer = groups.obtainConsumer(groupId).heartbeat(request, client)
-    // A heartbeat's records are replayed within the call. So a group that is still blank had its first member
-    // rejected, and can be dropped.
+    // A heartbeat's records are replayed synchronously. So if the group still has no record, its first member was rejected, and
+    // the group can be dropped.
     groups.dropConsumer(groupId)
     return answer
   }

@@ -11,7 +11,7 @@ const RECORD_BYTES = 384
  * instead of keeping it.
  */
 const UPDATE_BYTES = 128
-/** The most bytes of memory that one byte of packed cancellation marks expands to. */
+/** The most bytes of memory that one byte of run-length encoded cancelled offsets needs once it is decoded. */
 const MARK_FACTOR = 16
 const OBJECT_BYTES = 96
 const FIELD_BYTES = 32

@@ -64,7 +64,7 @@ export interface CommitOptions {
 }
 
 export class OffsetStore {
-  /** By group, topic name and partition. Invariant: no map in it is empty. */
+  /** The committed offsets by group, topic name and partition. Invariant: none of the inner maps is empty. */
   readonly #groups = new Map<string, Map<string, Map<number, CommittedOffset>>>()
   readonly #pending: PendingOffsets
   readonly #onResize: (groupId: string, bytes: number) => void

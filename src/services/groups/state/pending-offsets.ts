@@ -20,7 +20,7 @@ interface Pending {
 const PENDING_BYTES = 400
 
 export class PendingOffsets {
-  /** By group and partition, in log order. No collection here is empty. */
+  /** The pending offsets by group and partition, in log order. No inner map or list is empty. */
   readonly #byGroup = new Map<string, Map<string, Pending[]>>()
   readonly #byProducer = new Map<number, Set<Pending>>()
   readonly #onResize: (groupId: string, bytes: number) => void

@@ -55,7 +55,8 @@ export function checkChange({ conditions, changes, grantedTtlMs }: RequestOf<'Ch
       throw refusal('INVALID_REQUEST', 'only a put without a lease can have a TTL')
     if (leaseId === GRANTED_LEASE && grantedTtlMs === 0)
       throw refusal('INVALID_REQUEST', 'a key names the granted lease, but the request grants none')
-    // A claim on a lock must be the request's only change, because two claims in one request would get the same fencing token.
+    // A claim (a key that holds or queues for a lock) must be the request's only change, because two claims in one request would
+    // get the same fencing token.
     if (isClaim && (changes.length > 1 || value === null || leaseId === NO_LEASE || key.lastIndexOf('/') < 1))
       throw refusal('INVALID_REQUEST', 'a claim must be the only change: a put of name/id with a lease')
   }

@@ -35,7 +35,7 @@ export interface DecisionInputs {
 export type ChangeDecision =
   | { readonly kind: 'conflict'; readonly index: number; readonly entry: Entry | null }
   | { readonly kind: 'refused'; readonly failure: CoordinatorFailure }
-  /** `records` excludes the revision record, and is empty if nothing changes. */
+  /** `records` holds the change's entry and lease records, without the record of the new revision number. It is empty if nothing changes. */
   | { readonly kind: 'accepted'; readonly records: readonly KeyRecord[]; readonly deletedCount: number }
 
 export function decideChange(store: KeyStore, request: Request, inputs: DecisionInputs): ChangeDecision {

@@ -10,8 +10,8 @@ import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
 import type { Entry } from './key-record.ts'
 
 /**
- * An idle store records its time this often while a key has a TTL. A failover adds at most this to the TTL, plus the duration of
- * the outage.
+ * How often an idle store writes its running time to the log while any key has a TTL, in ms. A failover extends a TTL by at most
+ * this much, plus the duration of the outage.
  */
 const CHECKPOINT_MS = 5000
 /** The pause before the next attempt to write a deletion that the log refused. */
@@ -27,7 +27,7 @@ export class KeyExpiry {
   readonly #clock: Clock
   readonly #writes: ExpiryWrites
   readonly #deadlines: DeadlineQueue
-  /** Store time minus monotonic time. */
+  /** The difference between store time (the total time that coordinators have run) and this process's monotonic clock. */
   #offsetMs = 0
   #cancelCheckpoint: Cancel | null = null
   /** When a revision last recorded the store time, on the monotonic clock. */
@@ -46,7 +46,7 @@ export class KeyExpiry {
     return this.#deadlines.size > 0
   }
 
-  /** The current store time. */
+  /** The current store time: the total time for which the key store's coordinators have run, in ms. */
   nowMs(): number {
     return Math.floor(this.#clock.monotonicMs() + this.#offsetMs)
   }

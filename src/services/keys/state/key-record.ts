@@ -28,13 +28,16 @@ export interface Entry {
   readonly revision: number
   readonly createRevision: number
   readonly leaseId: number
-  /** Whether the entry is a claim on a lock. A claim never changes, and ends only with its lease. */
+  /**
+   * Whether the entry is a claim: a key with which a client holds or waits for a lock. A claim never changes, and ends only with
+   * its lease.
+   */
   readonly isClaim: boolean
-  /** The last writer, who is charged for it. */
+  /** The user who last wrote the entry. Its memory counts towards that user's limit. */
   readonly user: string
   /** The time to live; 0 for none. */
   readonly ttlMs: number
-  /** In store time (key-expiry.ts); 0 without a TTL. */
+  /** When the key expires, in store time (the coordinators' total running time, see key-expiry.ts). 0 without a TTL. */
   readonly expiresAtMs: number
 }
 
@@ -56,13 +59,13 @@ export interface Recovery {
 export const NO_RECOVERY: Recovery = { count: 0, revision: 0 }
 
 export type KeyRecord =
-  /** `recordCount` records follow, unless compaction has removed some. */
+  /** A revision record. The revision's `recordCount` entry and lease records follow it, unless compaction has removed some. */
   | {
       readonly kind: 'revision'
       readonly revision: number
       readonly recordCount: number
       readonly recovery: Recovery
-      /** Store time (key-expiry.ts); 0 while no key has a TTL. */
+      /** The store time (the coordinators' total running time, see key-expiry.ts) of this revision. 0 while no key has a TTL. */
       readonly timeMs: number
     }
   | { readonly kind: 'entry'; readonly key: string; readonly entry: Entry | null }

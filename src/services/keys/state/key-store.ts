@@ -43,9 +43,9 @@ export class KeyStore {
   #reservedBytes = 0
   readonly #entries = new Map<string, Entry>()
   readonly #order = new SortedKeys()
-  /** In the order of their IDs. */
+  /** The leases, in the order of their IDs. */
   readonly #leases = new Map<number, Lease & { readonly keys: Set<string> }>()
-  /** By lock name. No set is empty. */
+  /** The entries of the clients that hold or wait for each lock, by lock name. No set is empty. */
   readonly #claims = new Map<string, Set<Entry>>()
   readonly #claimsByToken = new Map<number, Entry>()
   /** The bytes used by each user. A user is removed when it reaches 0. */
@@ -59,7 +59,7 @@ export class KeyStore {
     return this.#recovery
   }
 
-  /** The store time of the last revision. */
+  /** The store time (the coordinators' total running time, in ms) at the last revision. */
   get timeMs(): number {
     return this.#timeMs
   }
@@ -69,7 +69,7 @@ export class KeyStore {
     return this.#bytes
   }
 
-  /** The part of `bytes` that reserved keys take. */
+  /** The part of `bytes` that is taken by the locks and status keys of mirrors. */
   get reservedBytes(): number {
     return this.#reservedBytes
   }

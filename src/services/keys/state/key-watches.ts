@@ -51,13 +51,19 @@ export class KeyWatches {
     this.#polls.wake(key)
   }
 
-  /** Ends every poll and session, without advancing their watches' revisions. */
+  /**
+   * Ends every waiting WatchKeys request, and drops the watches that were remembered between requests. The watches' revisions do
+   * not advance.
+   */
   wakeAll(): void {
     this.#sessions.clear()
     this.#polls.wakeAll()
   }
 
-  /** @param quietRevision - The revision up to which no change affects the watches. */
+  /**
+   * Builds the response to a WatchKeys request.
+   * @param quietRevision - No change up to this revision affects the request's watches.
+   */
   #poll(
     { watches, claims, session: asked }: Request,
     session: WatchSession | null,
@@ -80,7 +86,8 @@ export class KeyWatches {
         ? { prefixes: session.prefixes, afterRevision: Math.max(asked.afterRevision, quietRevision) }
         : null
     const { events, revision, isDenied } = scanHistory(history, newestRevision, valid, kept, isVisible)
-    // Drop the session, so that the client sends all its watches again and learns which one is denied.
+    // If access is denied, drop the session (the watches that the broker remembers between requests). The client then sends all
+    // its watches again, and learns which one is denied.
     if (isDenied && this.#sessions.has(session!)) this.#sessions.drop(session!.pollId)
     const heldClaims: number[] = []
     const lostClaims: number[] = []

@@ -37,7 +37,7 @@ export class WaitingPolls {
     this.#revision = revision
   }
 
-  /** The number of watches and claims that are waiting. */
+  /** The number of key watches and lock claims in the WatchKeys requests that are waiting. */
   get watchCount(): number {
     return this.#watchCount
   }
@@ -54,10 +54,11 @@ export class WaitingPolls {
   }
 
   /**
-   * Waits for a change that affects the poll. Call it after `supersede`, in the same turn.
+   * Waits for a change that affects a WatchKeys request. Call it after `supersede`, in the same event-loop turn.
    *
-   * @param sessionSize - The number of items in the poll's session, whose changes arrive through `wakePoll`; null without a session.
-   * @returns The revision up to which no change concerned the poll.
+   * @param sessionSize - If the broker remembers the client's watches and lock claims between requests (a session), their number.
+   * Changes to them arrive through `wakePoll`. Null without a session.
+   * @returns A revision such that no change up to it affects the request.
    */
   wait(
     request: RequestOf<'WatchKeys'>,
@@ -95,13 +96,13 @@ export class WaitingPolls {
     for (const poll of this.#byPrefix.matching(key)) this.#wake(poll)
   }
 
-  /** Wakes this client's poll, because the newest revision affects its session. */
+  /** Wakes this client's waiting WatchKeys request, because the newest revision affects a watch that the broker remembers for the client. */
   wakePoll(pollId: string): void {
     const poll = this.#byId.get(pollId)
     if (poll !== undefined) this.#wake(poll)
   }
 
-  /** Ends every poll, without advancing its watches' revisions. */
+  /** Ends every waiting WatchKeys request, without advancing the revisions of its watches. */
   wakeAll(): void {
     for (const poll of [...this.#byId.values()]) poll.end(0)
   }

@@ -11,7 +11,7 @@ export interface Watch {
   readonly afterRevision: number
 }
 
-/** The watches of a session, which share a revision. */
+/** The watches that the broker remembers for a client between requests (its session). They all start after the same revision. */
 export interface KeptWatches {
   readonly prefixes: PrefixIndex<string>
   readonly afterRevision: number
@@ -22,11 +22,14 @@ export interface WatchScan {
   readonly events: readonly KeyEvent[]
   /** The last revision that the pass covered. */
   readonly revision: number
-  /** Whether a session's watch has missed an event, because the client may no longer read its prefix. */
+  /** Whether an event was withheld from a remembered watch, because the client may no longer read the watch's prefix. */
   readonly isDenied: boolean
 }
 
-/** @param watches - Each must start at a revision that the history still covers. */
+/**
+ * Collects the events in the change history that match a client's watches.
+ * @param watches - Each must start at a revision that the history still covers.
+ */
 export function scanHistory(
   history: KeyHistory,
   newestRevision: number,

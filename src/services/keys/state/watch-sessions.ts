@@ -25,12 +25,15 @@ export interface WatchSession {
   /** The sequence number of the last poll that was applied. */
   sequence: number
   bytes: number
-  /** The watched prefixes and the keys of the awaited claims. */
+  /** The watched prefixes, and the keys with which the client waits for locks (its claims). */
   readonly items: Set<string>
-  /** Each prefix, with itself as the value. */
+  /** An index of the watched prefixes. Each prefix is stored with itself as the value. */
   readonly prefixes: PrefixIndex<string>
   readonly claims: Set<string>
-  /** Claims whose state may have changed. They stay until the client removes them. */
+  /**
+   * The client's lock claims (keys with which it waits for a lock) whose state may have changed. They stay in this set until the
+   * client removes them.
+   */
   readonly wokenClaims: Set<string>
 }
 
@@ -50,8 +53,8 @@ export class WatchSessions {
   }
 
   /**
-   * Applies a poll's changes to its session. A poll carries all changes since its base sequence, so repeating or skipping a poll
-   * is harmless.
+   * Updates the watches that the broker remembers for a client (its session) from a WatchKeys request, or poll. A poll carries
+   * all changes since its base sequence number, so repeating or skipping a poll is harmless.
    *
    * @returns Null if the poll wants no session, or cannot have it.
    */
@@ -81,7 +84,7 @@ export class WatchSessions {
     return null
   }
 
-  /** @returns The sessions that a change of this key concerns. */
+  /** Notes that this key has changed. @returns The client sessions that watch the key, or wait for a lock with it. */
   wake(key: string): WatchSession[] {
     const sessions = this.#byItem.matching(key)
     for (const { claims, wokenClaims } of sessions) if (claims.has(key)) wokenClaims.add(key)

@@ -18,7 +18,7 @@ import {
 import type { RegistryState, SubjectVersion } from './registry-state.ts'
 import type { StoredSchema } from './schema-record.ts'
 
-/** @throws {RegistryError} `INVALID_SCHEMA`. */
+/** Runs a job that parses or compares schemas. @throws {RegistryError} `INVALID_SCHEMA`. */
 export type RunJob = <Job extends SchemaJob>(job: Job) => Promise<JobResults[Job['kind']]>
 
 export interface SchemaInput {

@@ -136,11 +136,15 @@ export async function register(
 }
 
 export interface ComparisonPlan extends Omit<CompareJob, 'kind' | 'source'> {
-  /** The first of the versions that cannot be parsed. */
+  /** The first of the versions to compare with whose schema cannot be parsed. */
   readonly uncheckedVersion: number | undefined
 }
 
-/** @param only - The single version to compare with; null for the versions that the subject's compatibility level requires. */
+/**
+ * Selects the stored versions against which a new schema's compatibility is checked.
+ * @param only - The single version to compare
+ * with; null for the versions that the subject's compatibility level requires.
+ */
 export function planComparison(
   state: RegistryState,
   subject: string,
@@ -225,8 +229,8 @@ function toStored(candidate: Candidate, input: Registration, isImport: boolean):
   const { type } = candidate.source
   const { owner, missingUpgrade } = input
   const { hash, normalHash } = missingUpgrade === null ? parsed : parsed.former
-  // Choose how nested Protobuf messages are numbered (subject-numbering.ts). An imported schema specifies its numbering. Other
-  // schemas use the text numbering from feature level 4 on.
+  // Choose how nested Protobuf messages are numbered (subject-numbering.ts). An imported schema specifies its numbering. From
+  // feature level 4 on, other schemas number them by the schema's text instead of by its descriptor.
   const numbersByText = input.isImport ? input.messageIndexes === 'text' : missingUpgrade === null
   const hasChoice = parsed.hasTwoNumberings ?? (unchecked !== undefined && type === 'PROTOBUF')
   const schema: StoredSchema = {

@@ -105,7 +105,7 @@ export function getSource(
   return { type, text, imports: Array.from(imports, ([name, imported]) => ({ name, text: imported })) }
 }
 
-/** @param subject - Null: the registry's own config. */
+/** The config that applies to a subject, including inherited values. @param subject - Null selects the registry's own config. */
 export function effectiveConfig(
   state: RegistryState,
   subject: string | null,

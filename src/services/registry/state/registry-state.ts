@@ -46,7 +46,7 @@ export class RegistryState {
   readonly #subjects = new Map<string, readonly SubjectVersion[]>()
   #sortedSubjects: readonly string[] | null = null
   #contexts: readonly string[] | null = null
-  /** By context and hash. */
+  /** The schema IDs, by context and schema hash. */
   readonly #idsByHash = new MultiMap<string, number>()
   readonly #usesById = new MultiMap<SchemaKey, SubjectVersion>()
   /** The IDs of the schemas that reference a version, by `version subject`. */
@@ -54,12 +54,15 @@ export class RegistryState {
   readonly #countRecoveries: () => number
   #highest = { id: 0, recoveryCount: 0 }
 
-  /** @param countRecoveries - How often the cluster has continued from a state that may lack acknowledged writes. */
+  /**
+   * @param countRecoveries - Returns the number of cluster recoveries, in which the cluster continued from a state that may lack
+   * acknowledged writes.
+   */
   constructor(countRecoveries: () => number) {
     this.#countRecoveries = countRecoveries
   }
 
-  /** No schema has ever had a higher ID, even one that a recovery has lost. */
+  /** An upper bound on every schema ID ever issued, including IDs that a cluster recovery has lost. */
   get highestId(): number {
     const { id, recoveryCount } = this.#highest
     const skipped = RECOVERY_ID_STEP * Math.max(0, this.#countRecoveries() - recoveryCount)

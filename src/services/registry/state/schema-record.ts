@@ -41,8 +41,8 @@ export interface StoredSchema extends ParsedSchema, Owned {
   /** How Protobuf messages are numbered; see `SchemaSource`. Present only if the two numberings differ for this schema. */
   readonly messageIndexes?: 'text' | undefined
   /**
-   * Set if the schema was imported with `messageIndexes`, although its numberings do not differ. The preference may matter for
-   * later versions.
+   * Set if the schema was imported with `messageIndexes: 'text'`, although numbering its Protobuf messages by text or by
+   * descriptor gives the same result. The preference may matter for later versions.
    */
   readonly prefersText?: true | undefined
   /** Canonical JSON, as is `ruleSet`. Schemas that differ only in these two fields have the same hashes, but different IDs. */

@@ -26,7 +26,7 @@ export interface Decision<Result> {
 export interface StateBudget {
   /** The limit that would forbid the owner to store more after adding `assumedBytes`, or null if there is none. */
   findLimit(owner: string | undefined, assumedBytes: number): string | null
-  /** Measures what the owner has stored. */
+  /** Measures the owner's stored schemas and settings again, and counts them against the broker's memory budget. */
   charge(owner: string | undefined): void
 }
 
@@ -38,7 +38,7 @@ export interface SchemaShardOptions {
   /** The percentage that a user with per-user limits may take of the memory that other users leave free. */
   readonly userPercent: number
   readonly budget?: () => StateBudget
-  /** See `RegistryState`. */
+  /** Returns the number of cluster recoveries, each of which may have lost acknowledged writes. See `RegistryState`. */
   readonly countRecoveries: () => number
 }
 
@@ -53,7 +53,7 @@ export class SchemaShard implements Shard<SchemaRecord> {
     this.#state = new RegistryState(options.countRecoveries)
   }
 
-  /** See `RegistryState`. */
+  /** The estimated memory of the registry's entries, by owning user. See `RegistryState`. */
   get bytesByOwner(): ReadonlyMap<string, number> {
     return this.#state.bytesByOwner
   }

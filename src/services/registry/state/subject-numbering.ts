@@ -14,7 +14,11 @@ export type Numbering = 'text' | 'descriptor'
 const PARSES_MAX = 20
 const MAP_FIELD = /\bmap\b/
 
-/** @returns The numbering that the candidate must have as the subject's next version. Null if either will do. */
+/**
+ * Finds how a subject's next version must number its nested Protobuf messages: by text or by descriptor.
+ * @returns Null if either
+ * numbering will do.
+ */
 export async function findNumbering(
   state: RegistryState,
   subject: string,
@@ -24,14 +28,15 @@ export async function findNumbering(
   if (source.type !== 'PROTOBUF' || !MAP_FIELD.test(parsed.text)) return null
   let parsesLeft = parsed.hasTwoNumberings === true ? PARSES_MAX : 0
   let fallback: Numbering | null = null
-  // The newest version in which the two numberings differ decides. Deleted versions count, because they may still have clients.
+  // Follow the newest version in which numbering Protobuf messages by text and by descriptor gives different results. Deleted
+  // versions count, because they may still have clients.
   for (const version of state.versionsOf(subject).toReversed()) {
     const schema = schemaOf(state, version)
     if (schema.type !== 'PROTOBUF') continue
     // The subject uses the text numbering. Keep it only if the two numberings differ for the new schema. Python's serializer
     // sends a descriptor and counts map entries as messages, so its records would be misread under the text numbering.
     if (schema.messageIndexes === 'text') return parsed.hasTwoNumberings === true ? 'text' : null
-    // The subject dates from before feature level 4, when there was one numbering.
+    // This version was stored below feature level 4, when Protobuf messages were always numbered by descriptor.
     if (schema.isExact !== true && schema.prefersText !== true) fallback = 'descriptor'
     // Do not parse a deleted version that has references, because they may be gone.
     const canParse = schema.unchecked === undefined && (!version.isDeleted || schema.references.length === 0)

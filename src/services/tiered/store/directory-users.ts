@@ -18,7 +18,7 @@ import type { Manifests, Part } from './manifests.ts'
 import { unlessLost } from './object-format.ts'
 
 export interface Users {
-  /** The roots (manifest pointers) in the older of the sweeper's two newest restore points. */
+  /** The manifest pointers in the older of the two newest restore points that this controller stored. */
   readonly basis: readonly Root[]
   /** The manifest pointers in restore points newer than that of `basis`, and in the cluster's metadata. */
   readonly later: readonly Root[]
@@ -29,7 +29,10 @@ export interface Users {
    * cluster may use them.
    */
   readonly firstVersion: number
-  /** The highest era (writer epoch) that the cluster has assigned to a copy. */
+  /**
+   * The highest writer epoch (era) that the cluster has assigned to a partition's copy. Each epoch has its own range of manifest
+   * versions.
+   */
   readonly lastEra: number
 }
 
@@ -76,7 +79,8 @@ export class DirectoryUsers {
     const { manifest: name, liveManifest, startOffset, version } = expired
     if (this.#roots.some((root) => root.manifest === name && root.startOffset <= startOffset)) return []
     const released = [name, liveManifest].map((each): [string, number] => [each, Infinity])
-    // A tiered copy loses segments only at its start.
+    // Find a kept manifest of the same or a later version. Comparing start offsets with it is enough, because a tiered copy loses
+    // segments only at its start.
     const successor = this.#roots.find(
       (root) =>
         root.isTiered && writerEpochOf(root.version) === writerEpochOf(version) && root.version >= version,
@@ -128,10 +132,11 @@ export class DirectoryUsers {
 
   async #listsSegment(root: Root, name: string, baseOffset: number): Promise<boolean> {
     const manifest = await this.#manifests.read(this.#directory, root.manifest)
-    // Segments overlap where compaction has since merged the last batch of one with the first of the next.
+    // Segment objects can overlap: between two uploads, compaction may have merged the last batch of one object with the first
+    // batch of the next.
     const holdsIt = (part: Part): boolean => part.baseOffset <= baseOffset && baseOffset < part.endOffset
     const first = manifest.pages[0] ?? manifest.segments[0]
-    // An object that was put back may begin before the gap that it fills.
+    // Keep an object that begins before a gap in the manifest. An operator may have put it back to fill that gap.
     if (first !== undefined && isGap(first) && baseOffset < first.baseOffset) return true
     for await (const part of this.#manifests.segments(this.#directory, manifest, holdsIt))
       if (part.name === name || isGap(part)) return true

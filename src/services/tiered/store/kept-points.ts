@@ -26,7 +26,7 @@ export type Root = Pick<RemoteLogImage, 'version' | 'manifest' | 'startOffset' |
 
 export interface PointSummary {
   readonly metadataOffset: number
-  /** By directory. */
+  /** The manifest pointers of the restore point, by directory. */
   readonly roots: ReadonlyMap<string, readonly Root[]>
   /** The IDs of the topics that have a copy. */
   readonly topicIds: ReadonlySet<string>

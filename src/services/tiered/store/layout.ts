@@ -11,8 +11,8 @@
  *   logs/<directory>/index/<version>-<suffix>.manifest      and .page
  *
  * `<directory>` is `<topic>-<partition>-<generation>-<metadata offset>`. `<version>` is that of the manifest for which the object
- * was written, and `<suffix>` is the leader epoch and a random number, so no object is ever overwritten. The marks of
- * lineage.ts may follow it.
+ * was written, and `<suffix>` is the leader epoch and a random number, so no object is ever overwritten. The tags of lineage.ts
+ * may follow it.
  */
 import { writerEpochOf, type RemoteLogImage } from '../../../metadata/remote-logs.ts'
 
@@ -111,7 +111,7 @@ export function parseDirectory(
 
 export interface RestorePointName {
   readonly key: string
-  /** What operators type: `<generation>-<sequence>`. */
+  /** The restore point's ID, as operators type it: `<generation>-<sequence>`. */
   readonly id: string
   readonly generation: number
   readonly timestampMs: number

@@ -27,7 +27,8 @@ interface Ancestor {
 }
 
 /**
- * The name marks for the objects of `version`, whose manifest succeeds or replaces `manifest`.
+ * Builds the tags that end the names of the objects of `version`, and that record their history. The new version's manifest
+ * succeeds or replaces `manifest`.
  *
  * @param cut - The restore point's token, of lowercase letters and digits.
  */

@@ -21,8 +21,8 @@ export type HistoryPosition = Infer<{ readonly shape: typeof historyShape }>
 const OwnerObject = message('BucketOwner', FORMAT, {
   ownerId: uuid(),
   clusterId: string(),
-  runId: uuid({ tag: OWN_TAG_FIRST }), // the ID of the controller run that started this generation of ownership, if the owner ID stayed the same
-  chosenGeneration: int32({ tag: OWN_TAG_FIRST + 1 }), // the last generation that an operator awarded to one of several competing clusters
+  runId: uuid({ tag: OWN_TAG_FIRST }), // the ID of the controller's term (run) that started this period of bucket ownership, if the owner ID stayed the same
+  chosenGeneration: int32({ tag: OWN_TAG_FIRST + 1 }), // the last period of ownership (generation) that an operator awarded to one of several competing clusters
 })
 const HeartbeatObject = message('BucketHeartbeat', FORMAT, {
   id: uuid(),

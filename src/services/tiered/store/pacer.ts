@@ -25,7 +25,7 @@ export class Pacer {
   async admit(bytes: number, isUrgent = false): Promise<void> {
     const nowMs = this.#clock.monotonicMs()
     const rate = this.#bytesPerSecond()
-    // Time that was reserved at another rate no longer counts.
+    // If the rate has changed, discard the time that earlier transfers reserved at the old rate.
     if (rate !== this.#lastRate) this.#freeAtMs = this.#urgentFreeAtMs = nowMs
     this.#lastRate = rate
     const durationMs = bytes / (rate / 1000)

@@ -46,7 +46,7 @@ export async function findRemoteMaxTimestamp(
   manifests: Manifests,
   copy: CopyRange,
 ): Promise<TimestampedOffset | null> {
-  // The totals of the first part may count deleted records, so its blocks are read.
+  // Read the blocks of the manifest's first page or segment, because its recorded largest timestamp may come from a deleted record.
   const { pages, segments } = await manifests.read(copy.directory, copy.manifest)
   const whole = [...pages, ...segments].filter(({ baseOffset }) => baseOffset >= copy.startOffset)
   const leastMs = whole.reduce((max, { maxTimestampMs }) => Math.max(max, maxTimestampMs), 0)

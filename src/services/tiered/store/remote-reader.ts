@@ -59,7 +59,7 @@ export class RemoteReader {
     this.cache = new BlockCache(clock, options.cacheBytes)
   }
 
-  /** See `RemotePort`. @throws {ObjectStoreError} */
+  /** Reads record batches from a tiered log's copy, starting at `offset`. See `RemotePort`. @throws {ObjectStoreError} */
   read(
     source: RemoteSource,
     offset: number,

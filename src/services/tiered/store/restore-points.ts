@@ -68,7 +68,7 @@ export interface PointListing {
   readonly branches: readonly number[]
 }
 
-/** All functions here reject with `ObjectStoreError`. */
+/** Lists the restore points in the bucket. Like all functions in this file, it rejects with `ObjectStoreError`. */
 export async function listRestorePoints(store: ObjectStore): Promise<PointListing> {
   const names: RestorePointName[] = []
   const pinned = new Set<string>()

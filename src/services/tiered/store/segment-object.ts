@@ -63,7 +63,10 @@ export class SegmentBuilder {
   readonly #chunks: Uint8Array[] = []
   readonly #blocks: BlockEntry[] = []
 
-  /** @param batches - Whole, and contiguous with the earlier ones. Borrowed until the object is stored. */
+  /**
+   * Appends batches to the segment object.
+   * @param batches - Whole batches, contiguous with the earlier ones. They are borrowed until the object is stored.
+   */
   add(batches: Uint8Array): void {
     this.#chunks.push(batches)
     for (let start = 0; start < batches.length;) {
@@ -86,7 +89,7 @@ export class SegmentBuilder {
     }
   }
 
-  /** Corrects the blocks that overlap batches whose headers understate their timestamps. */
+  /** Raises the largest timestamp of the blocks that overlap `span`, a range of batches whose headers understate their timestamps. */
   raiseTimestamp(span: {
     readonly baseOffset: number
     readonly lastOffset: number

@@ -50,7 +50,7 @@ export class Sweeper {
   readonly #manifests: Manifests
   readonly #store: ObjectStore
   readonly #image: () => ClusterImage
-  /** By directory and name: objects that may be unused, with the end offsets of segments. */
+  /** The objects that may be unused, by directory and name. For a segment, the value is its end offset. */
   readonly #candidates = new Map<string, Map<string, number>>()
   #candidateCount = 0
   readonly #unlisted = new Set<string>()
@@ -137,7 +137,11 @@ export class Sweeper {
     return { points, kept, branch: found.branches.at(-1) ?? 0 }
   }
 
-  /** Takes the topics that were restored out of an earlier owner's last point. @returns Null if none remain. */
+  /**
+   * Removes the topics that were already restored from the last restore point of the bucket's earlier owner.
+   * @returns Null if no
+   * topic remains.
+   */
   async #trimEarlier(
     listed: ListedPoint,
     later: readonly ListedPoint[],
@@ -258,7 +262,7 @@ export class Sweeper {
     }
   }
 
-  /** @returns False if the sweep must end. */
+  /** Deletes these objects from the bucket. @returns False if the cleanup must stop. */
   async #remove(keys: readonly string[], { mayContinue }: Sweep): Promise<boolean> {
     if (!mayContinue()) return false
     if (keys.length > 0) await this.#store.remove(keys)

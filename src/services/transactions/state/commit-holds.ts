@@ -11,11 +11,14 @@ import type { Cancel, Clock } from '../../../env/index.ts'
 import type { Transaction } from './transaction-record.ts'
 
 export const HOLD_MS_MAX = 5000
-/** Holds draw on a time budget (credit) while they delay commits. The budget regains this many ms for each ms in which no commit waits. */
+/**
+ * Consistent cuts spend a time budget (credit) while they delay commits. The budget regains this many ms for each ms in which no
+ * commit waits.
+ */
 const CREDIT_RATE = 0.25
 /**
- * The least remaining time budget with which a new hold is accepted, in ms. With less, the budget would probably run out and
- * break the hold early.
+ * The least remaining time budget with which a consistent cut may start to delay commits, in ms. With less, the budget would
+ * probably run out before the cut is complete.
  */
 const CREDIT_MS_MIN = 250
 const HOLDS_MAX = 64
@@ -41,7 +44,9 @@ export class CommitHolds {
   }
 
   /**
-   * @param tenant - The user whose limit on holds applies, or empty for no such limit.
+   * Starts to delay commits in these topics for a consistent cut (a hold).
+   * @param tenant - The user whose limit on holds applies,
+   * or empty for no such limit.
    * @returns Null, or why the hold is rejected.
    */
   add(cutId: string, topics: HeldTopics, tenant = ''): string | null {
@@ -58,7 +63,7 @@ export class CommitHolds {
     return null
   }
 
-  /** @returns Whether the hold was unbroken until now. */
+  /** Stops delaying commits for a consistent cut. @returns Whether commits were held without interruption until now. */
   release(cutId: string): boolean {
     const hold = this.#holds.get(cutId)
     if (hold === undefined) return false
@@ -72,7 +77,11 @@ export class CommitHolds {
     for (const cutId of [...this.#holds.keys()]) this.release(cutId)
   }
 
-  /** @returns Null if the transaction may commit now. Otherwise ask again when the promise resolves. */
+  /**
+   * Checks whether a consistent cut delays this transaction's commit.
+   * @returns Null if the transaction may commit now. Otherwise
+   * ask again when the promise resolves.
+   */
   delay(transaction: Transaction): Promise<void> | null {
     for (const { topics } of this.#holds.values())
       if (findHeldTopic(transaction, topics) !== null) return this.#delay?.ended ?? this.#startDelay()

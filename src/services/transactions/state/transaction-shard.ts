@@ -62,7 +62,7 @@ export interface TransactionContext extends ShardContext<TransactionRecord, Tran
   readonly counters: TransactionCounters
   /** Allocates a producer ID. Resolves with null while the controller is unavailable. */
   readonly nextProducerId: () => Promise<number | null>
-  /** See `DecisionInputs`. */
+  /** Returns the first producer ID issued since the last cluster recovery. See `DecisionInputs`. */
   readonly firstProducerId?: () => number
   /** Calls `onDelivered` in a later turn, once every partition has committed its marker. */
   readonly deliverMarkers: (prepared: Transaction, onDelivered: () => void) => Cancel
@@ -75,7 +75,7 @@ export interface TransactionContext extends ShardContext<TransactionRecord, Tran
  */
 const COMPLETION_WAIT_MS = 250
 const RETRY_MS = 200
-/** A hold on commits is rejected if the markers of an already decided commit take longer than this, in ms. */
+/** A consistent cut's request to hold commits is rejected if the markers of an already decided commit take longer than this, in ms. */
 const STUCK_AFTER_MS = 2000
 /** The estimated memory of the objects for one topic of a transaction. */
 const TOPIC_BYTES = 256
@@ -102,11 +102,11 @@ export class TransactionShard {
   readonly #deadlines: DeadlineQueue
   readonly #completions = new Map<string, Completion>()
   /**
-   * The holds on commits, by requester. Each kind has its own slots and time budget, so that a client cannot use up the budget of
-   * uploads.
+   * The consistent cuts that currently delay commits, by kind of requester. Each kind has its own limit and time budget, so that
+   * a client cannot use up the budget of tiered storage uploads.
    */
   readonly #holds: Readonly<Record<'uploads' | 'operators' | 'tenants', CommitHolds>>
-  /** The IDs whose commit waits for a hold. They do not time out meanwhile. */
+  /** The transactional IDs whose commit is delayed by a consistent cut. They do not time out meanwhile. */
   readonly #heldIds = new Set<string>()
   #cancelExpiry: Cancel | null = null
   #isActive = false
@@ -240,7 +240,8 @@ export class TransactionShard {
     const holds = this.#holds[isForUploads ? 'uploads' : tenant === '' ? 'operators' : 'tenants']
     const rejection = holds.add(cutId, topics, tenant)
     if (rejection !== null) return rejection
-    // Check the oldest completions first, so that one that is already stuck is found without waiting.
+    // Check the transactions that have been writing their markers longest first, so that one that is already stuck is found
+    // without waiting.
     for (const [id, completion] of [...this.#completions]) {
       const transaction = this.#table.find(id)
       const isCommitting = this.#completions.get(id) === completion && transaction?.state === 'PrepareCommit'
@@ -252,7 +253,11 @@ export class TransactionShard {
     return null
   }
 
-  /** @returns Null if the hold was unbroken and no other coordinator has taken over; otherwise the cause. */
+  /**
+   * Stops delaying commits for a consistent cut.
+   * @returns Null if commits were held without interruption and no other coordinator
+   * has taken over; otherwise the cause.
+   */
   async releaseCommits(cutId: string): Promise<string | null> {
     if (!Object.values(this.#holds).some((holds) => holds.release(cutId)))
       return 'the hold on commits expired, or a transaction coordinator moved'
@@ -276,7 +281,7 @@ export class TransactionShard {
     })
   }
 
-  /** Returns a promise to wait for if the change is a commit that a hold delays; otherwise null. */
+  /** Returns a promise to wait for if `next` is a commit that a consistent cut delays; otherwise null. */
   #findDelay(next: Transaction): Promise<void> | null {
     if (next.state !== 'PrepareCommit') return null
     const { uploads, operators, tenants } = this.#holds
@@ -344,7 +349,7 @@ export class TransactionShard {
       isDelivered: false,
     }
     this.#completions.set(id, completion)
-    // Defer the first step, because this call runs inside a write.
+    // Defer the transaction's next step to the end of the turn, because this method runs inside a write to the log.
     this.#context.clock.endOfTurn(() => this.#advance(id))
   }
 
@@ -441,7 +446,7 @@ export class TransactionShard {
   }
 }
 
-/** Whether it is still the same transaction in the same state. Partitions may have been added. */
+/** Whether `current` is still the same transaction as `earlier`, in the same state. Partitions may have been added. */
 function isSameStep(current: Transaction | undefined, earlier: Transaction): current is Transaction {
   return (
     current?.state === earlier.state &&

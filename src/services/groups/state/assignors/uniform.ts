@@ -83,7 +83,7 @@ class Plan {
     const share = Math.floor(partitionCount / memberCount)
     const shares = new Int32Array(memberCount).fill(share)
     // If the partitions do not divide evenly, some members get one extra partition. Prefer members that already own more than the
-    // base share, because each of them then gives up one partition fewer.
+    // rounded-down average, because such a member then gives up one partition fewer.
     let extraCount = partitionCount % memberCount
     for (const hasMore of [true, false]) {
       for (let member = 0; member < memberCount && extraCount > 0; member++) {
@@ -142,7 +142,10 @@ class Plan {
     }
   }
 
-  /** Moves partitions of one topic from its most loaded owner to its least loaded subscriber while that evens them out. */
+  /**
+   * Moves one topic's partitions from its most loaded owner to its least loaded subscriber, for as long as a move improves the
+   * balance. Returns whether any partition moved.
+   */
   #level(topic: number): boolean {
     const owners = this.#owners[topic]!
     const owned = new Map<number, number[]>()

@@ -90,7 +90,10 @@ export class ClassicGroup implements Group {
     return this.#lifecycle
   }
 
-  /** The member IDs that were issued but are not used yet, and those of dynamic members still waiting for their first generation. */
+  /**
+   * The IDs of members that are still joining: IDs that were issued but not used yet, and the IDs of dynamic members that wait
+   * for their first generation.
+   */
   *newcomerIds(): IterableIterator<string> {
     yield* this.#lifecycle.pendingIds
     for (const { id, isNew, instanceId } of this.#lifecycle.members)

@@ -29,7 +29,10 @@ export class ClassicMember {
   claim: MemberClaim
   /** The member's assignment in the current generation. Empty until the leader has supplied it. */
   assignment: Uint8Array = NOTHING_ASSIGNED
-  /** What DescribeGroups shows in CompletingRebalance, as in Kafka. Never sent to the member. */
+  /**
+   * The member's assignment in the previous generation. As in Kafka, DescribeGroups shows it in CompletingRebalance. It is never
+   * sent to the member.
+   */
   previousAssignment: Uint8Array = NOTHING_ASSIGNED
   /**
    * True until the member gets its first JoinGroup response. Until then it may not know its ID, and cannot
@@ -77,7 +80,7 @@ export interface ClassicGroupState {
   readonly protocolName: string | null
 }
 
-/** Whether both offer the same protocols in the same order with the same metadata. */
+/** Whether two JoinGroup requests offer the same protocols, in the same order and with the same metadata. */
 export function hasSameProtocols(a: MemberClaim, b: MemberClaim): boolean {
   if (a.protocols.size !== b.protocols.size) return false
   const others = b.protocols.entries()

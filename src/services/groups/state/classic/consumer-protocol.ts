@@ -92,7 +92,10 @@ export function isStickyState(userData: Uint8Array): boolean {
   return reader.remaining === 0 || reader.remaining === GENERATION_BYTES
 }
 
-/** @param subscription - The member's subscription, whose version the assignment takes, as in Kafka. The default is version 0. */
+/**
+ * Encodes an assignment in the classic consumer protocol.
+ * @param subscription - The member's subscription. As in Kafka, the assignment is written in the same version. The default is version 0.
+ */
 export function writeAssignment(topics: readonly NamedPartitions[], subscription?: Uint8Array): Uint8Array {
   const writer = new ByteWriter()
   const [high = 0, low = 0] = subscription ?? []

@@ -66,10 +66,7 @@ const ROUND_MS_MIN = 1_000
 /** The longest delay before retrying a generation that became obsolete while it was being written, in ms. */
 const BEGIN_DELAY_MS_MAX = 1_000
 
-/**
- * The largest generation, an int32. The number then wraps around, once in two thousand million rebalances of
- * a group.
- */
+/** The largest generation ID, an int32. After about two billion rebalances, a group's generation ID wraps around. */
 const GENERATION_MAX = 2 ** 31 - 1
 
 /**
@@ -94,7 +91,7 @@ export class GroupLifecycle {
   #stateSinceMs: number | null = null
   /** The last generation that was sent to members; 0 before the first. */
   #generation = 0
-  /** Empty until the first member joins. */
+  /** The group's protocol type, such as `consumer`. Empty until the first member joins. */
   #protocolType = ''
   /** The protocol of the current generation. Null before the first generation, and while the group is empty. */
   #protocolName: string | null = null
@@ -297,8 +294,8 @@ export class GroupLifecycle {
   }
 
   /**
-   * Transfers a static member's place to another process. A waiting request of the previous process is fenced
-   * (KIP-345).
+   * Gives a static member's membership to a new process with the same instance ID. A waiting request of the previous process is
+   * fenced (KIP-345).
    */
   takeOver(member: ClassicMember, newId: string): void {
     const oldId = member.id
@@ -312,7 +309,7 @@ export class GroupLifecycle {
     if (this.#owingSync.delete(oldId)) this.#owingSync.add(newId)
   }
 
-  /** Responds with `answer` once the stable group's record with the member's new ID is written. */
+  /** Completes the JoinGroup of a restarted static member with `answer`, once the group's record with the new member ID is written. */
   answerTakeOver(member: ClassicMember, waiter: Waiter<JoinGroupResponse>, answer: JoinGroupResponse): void {
     this.replaceJoin(member, waiter)
     this.#takeOvers.add(member, answer)
@@ -371,7 +368,7 @@ export class GroupLifecycle {
     if (member.id === this.#members.leaderId && !this.#isAssigning) this.#assign(said)
   }
 
-  /** The estimated memory of the members, and of the IDs that were given out. */
+  /** The estimated memory of the members, and of the member IDs that were issued but not used yet. */
   get memoryBytes(): number {
     const { claimBytes, recordBytes, size } = this.#members
     return claimBytes + 2 * recordBytes + this.#assignedBytes + (size + this.pendingIds.size) * MEMBER_BYTES
@@ -454,8 +451,7 @@ export class GroupLifecycle {
     this.#generation = this.#takeNumber()
     this.#protocolName = null
     this.#enter('Empty')
-    // No request waits for this write. If it fails, the members that remain in the log expire after a
-    // failover.
+    // No request waits for this write. If it fails, the log still lists the removed members, and they expire again after a failover.
     const assigned = () => NOTHING_ASSIGNED
     this.#write(
       { generation: this.#generation, protocolName: null, leaderId: null, assigned },
@@ -515,7 +511,7 @@ export class GroupLifecycle {
     for (const member of members) {
       member.previousAssignment = member.assignment
       member.assignment = NOTHING_ASSIGNED
-      if (member.join === null) continue // An absent static member: its session keeps running, and no SyncGroup is expected from it.
+      if (member.join === null) continue // A static member that has not rejoined: its session keeps running, and no SyncGroup is expected from it.
       this.#owingSync.add(member.id)
       this.#sessions.answerJoin(member, generationAnswer(this, member))
     }
@@ -533,7 +529,7 @@ export class GroupLifecycle {
     const members = this.#members
     const assignments = new Map<string, Uint8Array>()
     for (const { memberId, assignment } of said) {
-      // Copied, since the bytes are a view of a frame that may be far larger.
+      // Copy the bytes, because they are a view of a request frame that may be far larger.
       if (members.find(memberId) !== undefined) assignments.set(memberId, assignment.slice())
     }
     const assigned = ({ id }: ClassicMember) => assignments.get(id) ?? NOTHING_ASSIGNED

@@ -25,7 +25,7 @@ export const MEMBER_ID_REQUIRED_VERSION = 4
 /** The most characters of the client ID or instance ID that are used as a member ID's prefix. The prefix makes logs easier to read. */
 const ID_PREFIX_CHARACTERS_MAX = 255
 
-/** @param prefix - Client or instance id. */
+/** Generates a member ID. @param prefix - The client ID or the instance ID. */
 export function newMemberId(prefix: string, random: Pick<Random, 'uuid'>): string {
   return `${prefix.slice(0, ID_PREFIX_CHARACTERS_MAX)}-${random.uuid()}`
 }
@@ -57,7 +57,7 @@ export function claimOf(
 ): MemberClaim {
   const protocols = new Map<string, Uint8Array>()
   for (const { name, metadata } of request.protocols) {
-    // Copied, since the bytes are a view of a frame that may be far larger.
+    // Copy the bytes, because they are a view of a request frame that may be far larger.
     if (!protocols.has(name)) protocols.set(name, metadata.slice())
   }
   return {

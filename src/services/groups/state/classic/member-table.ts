@@ -181,9 +181,9 @@ export class MemberTable implements ReadonlyMemberTable {
   }
 
   /**
-   * Leaves the leader in place if it has joined, else makes the first one who has joined the leader.
+   * Keeps the group leader if it has rejoined. Otherwise makes the first member that has rejoined the leader.
    *
-   * @returns False if no member has joined.
+   * @returns False if no member has rejoined.
    */
   electLeader(): boolean {
     const leader = this.leaderId === null ? undefined : this.#members.get(this.leaderId)

@@ -41,7 +41,7 @@ export class RecordRoom {
     const id = memberId === '' ? `${instanceId ?? claim.clientId}${ID_SUFFIX}` : memberId
     const added = recordBytesOf({ id, instanceId: instanceId ?? known?.instanceId ?? null }, claim)
     const freed = known === null ? 0 : recordBytesOf(known, known.claim)
-    // An existing member that needs no more space stays, even if the limit was lowered.
+    // Always accept an existing member that needs no more space than before, even if the size limit was lowered.
     return added <= freed || this.#members.recordBytes + added - freed <= this.#bytesMax * MEMBERS_SHARE
   }
 

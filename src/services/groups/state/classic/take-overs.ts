@@ -40,7 +40,7 @@ export class TakeOvers {
     this.#write()
   }
 
-  /** Stops tracking the member's JoinGroup as a pending takeover. */
+  /** Stops waiting to complete this member's JoinGroup as a takeover (a static member's return as a new process). */
   forget(member: ClassicMember): void {
     this.#waiting.delete(member)
   }

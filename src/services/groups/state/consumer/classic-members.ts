@@ -143,7 +143,7 @@ export class ClassicMembers {
         return refuse('MEMBER_ID_REQUIRED', base.memberId)
       }
     }
-    // As in Kafka, a request that only asks for a member ID needs no valid subscription.
+    // Parse the subscription only now: as in Kafka, a request that only asks for a member ID needs no valid subscription.
     const read = readClaim(claim)
     if (typeof read === 'string') return refuse('INCONSISTENT_GROUP_PROTOCOL')
     if (replaced !== null && !speaksClassic(replaced) && state.members.size - state.classicCount === 1) {
@@ -243,7 +243,7 @@ export class ClassicMembers {
         isListening: false,
       })
       this.#host.apply(decision)?.committed.catch(() => {
-        // The write below reports the failure to the member, and the next heartbeat retries.
+        // Ignore a failure here. The heartbeat's own write below reports it to the member, and the next heartbeat retries.
       })
     }
     const mustJoin = this.#isBehind(member) || this.#hasStepToMake(member)
@@ -363,7 +363,7 @@ export class ClassicMembers {
     return epoch < state.assignmentEpoch || !this.#host.ground().mustDeferTarget
   }
 
-  /** Whether the member must revoke partitions, or all partitions that it waited for have been released. */
+  /** Whether the member's assignment must change: it has partitions to revoke, or all partitions that it waited for have been released. */
   #hasStepToMake(member: ConsumerMember): boolean {
     if (member.state === 'unrevoked' || member.state === 'unknown') return true
     if (member.state !== 'unreleased') return false

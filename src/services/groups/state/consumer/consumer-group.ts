@@ -446,7 +446,10 @@ export class ConsumerGroup implements Group {
     })
   }
 
-  /** Writes records through the context, and reports whether they were replayed. The context replays them synchronously or not at all. */
+  /**
+   * Writes records to the shard's log, and reports whether they were replayed into the group's state. That happens synchronously
+   * or not at all.
+   */
   #write(records: readonly CoordinatorRecord[]): Written {
     const replayCount = this.#replayCount
     const committed = this.#context.write(records)

@@ -139,7 +139,10 @@ function assignmentEpochsOf(value: CurrentValue): AssignmentEpochs {
   return byTopic
 }
 
-/** Returns the member as it is after the tombstone of its current assignment, and before the tombstone of its metadata. */
+/**
+ * Returns the member in a state that occurs only during its removal: the tombstone of its current assignment has been replayed,
+ * but the tombstone of its metadata has not.
+ */
 export function withoutCurrent(member: ConsumerMember): ConsumerMember {
   return {
     ...member,

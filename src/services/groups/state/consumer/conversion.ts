@@ -87,7 +87,7 @@ export function upgradeRecords(
   const members = converts.map(({ member }) => ({ ...member, assigned: held.get(member.memberId)! }))
   return [
     groupRecord(groupId, null),
-    // A hash of 0 stands for no topics, so the group looks up its subscribed topics at once.
+    // Store a metadata hash of 0, which means "no topics". The group then looks up its subscribed topics at once.
     { kind: 'ConsumerGroupMetadata', key: { groupId }, value: { epoch, metadataHash: 0 } },
     ...members.map((member) => metadataRecord(groupId, member)),
     ...members.map(({ memberId, assigned }) => targetRecord(groupId, memberId, assigned)),

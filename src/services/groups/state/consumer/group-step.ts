@@ -44,7 +44,10 @@ export interface StepEnvironment {
 }
 
 export interface StepInput extends StepEnvironment {
-  /** The member's state before the request is applied. A new member, or one that replaces a static member, has no data from a request yet. */
+  /**
+   * The member's state before the request is applied. For a new member, or the replacement of a static member, the fields that
+   * requests supply are not filled in yet.
+   */
   readonly base: ConsumerMember
   /** The static member that this member replaces, or null. */
   readonly replaced: ConsumerMember | null
@@ -64,7 +67,7 @@ export interface StepDecision {
   readonly replacedId: string | null
   /** Whether the topic changes signalled by `isRefreshDue` have been fully processed. */
   readonly isRefreshed: boolean
-  /** The member was not in the group, and replaces no other. */
+  /** Whether the member is new to the group, and does not replace a static member. */
   readonly isNew: boolean
   readonly raisesEpoch: boolean
   /** Why the epoch is raised, for the log; null if it is not. */

@@ -13,8 +13,8 @@ import type { MemberDeadlines } from './member-deadlines.ts'
 /** The pause after computing a target assignment, as a multiple of its duration: assignments get about 5 % of the time. */
 const PAUSE_PER_ASSIGNMENT = 19
 /**
- * Each computed target assignment adds to a required pause (`PAUSE_PER_ASSIGNMENT`). The next computation is deferred only if the
- * outstanding pause exceeds this, in ms, so a few quick computations in a row are not delayed.
+ * The required pause between target assignments, in ms, that may accumulate before the next one is deferred. Each computation
+ * adds to the pause (`PAUSE_PER_ASSIGNMENT`). The allowance lets a few quick computations run in a row.
  */
 const PAUSE_ALLOWANCE_MS = 500
 /** How long a group keeps its target assignment after the next one exceeded the batch size limit. */
@@ -29,7 +29,7 @@ const REBALANCE_MS_PER_MEMBER = 1
 export class GroupTiming {
   readonly #context: GroupContext
   readonly #groupId: string
-  /** The earliest time for the next target assignment. It and the next field use the monotonic clock. */
+  /** The earliest time at which the next target assignment may be computed. This field and `#shortIntervalEndMs` use the monotonic clock. */
   #nextTargetMs = -Infinity
   #shortIntervalEndMs = 0
 
@@ -51,7 +51,10 @@ export class GroupTiming {
     this.#nextTargetMs = this.#context.clock.monotonicMs() + TOO_LARGE_PAUSE_MS
   }
 
-  /** Keeps the heartbeat interval short for the length of one configured interval, because one change is often followed by another. */
+  /**
+   * Called when the group epoch rises. Members then get a short heartbeat interval for the length of one normal interval, because
+   * one change is often followed by another.
+   */
   epochRaised(): void {
     this.#shortIntervalEndMs = this.#context.clock.monotonicMs() + this.#configuredIntervalMs()
   }

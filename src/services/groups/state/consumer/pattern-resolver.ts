@@ -64,15 +64,15 @@ export class PatternResolver {
     }
     entry.groupIds.add(groupId)
     this.#entriesByGroup.set(groupId, (this.#entriesByGroup.get(groupId) ?? new Set<Entry>()).add(entry))
-    // Work only if no pause is running, so that frequent calls cannot make the matching exceed its share of
-    // time.
+    // Match topic names now only if the resolver is not pausing, so that frequent calls cannot make matching exceed its share of
+    // the event loop's time.
     if (entry.pending.length > 0 && this.#cancel === null) this.#work()
     if (entry.pending.length > 0) return null
     entry.names ??= [...entry.matched].sort()
     return entry.names
   }
 
-  /** Releases all of the group's expressions except these. */
+  /** Releases the group's regular expressions, except those in `texts`. */
   keepOnly(groupId: string, texts: ReadonlySet<string>): void {
     const entries = this.#entriesByGroup.get(groupId)
     if (entries === undefined) return

@@ -14,8 +14,8 @@ export class PatternVisibility {
   readonly #byPattern = new Map<string, VisibleTopics | undefined>()
   readonly #versions = new Map<string, object>()
   /**
-   * The topics that may be described by the last member with limited permissions that sent a heartbeat. After a failover, each
-   * regular expression is filtered by these topics until one of its own subscribers sends a heartbeat.
+   * The visible topics of the last heartbeat sender that may not describe all topics. After a failover, they are the fallback
+   * filter for each regular expression, until one of that expression's own subscribers sends a heartbeat.
    */
   #latest: VisibleTopics | undefined
 

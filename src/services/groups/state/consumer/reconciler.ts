@@ -34,7 +34,10 @@ export interface ReconcileInput {
   readonly isFree: (topicId: string, partition: number) => boolean
 }
 
-/** @returns The member itself when there is nothing to change. */
+/**
+ * Moves a member one step towards its target assignment.
+ * @returns The updated member, or the same object if nothing changes.
+ */
 export function reconcile(input: ReconcileInput): ConsumerMember {
   const { member, targetEpoch } = input
   switch (member.state) {
@@ -81,7 +84,10 @@ function dropUnsubscribed(input: ReconcileInput): ConsumerMember {
   }
 }
 
-/** @param epoch - The member's new epoch if it has partitions to revoke. Otherwise it gets the target epoch. */
+/**
+ * Computes the member's next assignment on the way to its target.
+ * @param epoch - The member's new epoch if it has partitions to revoke. Otherwise it gets the target epoch.
+ */
 function step(input: ReconcileInput, epoch: number): ConsumerMember {
   const { member, target, targetEpoch } = input
   const assigned = new Map<string, readonly number[]>()
@@ -118,8 +124,9 @@ function step(input: ReconcileInput, epoch: number): ConsumerMember {
 }
 
 /**
- * Sets the member's epoch. If the epoch is unchanged, so is the previous epoch. That is safe even after several lost responses,
- * because the previous epoch is accepted only if all the member's partitions are still assigned to it.
+ * Sets the member's epoch. `previousEpoch` changes only if the epoch does. Keeping it is safe even after several lost responses,
+ * because a heartbeat with the previous epoch is accepted only if all partitions that it reports are still assigned to the
+ * member.
  */
 function moved(member: ConsumerMember, epoch: number): ConsumerMember {
   return epoch === member.epoch ? member : { ...member, epoch, previousEpoch: member.epoch }

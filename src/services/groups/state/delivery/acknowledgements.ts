@@ -1,4 +1,7 @@
-/** The acknowledgement batches of ShareFetch and ShareAcknowledge: their validation, and their form as spans of one type. */
+/**
+ * Validates the acknowledgement batches of ShareFetch and ShareAcknowledge, and splits them into offset ranges that each have one
+ * acknowledgement type.
+ */
 import {
   ACKNOWLEDGE_TYPES,
   REASON_LENGTH_MAX,

@@ -30,19 +30,22 @@ export interface DelaySpan {
   cutOffset: number
 }
 
-/** The number of offsets in each of the first spans. Short spans are cheap to read again. */
+/**
+ * The initial length of a delay span (a range of offsets whose delayed records are tracked together), in offsets. Short spans are
+ * cheap to read from the log again.
+ */
 const FIRST_SPAN_LENGTH = 256
-/** The length doubles after this many spans: a million records need 630 spans, a billion 1,900. */
+/** The length of new delay spans doubles after this many spans: a million records need 630 spans, a billion 1,900. */
 const SPANS_PER_DOUBLING = 128
-/** The most spans in a partition. It is reached only if spans are repeatedly ended early. */
+/** The most delay spans in a partition. The limit is reached only if spans repeatedly end before their full length. */
 const SPANS_MAX = 4096
-/** With this many spans, none is split any more, which leaves capacity for new spans. */
+/** Once a partition has this many delay spans, none is split any more, which leaves capacity for new spans. */
 const SPLIT_SPANS_MAX = 3500
 /** The limits on merging two spans, in offsets: the gap between them, and the merged length, which must stay cheap to read again. */
 const JOIN_MAX = { gap: 256, length: 16_384 }
 /** How many due times one read of a span may cache: `min` even if the budget is exhausted, and never more than `max`. */
 const READ_TIMES = { min: 256, max: 65_536 }
-/** A span is read this long before it is due, in ms. */
+/** How long before a delay span's first record is due its due times are read from the log, in ms. */
 const READ_AHEAD_MS = 10_000
 
 export interface SpanPorts {
@@ -53,8 +56,8 @@ export interface SpanPorts {
 }
 
 /**
- * The cached due times of a span: all waiting records that are due before `rest`, the first uncached one. Never empty, and may
- * include cancelled records.
+ * The cached due times of a delay span. `times` has every waiting record that is due before `rest`, which is the earliest record
+ * that is not cached. `times` is never empty, and may include cancelled records.
  */
 interface Cached {
   readonly times: DueTimes
@@ -101,7 +104,7 @@ export class DelaySpans {
   /**
    * Adds a record to a span if it must wait. Call it for each new record that has a not-before time, in offset order.
    *
-   * @param mayStart - Whether a record outside all spans starts one.
+   * @param mayStart - Whether a new span may be started if no span covers the record.
    * @returns Whether the record now waits in a span.
    */
   offer(record: DelayedRecord, nowMs: number, mayStart: boolean): boolean {
@@ -168,7 +171,7 @@ export class DelaySpans {
   }
 
   /**
-   * Takes the earliest due records of all spans, and moves each span's cursor (its cut) past them.
+   * Removes and returns the earliest due records of all delay spans, and advances each span's cursor past those records.
    *
    * @param isStrict - Whether a due span that has not been read holds back the later records of other spans.
    */
@@ -345,7 +348,10 @@ function canJoin(first: DelaySpan, second: DelaySpan): boolean {
   )
 }
 
-/** Whether a record within the span's offsets is still waiting, that is, at or after the span's cut. */
+/**
+ * Whether a record within a delay span's offsets is still waiting. It is if its (due time, offset) pair sorts at or after the
+ * span's cursor, (`cutMs`, `cutOffset`).
+ */
 export function isWaitingIn(
   { cutMs, cutOffset }: Readonly<DelaySpan>,
   { dueMs, offset }: DelayedRecord,

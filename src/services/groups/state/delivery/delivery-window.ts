@@ -54,26 +54,27 @@ const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED }
 const ACQUISITIONS_MIN = 16
 
 /**
- * No new record is admitted while this many are delayed outside spans or await dead-lettering; a range in backoff counts as one.
- * This bounds the size of a snapshot.
+ * The limit on records that are delayed outside delay spans or await dead-lettering. A range in retry backoff counts as one
+ * record. At the limit, no new record is taken from the log, which bounds the size of a snapshot.
  */
 export const WAITING_RECORDS_MAX = 10_000
 /**
- * Admitting records around a cancelled record splits a range in two. Such admission pauses while there are this many ranges of
- * available records.
+ * The most ranges of available records that cancellations may create. Each cancelled record splits a range in two. At this limit,
+ * the partition pauses taking new records that surround cancelled ones.
  */
 const SPLIT_RANGES_MAX = 5000
 /**
- * From this many ranges on, a backoff's end is rounded to a multiple of 1/`BACKOFF_STEPS` of its duration, so that neighbouring
- * ranges merge.
+ * The most ranges for which retry backoffs are exact. With more ranges, a backoff's end is rounded to a multiple of
+ * 1/`BACKOFF_STEPS` of its duration, so that neighbouring ranges merge.
  */
 const EXACT_BACKOFFS_MAX = 1000
 const BACKOFF_STEPS = 16
 /** The most delayed records tracked individually in ranges. Further delayed records wait in delay spans. */
 const TRACKED_DELAYS_MAX = 2000
 /**
- * Due records move from the delay spans to the window in rounds. A round normally has as many records as the last fetch
- * requested, within these bounds. Each round is delivered before the next begins, so the earliest records go first.
+ * The bounds on how many due records are made available at once (a round) from the delay spans. Within these bounds, a round
+ * normally has as many records as the last fetch requested. Each round is delivered before the next begins, so the earliest
+ * records go first.
  */
 const ROUND_RECORDS = { min: 256, max: 4096 }
 /**
@@ -82,8 +83,8 @@ const ROUND_RECORDS = { min: 256, max: 4096 }
  */
 const SPAN_STEP_MS = 125
 /**
- * The number of records waiting outside delay spans at which no more may be rescheduled to a later time. This leaves capacity for
- * new records and retries.
+ * Rescheduling a record to a later time is rejected once this many records wait outside delay spans. This leaves capacity for new
+ * records and retries.
  */
 const MOVED_RECORDS_MAX = 7000
 /**
@@ -112,7 +113,10 @@ export interface WindowPorts {
   readonly config: () => ShareConfig
   /** Whether delay spans may be stored. Default false. */
   readonly allowsSpans?: () => boolean
-  /** Whether the stored format may contain packed cancellation marks and retries with their own due time. Default false. */
+  /**
+   * Whether the stored state may use two newer features: run-length encoded cancelled offsets, and retries with their own due
+   * time. Default false.
+   */
   readonly allowsPacking?: () => boolean
   /** The random source for backoff jitter. Without it, backoffs have no jitter. */
   readonly random?: Pick<Random, 'below'>
@@ -133,9 +137,9 @@ export class DeliveryWindow {
   #delayDueMs = Infinity
   readonly #counts: JobCounts
   #order: KeyOrder | null = null
-  /** The offsets of the last round of due records taken from the delay spans. Some may not have been delivered yet. */
+  /** The offsets of the due records that were last made available from the delay spans. Some may not have been delivered yet. */
   #round: number[] = []
-  /** Whether `expire` left due records in the spans. */
+  /** Whether the delay spans still hold records that were already due at the last call of `expire`. */
   #hasOverdue = false
   /** When the locks of disconnected members end, on the monotonic clock. */
   readonly #disconnected = new Map<string, number>()
@@ -219,7 +223,10 @@ export class DeliveryWindow {
     return Math.max(0, this.#ports.config().recordLocksMax - this.#ranges.count(ACQUIRED))
   }
 
-  /** Whether admission must wait for due records that are still in delay spans. With key ordering, a new record must not overtake them. */
+  /**
+   * Whether new records must not be taken from the log yet, because due records are still in delay spans. With key ordering, a
+   * new record must not overtake them.
+   */
   get awaitsOverdue(): boolean {
     return this.#order !== null && this.#hasOverdue
   }
@@ -230,7 +237,7 @@ export class DeliveryWindow {
     return this.#freeSplitCount() === 0 ? 0 : Math.max(0, this.#freeCount())
   }
 
-  /** The offset up to which records may be admitted in one step; at most `endOffset`. */
+  /** The offset up to which new records may be taken from the log for delivery in one step. It is at most `endOffset`. */
   admissionEnd(endOffset: number): number {
     const freeCount = this.#freeSplitCount()
     if (freeCount === Infinity) return endOffset
@@ -333,10 +340,10 @@ export class DeliveryWindow {
   }
 
   /**
-   * Gives an admitted record that is available or delayed a new due time.
+   * Gives a new due time to a record below `nextOffset` that is available or delayed.
    *
    * @param dueMs - Wall clock.
-   * @param countBefore - If the record waits in a span: the waiting records of that span below it.
+   * @param countBefore - If the record waits in a delay span: the number of that span's waiting records with lower offsets.
    * @returns False if too many records have been moved.
    */
   moveJob(offset: number, dueMs: number, countBefore: number): boolean {
@@ -365,8 +372,8 @@ export class DeliveryWindow {
   }
 
   /**
-   * Merges delay spans if there are too many for `moveJob` to split one. The finished records between two spans become
-   * cancellation marks.
+   * Merges delay spans if there are too many for `moveJob` to split one. The finished records between two merged spans are
+   * recorded as cancelled, so that they do not count as waiting.
    */
   joinSpans(): void {
     if (this.spans.canSplit) return
@@ -377,14 +384,15 @@ export class DeliveryWindow {
     })
   }
 
-  /** Admits the records from `nextOffset` up to `endOffset`. @param notBeforeMs - Wall clock; 0 for no delay. */
+  /** Starts tracking the records from `nextOffset` up to `endOffset` for delivery. @param notBeforeMs - Wall clock; 0 for no delay. */
   admit(endOffset: number, notBeforeMs = 0): void {
     if (endOffset <= this.#nextOffset) return
     const admitted = { startOffset: this.#nextOffset, endOffset }
     const marks = this.#ranges.marks.within(admitted)
     this.#nextOffset = endOffset
     if (marks.length > 0) {
-      // Keep the cancellation marks inside a delay span, or a later read of the span would treat their records as waiting.
+      // Keep the cancelled offsets that lie inside a delay span. Otherwise the next read of that span from the log would treat
+      // their records as waiting.
       const startOffset = findSpan(this.spans.all, admitted.startOffset)?.endOffset ?? admitted.startOffset
       this.#unmark({ startOffset, endOffset })
     }
@@ -394,7 +402,10 @@ export class DeliveryWindow {
     }
   }
 
-  /** Call it for each new record that has a not-before time. If the record is delayed, this admits it and all records before it. */
+  /**
+   * Call this for each new record that has a not-before time. If the record is delayed, the window starts tracking it and all
+   * records before it.
+   */
   offer(record: DelayedRecord, nowMs: number): void {
     const { offset, dueMs } = record
     if (offset < this.#nextOffset || this.isCancelled(offset)) return
@@ -666,8 +677,8 @@ export class DeliveryWindow {
   }
 
   /**
-   * Releases records that the worker never acknowledged. Any of them may have crashed or blocked the worker, so they become
-   * suspects after enough deliveries.
+   * Releases records that the worker never acknowledged. Any of them may have crashed or blocked the worker, so after repeated
+   * deliveries they are marked as suspected of crashing workers.
    */
   #lose(range: RecordRange, backoffMs: number, reason: string): void {
     const limit = this.#ports.config().deliveryCountLimit
@@ -768,8 +779,8 @@ export class DeliveryWindow {
   }
 
   /**
-   * Removes the cancellation marks in the span. It changes each whole gap between unfinished records at once, which keeps the
-   * number of stored changes low.
+   * Forgets the cancelled offsets in this offset range. Each whole gap between unfinished records is changed at once, which keeps
+   * the number of stored changes low.
    */
   #unmark(span: OffsetSpan): void {
     const { marks } = this.#ranges

@@ -20,14 +20,14 @@ import {
 
 const { AVAILABLE, ACQUIRED, FINISHED } = RecordState
 
-/** No record is admitted while the per-key queues hold this many records in total. */
+/** The limit on the records in all per-key queues together. At the limit, no new record is taken from the log for delivery. */
 const LINED_RECORDS_MAX = 10_000
 /**
  * The most records whose keys are tracked. It is reached only if key ordering is turned on during a large backoff; newer records
  * then wait outside the per-key queues.
  */
 const KEYS_MAX = 30_000
-/** With this many blocked records, the key with the longest queue is reported as hot. */
+/** Once this many records wait behind an earlier record of their key, the key with the longest queue is reported as hot. */
 const HOT_BLOCKED_COUNT = 7500
 /** The estimated memory of a record that is alone in its key's queue. */
 const ENTRY_BYTES = 400
@@ -58,7 +58,7 @@ export class KeyOrder {
     for (const range of ranges) this.update(range)
   }
 
-  /** The available records that may be delivered once `unkeyedOffset` is null. */
+  /** The available records that are first in their key's queue. They may be delivered once all keys are known (`unkeyedOffset` is null). */
   get heads(): Omit<RecordRanges, 'set'> {
     return this.#heads
   }

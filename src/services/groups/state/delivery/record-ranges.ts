@@ -25,8 +25,8 @@ export const RecordState = {
   /** Accepted or archived. */
   FINISHED: 5,
   /**
-   * Cancelled. Used instead of `FINISHED` for a record in a delay span or beyond the admitted offsets, which would otherwise
-   * count as waiting.
+   * Cancelled. Used instead of `FINISHED` where a finished record would look like a waiting one: inside a delay span, or at an
+   * offset that delivery has not reached yet.
    */
   CANCELLED: CANCELLED_STATE,
 } as const
@@ -41,8 +41,8 @@ export const SUSPECT = 6
 const STORED_REASONS_LENGTH_MAX = 65_536
 
 /**
- * The most cancellation marks below `millrace.version` 6, where each run of marks is stored as a range. From that level on, more
- * marks are allowed and are stored packed.
+ * The most cancelled offsets that a share partition remembers below `millrace.version` 6, where each run of them is stored as a
+ * range. From that level on, more are allowed, and they are stored run-length encoded.
  */
 export const CANCELLED_RECORDS_MAX = 5000
 /**
@@ -149,7 +149,7 @@ export class RecordRanges {
   #reasonsLength = 0
   #availableRangeCount = 0
 
-  /** @param marks - The cancellation marks. This object takes ownership of them. */
+  /** @param marks - The offsets of cancelled records. This object takes ownership of the set. */
   constructor(marks = new OffsetRuns()) {
     this.#marks = marks
   }
@@ -159,7 +159,7 @@ export class RecordRanges {
     return this.#marks
   }
 
-  /** Whether the marks exceed the budget of their packed form. */
+  /** Whether the set of cancelled offsets exceeds the limits of its run-length encoded form. */
   get hasTooManyMarks(): boolean {
     return (
       this.#marks.packedBytes > PACKED_MARKS_MAX.bytes || this.#marks.runCount > PACKED_MARKS_MAX.runCount
@@ -167,8 +167,8 @@ export class RecordRanges {
   }
 
   /**
-   * Whether the cancellation marks use over 90 % of their limit. The last 10 % is reserved for cancelling jobs that a newer job
-   * of the same name is replacing.
+   * Whether the set of cancelled offsets uses over 90 % of its size limit. The last 10 % is reserved for cancelling jobs that a
+   * newer job of the same name is replacing.
    */
   get hasManyMarks(): boolean {
     const { packedBytes, runCount } = this.#marks
@@ -188,12 +188,12 @@ export class RecordRanges {
     return this.count(RecordState.REJECTED) + this.count(RecordState.EXHAUSTED)
   }
 
-  /** The estimated memory of the ranges and marks. */
+  /** The estimated memory of the ranges and of the set of cancelled offsets. */
   get memoryBytes(): number {
     return this.#ranges.length * RANGE_BYTES + 2 * this.#reasonsLength + this.#marks.memoryBytes
   }
 
-  /** The number of suspect records, in any state. */
+  /** The number of records, in any state, that are suspected of crashing workers. */
   get suspectCount(): number {
     return this.#suspectCount
   }
@@ -238,7 +238,7 @@ export class RecordRanges {
     return found
   }
 
-  /** Like `within`, but also returns the cancellation marks as ranges, in ascending order. */
+  /** Like `within`, but also returns the cancelled offsets as ranges, in ascending order. */
   withMarks(span: OffsetSpan = { startOffset: 0, endOffset: Infinity }): RecordRange[] {
     const marks = this.#marks.within(span).map((run) => plainRange(run, RecordState.CANCELLED))
     const ranges = this.within(span)
@@ -246,7 +246,8 @@ export class RecordRanges {
   }
 
   /**
-   * Returns the ranges and marks in their stored form, for a snapshot or a new leader. @param mayPack - Whether
+   * Returns the ranges and the cancelled offsets in their stored form, for a snapshot or a new leader.
+   * @param mayPack - Whether
    * `millrace.version` 6 is finalized.
    */
   toStored(mayPack: boolean): { ranges: RecordRange[]; marks: Uint8Array } {
@@ -261,7 +262,7 @@ export class RecordRanges {
 
   /**
    * Counts the unfinished records that retention has deleted: waiting records below the log start offset, and offsets there that
-   * were never admitted.
+   * delivery never reached.
    */
   countExpired(logStartOffset: number, nextOffset: number): number {
     const deleted = { startOffset: 0, endOffset: logStartOffset }
@@ -271,7 +272,7 @@ export class RecordRanges {
     return waitingCount + sizeOf(unread) - this.#marks.countWithin(unread)
   }
 
-  /** The whole range that holds an unfinished offset. */
+  /** Returns the whole range that contains `offset`, which must be an unfinished record. */
   at(offset: number): RecordRange {
     return this.#ranges[indexAfter(this.#ranges, offset)]!
   }

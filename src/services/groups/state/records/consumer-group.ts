@@ -20,7 +20,7 @@ const groupKey = { groupId: string() }
 /** The key of the records that exist once per member. */
 const memberKey = { groupId: string(), memberId: string() }
 
-/** 3: the group's epoch, which rises when members, subscriptions or subscribed topics change. */
+/** Record type 3: the group's epoch, which rises when members, subscriptions or subscribed topics change. */
 export const ConsumerGroupMetadataKey = message(
   'ConsumerGroupMetadataKey',
   { versions: '0', flexible: 'none' },
@@ -35,7 +35,10 @@ export const ConsumerGroupMetadataValue = message(
   },
 )
 
-/** 4: the subscribed topics. The metadata hash has replaced this record, so Millrace and Kafka 4.1 or later only ever delete it. */
+/**
+ * Record type 4: the subscribed topics. The metadata hash has replaced this record, so Millrace and Kafka 4.1 or later only ever
+ * delete it.
+ */
 export const ConsumerGroupPartitionMetadataKey = message(
   'ConsumerGroupPartitionMetadataKey',
   { versions: '0', flexible: 'none' },
@@ -56,7 +59,7 @@ export const ConsumerGroupPartitionMetadataValue = message(
   },
 )
 
-/** 5: a member and what it subscribes to. */
+/** Record type 5: a member and its subscription. */
 export const ConsumerGroupMemberMetadataKey = message(
   'ConsumerGroupMemberMetadataKey',
   { versions: '0', flexible: 'none' },
@@ -85,7 +88,7 @@ export const ConsumerGroupMemberMetadataValue = message(
   },
 )
 
-/** 6: the group epoch that the target assignment was computed for. */
+/** Record type 6: the group epoch that the target assignment was computed for. */
 export const ConsumerGroupTargetAssignmentMetadataKey = message(
   'ConsumerGroupTargetAssignmentMetadataKey',
   { versions: '0', flexible: 'none' },
@@ -100,7 +103,7 @@ export const ConsumerGroupTargetAssignmentMetadataValue = message(
   },
 )
 
-/** 7: the partitions that a member shall have. */
+/** Record type 7: a member's target assignment. */
 export const ConsumerGroupTargetAssignmentMemberKey = message(
   'ConsumerGroupTargetAssignmentMemberKey',
   { versions: '0', flexible: 'none' },
@@ -121,7 +124,7 @@ const ownedPartitions = array(
   }),
 )
 
-/** 8: a member's current partitions, and those that it has yet to revoke. */
+/** Record type 8: a member's current partitions, and those that it has yet to revoke. */
 export const ConsumerGroupCurrentMemberAssignmentKey = message(
   'ConsumerGroupCurrentMemberAssignmentKey',
   { versions: '0', flexible: 'none' },
@@ -132,14 +135,14 @@ export const ConsumerGroupCurrentMemberAssignmentValue = message(
   { versions: '0', flexible: '0+' },
   {
     memberEpoch: int32(),
-    previousMemberEpoch: int32(), // still accepted from a member that lost the response with the current epoch
+    previousMemberEpoch: int32(), // the previous epoch, which is still accepted from a member that lost the response with the current one
     state: int8(), // Kafka's codes: 0 stable, 1 unrevoked partitions, 2 unreleased partitions, 127 unknown
     assignedPartitions: ownedPartitions,
     partitionsPendingRevocation: ownedPartitions,
   },
 )
 
-/** 16: the topics that a regular expression of the group's members matched when it was last resolved. */
+/** Record type 16: the topics that a regular expression of the group's members matched when it was last resolved. */
 export const ConsumerGroupRegularExpressionKey = message(
   'ConsumerGroupRegularExpressionKey',
   { versions: '0', flexible: 'none' },

@@ -34,12 +34,12 @@ export class ShareGroup {
   readonly groupId: string
   #epoch = INITIAL_EPOCH
   #isStored = false
-  /** By topic id. */
+  /** The topics that the group may have state for, by topic ID. */
   #topics: ReadonlyMap<string, GroupTopic> = new Map()
   /** While the group is empty, the subscription of the last member that left. */
   #lastTopicNames: readonly string[] = []
   readonly #members = new Map<string, ShareMember>()
-  /** By topic id and partition. */
+  /** The stored delivery states, by topic ID and partition. */
   readonly #states = new Map<string, Map<number, StoredState>>()
   #assignment: { readonly epoch: number; readonly byMember: Map<string, AssignedTopic[]> } | null = null
 

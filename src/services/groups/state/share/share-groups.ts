@@ -22,7 +22,7 @@ export type DescribedShareGroup = ResponseInputOf<'ShareGroupDescribe'>['groups'
 
 const JOIN_EPOCH = 0
 const LEAVE_EPOCH = -1
-/** Kafka's limit: the length of a UUID. */
+/** The longest member ID. As in Kafka, it is the length of a UUID. */
 const MEMBER_ID_LENGTH_MAX = 36
 /** The most share groups in one shard, so that clients that invent group IDs cannot exhaust memory. */
 const SHARE_GROUPS_MAX = 20_000
@@ -39,7 +39,7 @@ export class ShareGroups {
   readonly #context: GroupContext
   readonly #isOtherType: (groupId: string) => boolean
   readonly #groups = new Map<string, ShareGroup>()
-  /** Keyed by `sessionKey`. */
+  /** The session deadlines of the members, keyed by `sessionKey`. */
   readonly #sessions: DeadlineQueue
 
   constructor(context: GroupContext, isOtherType: (groupId: string) => boolean) {
@@ -140,7 +140,8 @@ export class ShareGroups {
     try {
       return this.#describe(groupId)
     } finally {
-      // Pass the read barrier even on failure, because "group not found" also reveals state.
+      // Even on failure, wait until the state that was read is committed (the read barrier), because "group not found" also
+      // reveals state.
       await this.#context.read()
     }
   }

@@ -83,7 +83,10 @@ export class ShareStates {
     }
   }
 
-  /** A write without changes appends nothing; it confirms that the sender is still the owner. */
+  /**
+   * Handles WriteShareState. A write without changes appends nothing. It only confirms that the sending partition leader still
+   * owns the state.
+   */
   async write(request: RequestOf<'WriteShareState'>): Promise<void> {
     const { groupId, topicId, partition, ...update } = request
     const state = this.#groups.find(groupId)?.stateOf(topicId, partition)

@@ -57,10 +57,10 @@ export class StoredState {
    */
   #logStart: { readonly offset: number; readonly sinceMs: number } | null = null
   #ranges = new RecordRanges()
-  /** By start offset. */
+  /** The delay spans (offset ranges that hold delayed records), by start offset. */
   #spans = new Map<number, DelaySpan>()
   #lastSlot = SNAPSHOT_SLOT
-  /** The highest slot that may have a record in the log. */
+  /** The highest slot that may have a record in the log. The slot is part of the record key: 0 for the snapshot, and n for the nth update. */
   #highestSlot = SNAPSHOT_SLOT
 
   /** @param nextOffset - The position to use until a record is replayed. */
@@ -95,7 +95,7 @@ export class StoredState {
     return this.#ranges.count(RecordState.DELAYED) + this.#countInSpans() - deletedCount
   }
 
-  /** The number of unfinished records below the next offset, minus the cancelled and deleted records at or above it. */
+  /** The number of unfinished records below `nextOffset`, minus the records from `nextOffset` on that are already cancelled or deleted. */
   get unfinishedCount(): number {
     const unread = { startOffset: this.#head.nextOffset, endOffset: Infinity }
     const goneCount = this.#ranges.marks.countWithin(unread) + this.#countDeleted()
@@ -171,9 +171,10 @@ export class StoredState {
   }
 
   /**
-   * Returns the record that replaces this state with one from another cluster, and fences the owner.
+   * Returns the record that replaces this delivery state with one from another cluster. It also fences the partition leader that
+   * has the state open.
    *
-   * @param mayPack - As for `update`.
+   * @param mayPack - Whether `millrace.version` 6 is finalized, so that cancelled offsets may be run-length encoded.
    */
   replace(delivery: QueueDelivery, resetEpoch: number, mayPack = false): StateRecord {
     return this.#record(SNAPSHOT_SLOT, {
