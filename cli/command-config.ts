@@ -52,7 +52,8 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
   if (entries === null) throw invalid('it has a malformed escape. Write each backslash twice')
   const bootstrap = entries.get('bootstrap.servers')
   if (bootstrap === undefined && !hasAddress) {
-    // Reject a file that seems to name brokers in an unsupported form, because the default address could belong to a different cluster.
+    // Reject a file that seems to list brokers under an unsupported key. Ignoring that key would connect to the default address,
+    // which could belong to a different cluster.
     const keys = [...entries.keys()]
     if (!keys.some((key) => READ_KEY.test(key)) || [...entries].some(seemsToNameBrokers))
       throw invalid(
@@ -106,7 +107,8 @@ function isDamagedProtocolKey(key: string): boolean {
 
 function seemsToNameBrokers([key, value]: readonly [string, string]): boolean {
   if (READ_KEY.test(key)) return ADDRESS_KEY.test(key)
-  // Include the value up to its `=`, because in `export NAME=…` and `-X name=…` the parsed key is only the first word.
+  // Search the start of the value too, up to its `=`. In lines such as `export NAME=…` and `-X name=…`, the parser takes only the
+  // first word as the key.
   const name = `${key} ${/^[^=]*(?==)/.exec(value)?.[0] ?? ''}`
   return ADDRESS_KEY.test(name) || (VAGUE_ADDRESS_KEY.test(name) && /^(?!.*https?:).*:\d{2,5}\b/.test(value))
 }
@@ -116,7 +118,8 @@ function parseEntries(text: string): Entries | null {
   const entries = new Map<string, string>()
   const set = (key: string, value: string): void => void entries.set(ALIASES.get(key) ?? key, value.trim())
   if (LIBRDKAFKA_LINE.test(text) && !JAVA_LINE.test(text)) {
-    // librdkafka has no escapes. A value in which every backslash is doubled was written for Java's syntax.
+    // Read the file as librdkafka does, without escapes. The exception is a value in which every backslash is doubled, which was
+    // evidently escaped for Java.
     for (const [, key, value] of text.matchAll(/^[ \t]*([^#!\s=:]+)[ \t]*[=: \t](.*)/gm))
       set(key!, /^([^\\]|\\\\)*$/.test(value!) ? value!.replaceAll('\\\\', '\\') : value!)
     return entries

@@ -96,7 +96,7 @@ function isCertificate(block: string): boolean {
   try {
     return new X509Certificate(block).raw.length > 0
   } catch {
-    return false // The caller reports a file without any certificate.
+    return false // Ignore the error here: the caller reports a file that has no certificate.
   }
 }
 
@@ -115,7 +115,10 @@ async function saslOptions(
   return { mechanism, username, password: await promptPassword(context, `Password for ${username}`) }
 }
 
-/** Rereads the file for each login. The last token is kept if the file is being replaced, or was a pipe. */
+/**
+ * Returns a function that rereads the token file for each login. If the file is being replaced, or was a pipe, the function
+ * returns the last token that it read.
+ */
 async function tokenReader(path: string): Promise<() => Promise<string>> {
   let token = await readSecretFile('token', path)
   return async () => (token = await readSecretFile('token', path).catch(() => token))

@@ -48,6 +48,6 @@ export function processContext(): Context {
     process.stderr.write(`error: Cannot write the output: ${error.message}\n`)
     process.exit(EXIT.failed)
   })
-  process.stderr.on('error', () => undefined) // An error of stderr cannot be printed anywhere.
+  process.stderr.on('error', () => undefined) // Ignore errors of stderr, because there is nowhere to print them.
   return context
 }

@@ -386,8 +386,8 @@ function isCausedByBusyFile(error: Error): boolean {
 }
 
 /**
- * Returns the root cause if it is a removed data directory or a newer feature level, because the outer log or quorum error would
- * suggest a disk fault.
+ * Returns the root cause of an error if that cause is a removed data directory or a feature level that is too new. The wrapping
+ * log or quorum error would wrongly suggest a disk fault.
  */
 function plainestOf(error: Error): Error {
   let cause: unknown = error

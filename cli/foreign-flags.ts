@@ -17,7 +17,8 @@ export function adviceOnForeignFlag(command: Command, path: string, message: str
   if (!['tail', 'consume'].includes(command.name())) return null
   const follows = `${command.name()} follows the topic, unless you pass \`--exit-at-end\``
   if (flag === '--follow') return `Leave it out: ${follows}`
-  // Detect `-f` used as "follow". Here it takes a value, so it consumes the topic or the next flag, or fails for lack of a value.
+  // Detect `-f` used to mean "follow", as in `tail -f`. In this CLI `-f` takes a value, so it swallows the topic or the next
+  // flag, or fails for lack of a value.
   const short = command.options.find((option) => option.short === '-f')
   const value: unknown = short && command.getOptionValue(short.attributeName())
   const hasSwallowed =

@@ -107,9 +107,10 @@ export class SourceFile {
   }
 
   /**
-   * Returns a more helpful error if the problem was probably caused by text on the same line that only looks like a space or a comment.
+   * Returns a more helpful error if a YAML problem was probably caused by text on the same line that only looks like a space or a
+   * comment, such as a no-break space.
    *
-   * @param slack - The tolerance in lines, because the parser may notice a mistake only on the next line.
+   * @param slack - How many lines away that text may be, because the parser may notice a mistake only on the next line.
    */
   #explain(offset: number, slack: number, effect?: string): CommandError | null {
     const line = this.#lineOf(offset)

@@ -12,7 +12,10 @@ import { codeOf } from '../errors.ts'
 
 /** Use the fastest gzip level, because a backup must read records before retention deletes them. */
 const GZIP_OPTIONS = { level: 1, chunkSize: 2 ** 18 }
-/** The size of each read. A restore also sends this much at once, so it should fit in a batch of the default size. */
+/**
+ * The size of each read from a backup file. A restore also sends this much at once, so it should fit in a record batch of the
+ * default maximum size.
+ */
 const CHUNK_BYTES = 2 ** 19
 
 export function diskDirectory(path: string): BackupDirectory {

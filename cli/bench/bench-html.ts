@@ -80,7 +80,10 @@ function renderList(entries: readonly (readonly [string, string])[]): string {
   return `<dl>${entries.map(([title, value]) => `<dt>${text(title)}</dt><dd>${text(value)}</dd>`).join('\n')}</dl>`
 }
 
-/** The rate in each interval, at its middle. The last, partial interval is merged into the one before it. */
+/**
+ * The chart's points: the throughput of each interval, plotted at the interval's midpoint. The last, partial interval is merged
+ * into the one before it.
+ */
 function pointsOf({ timeline, elapsedMs }: TestResult): (readonly [number, number])[] {
   const { intervalMs, bytes } = timeline
   const count = Math.max(1, bytes.length - 1)

@@ -74,7 +74,7 @@ export class BenchTopic {
   async deleteIfCreated(): Promise<void> {
     const { name, isCreated } = this.description
     if (!isCreated) return
-    // Attempt the deletion even if the broker does not know the topic, because its metadata may be stale.
+    // Attempt the deletion even if the broker reports no such topic, because the broker's metadata may be stale.
     const currentId = (await findTopic(this.#client, name))?.topicId ?? null
     if (currentId !== null && this.#topicId !== null && currentId !== this.#topicId)
       throw new CommandError(

@@ -97,8 +97,8 @@ export async function decommission(
 }
 
 /**
- * Checks that every broker that may receive replicas has disk space for its share, because the drain ignores disk usage when it
- * chooses targets.
+ * Checks that every broker that may receive replicas has disk space for its part of the decommissioned broker's data, because the
+ * controller ignores disk usage when it chooses where the replicas go.
  */
 async function checkRoom(client: Client, id: number): Promise<void> {
   const { brokers, topics } = await viewCluster(client)
@@ -144,7 +144,7 @@ async function exclude(client: Client, id: number): Promise<void> {
     await admin.planBalance({ exclude: [id], allowSharedRacks: true })
     await admin.alterConfigs([{ type: 'broker', name: String(id), set: { 'balancer.exclude': true } }])
   } catch (error) {
-    // Rethrow only a lack of disk space. The drain itself reports any other problem.
+    // Rethrow only an error about lack of disk space. Any other problem is reported later, when the replicas are moved off the broker.
     if (codeOf(error) === 'KAFKA_STORAGE_ERROR') throw error
   }
 }
@@ -171,8 +171,8 @@ export async function removeFromQuorum({ out }: Context, client: Client, id: num
   try {
     await admin.removeVoter(id)
   } catch (error) {
-    // The request was retried because the first response was lost, and the first attempt has removed the
-    // voter.
+    // Ignore VOTER_NOT_FOUND: it means that the request was retried after a lost response, and the first attempt has already
+    // removed the voter.
     if (codeOf(error) !== 'VOTER_NOT_FOUND') throw error
   }
   await out.line(`Broker ${id} is no longer a voter: ${votersLeft(voters.length - 1)}`)

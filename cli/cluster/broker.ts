@@ -47,7 +47,10 @@ function listCommand(context: Context): Command {
   )
 }
 
-/** The build stays unknown if the broker is down, does not respond or denies the request. */
+/**
+ * Adds the broker's build (its version) to its row. The build stays unknown if the broker is down, does not respond or denies the
+ * request.
+ */
 async function withBuild(client: Client, broker: BrokerRow): Promise<ListedBroker> {
   if (broker.isFenced) return { ...broker, build: undefined }
   const [directory] = await client

@@ -90,7 +90,10 @@ export async function startMoves(
     )
 }
 
-/** Lists the reassignments in progress, and applies the flags that need no plan. */
+/**
+ * Lists the reassignments in progress, and handles the flags that act on them without starting new ones, such as `--verify` and
+ * `--cancel`.
+ */
 export async function manageMoves(
   context: Context,
   client: Client,

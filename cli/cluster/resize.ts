@@ -107,8 +107,8 @@ async function grow(context: Context, client: Client, options: GrowOptions): Pro
 }
 
 /**
- * Warns if a partition's only replica has lost its log. Once another broker has copied the empty log, a recovered volume's records
- * are only set aside, not served again.
+ * Warns if a partition's only replica has lost its log. If a new replica copies the empty log and the lost volume is recovered
+ * later, the recovered records are only moved aside, and are not served again.
  */
 async function warnOfLostLogs(context: Context, client: Client, { yes = false }: GrowOptions): Promise<void> {
   const [lost] = findLostLogs(await client.admin().describeTopics(null))

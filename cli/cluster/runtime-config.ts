@@ -95,7 +95,8 @@ async function configure(
     if (dryRun) return context.err.line('The changes are valid; nothing was changed')
   }
   const own = await describe(name)
-  // The cluster-wide resource lists only the settings that are set, so take the other settings from one broker.
+  // The cluster-wide config resource lists only the settings that have been set for all brokers, so read the remaining dynamic
+  // settings from one broker.
   const inherited =
     id === null
       ? (await describe(String(broker.id))).filter(

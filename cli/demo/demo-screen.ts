@@ -139,8 +139,8 @@ export class DemoScreen {
     const head = `  ${title}  `
     const tail = `  ${humanCount(count)}`
     const width = Math.max(0, this.#out.width - 1 - displayWidth(head) - displayWidth(tail))
-    // The full height is twice the rate. After a failover the waiting records arrive at once, and that bar is
-    // clipped.
+    // A full-height bar stands for twice the demo's normal record rate. After a failover the waiting records arrive at once, and
+    // their bar is clipped.
     const full = (RATE * FRAME_MS * 2) / 1000
     const chart = bars
       .slice(width === 0 ? bars.length : -width)

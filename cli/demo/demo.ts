@@ -155,7 +155,7 @@ async function withTime<T>(step: string, work: Promise<T>, signal: AbortSignal):
   try {
     return await Promise.race([work, timeout])
   } finally {
-    timeout.catch(() => undefined) // The timeout is no longer awaited.
+    timeout.catch(() => undefined) // Nothing awaits the timeout any more, so ignore its rejection.
     done.abort()
   }
 }

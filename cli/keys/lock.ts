@@ -28,8 +28,8 @@ interface LockFlags extends ConnectOptions {
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
 const DEFAULT_TTL_MS = 15_000
 /**
- * The share of the TTL that the command gets to stop by itself. The client treats the lock as lost a tenth of
- * the TTL before the broker does, and the command gets half of that time.
+ * The fraction of the lock's TTL for which the child command may shut down by itself after the lock is lost, before it is killed.
+ * The client treats the lock as lost a tenth of the TTL before the broker does, and this is half of that time.
  */
 const GRACE_SHARE = 0.05
 /** If the command leaves processes running for this long after it exits, a note says that the lock is still held. */
@@ -97,7 +97,7 @@ async function runChild(
     try {
       if (child.pid !== undefined) process.kill(-child.pid, what)
     } catch {
-      // The group has ended already.
+      // Ignore the error: the process group has already ended.
     }
   }
   // Windows sends Ctrl+C to every process of the console. Forwarding it would kill cmd.exe and leave its program without the lock.

@@ -40,7 +40,7 @@ function listMembers(groupId: number): { readonly id: string; readonly state: 'r
   try {
     ids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   } catch {
-    return [] // Without /proc, the caller relies on whether the group exists.
+    return [] // Without /proc the members cannot be listed, and the caller only checks whether the process group exists.
   }
   return ids.flatMap((id) => {
     const state = stateOf(id, groupId)
@@ -56,7 +56,8 @@ function stateOf(id: string, groupId: number): 'running' | 'zombie' | null {
   } catch {
     return null
   }
-  // proc(5): after the name come the state, the parent, the group and, 18th, the number of threads.
+  // Split the fields of /proc/PID/stat that follow the command name (proc(5)). The first three are the state, the parent ID and
+  // the process group ID, and the 18th is the number of threads.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   if (Number(fields[2]) !== groupId) return null
   return fields[0] === 'Z' && Number(fields[17]) <= 1 ? 'zombie' : 'running'

@@ -100,7 +100,7 @@ async function optionsOf(
   flags: RejoinFlags,
 ): Promise<RejoinOptions & { readonly filter: ReturnType<typeof filterOf> }> {
   const { dryRun: isDryRun = false, yes = false } = flags
-  // Fail now if confirmation is impossible, before any topic is fenced.
+  // Fail now if the command needs a confirmation but has no terminal to ask on, before any topic is closed to writes.
   if (!isDryRun && !yes && !canAsk(context)) await askToContinue(context, 'truncate', '')
   return {
     filter: filterOf(flags),

@@ -80,8 +80,8 @@ async function run(context: Context, name: string, flags: RunFlags): Promise<voi
         rotation.abort()
         await context.err.note('The source’s credentials have changed; connecting again')
       }
-      // Fail at startup if the source is the target itself, which is permanent. Other mirror errors, such as an outage of the
-      // source, are retried.
+      // Fail at startup if the source cluster is the target cluster itself, because retrying cannot fix that. Other mirror
+      // errors, such as an outage of the source, are retried.
       await survey(sides).catch((error: unknown) => {
         if (!(error instanceof MirrorError) || error.findings[0]?.code === 'loop') throw error
       })

@@ -25,7 +25,7 @@ export interface InputOptions {
 const CR = 13
 const BOM_BYTES = 3
 
-/** Yields the complete lines of each chunk. `note` may be called repeatedly with the same text. */
+/** Yields the complete lines of each chunk. `note` receives warnings for the user, and may get the same warning many times. */
 export async function* readLines(
   chunks: AsyncIterable<Buffer>,
   { input, encoding }: InputOptions,
@@ -58,7 +58,7 @@ async function* split(
   }
   const last = splitter.end()
   if (last === null) return
-  if (note !== undefined && last.length === BOM_BYTES && hasBom(last)) return // An empty text file.
+  if (note !== undefined && last.length === BOM_BYTES && hasBom(last)) return // The input is only a byte order mark: an empty text file.
   if (last.subarray(0, -1).includes(CR))
     note?.('a CR without LF does not end a line; use --input text to split there')
   yield [last]

@@ -35,7 +35,12 @@ export interface ProductionOptions extends InputOptions {
   readonly quiet?: boolean
 }
 
-/** @param note - Prints each text once for each input. @returns Null for a line that holds no record. */
+/**
+ * Turns one input line into a record.
+ *
+ * @param note - Prints a warning for the user. A repeated warning is printed only once for each input file.
+ * @returns Null for a line that holds no record.
+ */
 export type RecordParser = (line: Uint8Array, note: (text: string) => void) => ProducerRecord | null
 
 export class Production {
@@ -110,7 +115,8 @@ export class Production {
         }
       }
     } catch (error) {
-      // An interrupt or a failed send ends the loop by destroying the stream.
+      // Report a read error only if reading was still wanted. Ctrl-C or a failed send also ends up here, because it stops the
+      // loop by destroying the input stream.
       if (this.#mayRead()) this.#fail(this.#readLines + 1, error)
     }
   }

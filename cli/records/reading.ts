@@ -107,8 +107,8 @@ export async function withReading(
         recordDecoder(context, openRegistry(context, client, options.registry), { isRequested, signal }, verb)
       const { filter } = options
       const [decode, refuse] = [filter && decoder('filtering'), refusingDecoder(context)]
-      // A filter on a whole key or value compares the form that is printed. A filter on a field needs the value decoded, even if
-      // it is printed raw.
+      // Choose the decoding for `--filter`. A filter on a whole key or value compares the form that is printed. A filter on a
+      // field of the value needs the value decoded, even if it is printed raw.
       const needsValue = options.decode !== false && filter?.hasField === true
       const forFilter: Decode = (record, part) =>
         (decodes || (needsValue && part === 'value') ? decode! : refuse)(record, part)

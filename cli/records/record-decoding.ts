@@ -64,8 +64,8 @@ export function recordDecoder(
       const isBadPayload = codeOf(error) === 'CLIENT_BAD_FORMAT'
       if (signal.aborted || (isRequested && !isBadPayload)) throw error
       isOff = !isBadPayload && codeOf(error) !== 'TOPIC_AUTHORIZATION_FAILED'
-      // Always warn when filtering, because a filter would miss undecoded records silently. When printing, the user can see the
-      // raw bytes.
+      // When filtering, always warn that decoding failed, because the filter would silently miss the undecoded records. When
+      // printing, skip the warning if the cluster has no schema registry, because the user sees the raw bytes.
       if (!hasNoted && (verb === 'filtering' || codeOf(error) !== 'CLIENT_UNSUPPORTED_BY_BROKER'))
         await err.note(
           `${verb} offset ${offset} of ${topic}-${partition} and others like it undecoded. ${(error as Error).message}`,

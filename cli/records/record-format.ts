@@ -69,7 +69,7 @@ function parseFormat(format: string, isForTerminal: boolean): readonly Piece[] {
     ['T', (record) => text(isoTime(record.timestamp))],
     ['k', (record) => payload(record.key)],
     ['v', (record) => payload(record.value)],
-    ['s', (record) => payload(record.value)], // As in kcat.
+    ['s', (record) => payload(record.value)], // The same placeholder as in kcat.
     ['h', (record) => utf8.encode(headersText(record.headers))],
     ['%', utf8.encode('%')],
   ])
@@ -155,6 +155,6 @@ function decodeText(bytes: Uint8Array): string | null {
   try {
     return strictUtf8.decode(bytes)
   } catch {
-    return null // Not an error: the caller shows it another way.
+    return null // Invalid UTF-8 is not an error: the caller shows the bytes in another encoding.
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Where `consume --until` and `--exit-at-end` stop: one offset per partition, fixed when the command starts.
  *
- * Progress is polled, because a partition can reach its stop without delivering a record: it may be empty, end in
+ * Progress is polled, because a partition can reach its stop offset without delivering a record: it may be empty, end in
  * compacted offsets, or belong to another group member.
  */
 import { setTimeout as delay } from 'node:timers/promises'

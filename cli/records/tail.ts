@@ -111,8 +111,8 @@ async function printLast(
     ranges.map((range) => [range.partition, { ...range, from: range.endOffset, found: 0 }]),
   )
   let backlog = new Backlog(count)
-  // Widen the offset window until it holds enough records. Transaction markers, aborted records and compaction leave offsets
-  // without a record.
+  // Read further and further back from the end until each partition has yielded `count` records. A range of `count` offsets can
+  // hold fewer, because of transaction markers, aborted records and compaction.
   for (let span = count; ; span *= WINDOW_GROWTH) {
     const short = [...windows.values()].filter(
       ({ found, from, startOffset }) => found < count && from > startOffset,

@@ -17,8 +17,8 @@ interface KeptRow {
   readonly bytes: number
   readonly timeMs: number | null
   /**
-   * Whether the replica holds the records of this set-aside file again, or its log start offset has passed them. Absent for a
-   * stray or quarantined log.
+   * For a file of records that a broker moved out of a log: whether the replica holds those records again, or its log start
+   * offset has passed them. Absent for a whole log that is unassigned or quarantined.
    */
   readonly isRestored?: boolean
   readonly path: string

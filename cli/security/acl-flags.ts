@@ -78,7 +78,7 @@ export function bindingsOf(flags: AclFlags): Required<AclBinding>[] {
   )
 }
 
-/** @param plainNames - How resource names match without `--prefixed`. */
+/** Converts the flags to ACL filters. @param plainNames - The pattern type to use for resource names if `--prefixed` is not given. */
 export function filtersOf(flags: AclFlags, plainNames: 'LITERAL' | 'MATCH'): AclFilter[] {
   const alternatives: AclFilter[][] = [
     flags.prefixed === true ? [{ patternType: 'PREFIXED' }] : [],

@@ -25,7 +25,8 @@ const WILDCARD_LOOPBACKS: ReadonlyMap<string, string> = new Map([
 export function formatListeners(listeners: readonly Listener[]): string {
   return listeners
     .map(({ name, protocol, host, port, isKafkaStyle }) => {
-      // In Kafka's form a name such as SSL also selects the security protocol.
+      // In Kafka's `NAME://HOST:PORT` form, the listener name replaces the scheme, because a name such as SSL also selects the
+      // security protocol.
       const scheme = isKafkaStyle === true || name === protocol ? name : `${name}=${protocol}`
       return `${scheme}://${formatAddress(host, port)}`
     })

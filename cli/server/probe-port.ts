@@ -41,7 +41,8 @@ export class Probes {
         holds(await this.ask()) ? [200, `${state}\n`] : [503, `not ${state}\n`]
     }
     const pages = new Map([
-      // Liveness needs only one running process. The supervisor restarts a crashed process itself, so the others need no restart.
+      // `/healthz` passes while at least one broker process runs. The supervisor restarts a crashed process itself, so the whole
+      // container need not be restarted.
       ['/healthz', page('ok', (all) => all.some((status) => status !== null))],
       ['/readyz', page('ready', (all) => all.every((status) => status?.isReady === true))],
       ['/syncz', page('in sync', (all) => all.every((status) => status?.isInSync === true))],

@@ -61,7 +61,7 @@ async function planCluster(count: number, config: BrokerConfig, inherited: Inher
   const nodes = await planAddresses({ ...config, listeners }, count)
   const addresses = nodes.map(peerAddressOf)
   const clusterId = await clusterIdOf(count, config)
-  // Nodes require a secret on any address but loopback, and with security on.
+  // Brokers need a cluster secret if they listen on any address other than loopback, or if security is enabled.
   const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\]):/i.test(addresses[0]!)
   const isSecured =
     config.given.has('authorizer.class.name') || listeners.some((each) => each.securityProtocol !== undefined)

@@ -46,7 +46,7 @@ export async function runProcesses(
         await onReady(places.map(withoutProcessListener))
       },
     })
-    // A broker that was restarting when the stop came exits as interrupted.
+    // Do not count the exit code for an interrupt as a failure: a broker that was restarting when the stop began exits with it.
     const failures = [...exits]
       .filter(([, { code }]) => code !== EXIT.ok && code !== EXIT.interrupted)
       .map(([nodeId, exit]) => `broker ${nodeId} ended ${describeExit(exit)}`)

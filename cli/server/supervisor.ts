@@ -28,9 +28,9 @@ export interface Supervision {
   /** Whether brokers on other machines can take over leadership when these brokers stop. */
   readonly handsOver: boolean
   /**
-   * Whether the next start, with fewer processes, may omit the broker that uses this data directory. Such a broker notifies the
-   * controller when it stops. Otherwise a restarted controller would count it as live for one session, and give it partitions
-   * that never get a leader.
+   * Whether the broker with this data directory may be left out of the next start, if that uses fewer processes. Such a broker
+   * does a controlled shutdown. Otherwise the restarted controller would count it as live for one session timeout, and assign it
+   * partitions that never get a leader.
    */
   readonly mayBeOmitted?: (directory: string) => Promise<boolean>
   readonly probes?: Probes | undefined
@@ -55,7 +55,10 @@ export class StartupError extends Error {
 const PORT_TRIES_MAX = 5
 /** How long the first broker waits for the others to transfer leadership and stop, before it stops too. */
 const HANDOVER_MS_MAX = 30_000
-/** The shorter wait that applies if the other brokers have no leadership to transfer. */
+/**
+ * Replaces `HANDOVER_MS_MAX` if the other brokers have no leadership to transfer: the first broker then waits only this long for
+ * them to stop.
+ */
 const EMPTY_HANDOVER_MS_MAX = 5000
 
 /** @returns The last exit of each broker, by node ID. @throws {StartupError} */
@@ -129,8 +132,8 @@ async function run(
 }
 
 /**
- * Stops the brokers in order. The first broker may be the only voter, so it stops after the brokers that need the controller for a
- * handover. It stops before the remaining brokers, because it would report their exit as a failure.
+ * Stops the brokers in order. The first broker may be the only voter, so the brokers that need the controller to hand over their
+ * leaderships stop before it. Any remaining brokers stop after it, because it would report their exit as a failure.
  */
 export async function stopAll(
   brokers: readonly SupervisedBroker[],

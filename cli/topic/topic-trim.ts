@@ -69,7 +69,8 @@ async function trim(context: Context, client: Client, topic: string, options: Tr
   const size = `${counted(count, 'offset')} from ${counted(changes.length, 'partition')} of ${topic}`
   const admin = client.admin()
   const deletions = changes.map(({ partition, offset }) => ({ topic, partition, before: offset }))
-  // Measure all selected partitions, including those that lose no record, because a larger trim could free space in them.
+  // Measure all selected partitions, including those from which this command deletes nothing, so that the report can suggest a
+  // later offset that would free space there.
   const trims = plan.map(({ partition, offset }) => ({ topic, partition, before: offset }))
   const measure = () => measureTrim(admin, topic, trims)
   const refusal = await findPolicyRefusal(admin, topic)

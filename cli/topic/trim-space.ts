@@ -59,7 +59,8 @@ export function describeTrimSpace(
     const last = after === null ? effect : (effectsAfter.get(keyOf(replica)) ?? null)
     if (effect === null || last === null) return []
     const pendingBytes = after === null ? 0 : last.freedBytes
-    // Subtract the last segment if it was kept after all, because a record arrived between the measurement and the trim.
+    // Do not count the last segment as freed if the broker kept it after all, which happens when a record arrives between the
+    // measurement and the deletion.
     const lateBytes =
       effect.keptBytes === 0 && last.keptStartOffset < effect.keptStartOffset ? last.keptBytes : 0
     const freedBytes = Math.max(0, effect.freedBytes - pendingBytes - lateBytes)
@@ -102,8 +103,8 @@ export function describeTrimSpace(
 }
 
 /**
- * Suggests trims that would free the kept segments, largest first. Replicas roll segments at different offsets, so the highest
- * end offset is used.
+ * Suggests further `topic trim` offsets that would free the segments that this trim leaves on disk, largest first. Replicas roll
+ * segments at different offsets, so each suggestion uses the highest segment end offset among them.
  */
 function trimsToFree(
   kept: readonly (ReplicaSpace & Effect)[],

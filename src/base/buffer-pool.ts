@@ -35,7 +35,7 @@ const LEASED_BYTES_MIN = 2 ** 16
 const OVERWRITTEN_BYTE = 0xdb
 
 /**
- * The key of the property that links a buffer to its `Holders`. A `WeakMap` is not used, because one whose values refer to its
+ * The key of the property that links a buffer to its `Holders`. A `WeakMap` is not used, because a map whose values refer to its
  * keys keeps them until a full garbage collection.
  */
 const HOLDERS = Symbol('holders')

@@ -7,7 +7,10 @@ export interface Expiry {
 /** Restricts a node's own expiry rule so that it expires only what a second node agrees to. */
 export type ConfirmExpiry = (own: Expiry) => Expiry
 
-/** Returns the rule that expires the most while both `own` and at least one of `others` allow it. If `others` is empty, nothing expires. */
+/**
+ * Combines `own` with each of `others`, taking the earlier time and the longer retention, and returns the combination that
+ * expires the most. If `others` is empty, nothing expires.
+ */
 export function agreedExpiry(own: Expiry, others: readonly Expiry[]): Expiry {
   let best: Expiry = { nowMs: -Infinity, retentionMs: Infinity }
   for (const other of others) {

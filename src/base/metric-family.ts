@@ -26,8 +26,8 @@ export const NO_LABELS = ''
 
 /**
  * Matches the characters to escape in a label: control characters other than the line feed, line separators, and marks that
- * reorder text. It also matches a backslash that looks like the start of such an escape, or two different names could become the
- * same series.
+ * reorder text. It also matches the backslash of a literal `\uXXXX` in a name, which could otherwise become the same series as an
+ * escaped name.
  */
 const UNPRINTABLE =
   /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]|\\(?=u[\da-f]{4})/g

@@ -16,7 +16,7 @@ const tasksOf = new WeakMap<AbortSignal, Set<() => void>>()
 export function onAbort(signal: AbortSignal | undefined, task: () => void): () => void {
   if (signal === undefined) return () => undefined
   const tasks = tasksOf.get(signal) ?? watch(signal)
-  const entry = (): void => task() // A separate entry, because other callers may register the same task.
+  const entry = (): void => task() // Wrap the task, because other callers may register the same function and a Set would keep only one.
   tasks.add(entry)
   return () => {
     tasks.delete(entry)

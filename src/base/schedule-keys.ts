@@ -12,7 +12,7 @@ const START_PREFIX = 'since '
 
 export interface ScheduleTime {
   readonly timeMs: number
-  /** True if `timeMs` is the schedule's creation time, and not the time of a tick. */
+  /** True if `timeMs` is when the schedule was created, and not when it last fired. */
   readonly isStart: boolean
 }
 

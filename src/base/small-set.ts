@@ -7,7 +7,7 @@
  * every later element, and the request that it refers to, until a full collection. Replacing the `Set` ends the chain.
  */
 export class SmallSet<T extends object> {
-  /** The oldest element, or null if it has been deleted. It is never also in `#rest`. */
+  /** The oldest element of the set, or null if the set is empty or that element has been deleted. It is never also in `#rest`. */
   #first: T | null = null
   #rest: Set<T> | null = null
   /** The number of deletions since `#rest` was created. */

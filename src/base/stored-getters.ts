@@ -37,7 +37,7 @@ export function storedEntries(value: object, advice: string): [string, unknown][
       const item = readField(value, name)
       if (item !== undefined) entries.push([name, item])
     } catch {
-      // The error is not logged, because its message may quote a private field.
+      // The warning leaves out the getter's error, because its message may quote a private field.
       raise(value, name, (className) => ({
         message: `Cannot read the getter '${name}' of ${className} for JSON: it throws, so it is left out. ${advice}`,
         fields: { event: 'client.getter_failed', className, getter: name },

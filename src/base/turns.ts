@@ -25,13 +25,13 @@ interface Clock {
 export type WorkKind = string | number
 
 /**
- * The default time slice of one kind of work in each turn, in ms. A write takes several turns to complete, so this is a small
- * fraction of its latency.
+ * How long one kind of work, such as one user's requests of one API, may run in each event-loop turn by default, in ms. A produce
+ * request takes several turns to complete, so this is a small fraction of its latency.
  */
 export const SLICE_MS = 0.25
 const TURN_MS = 20
 const WAITING_MS_MAX = 5
-/** How long after a small write the thread counts as contended, so that bulk work is done in small pieces. */
+/** For this long after a small produce request, bulk work is done in small pieces, so that it does not delay further small requests. */
 const CONTENDED_MS = 250
 /**
  * The minimum number of waiting tasks of each kind that are scheduled to resume in one event-loop turn. It is low because each
@@ -54,7 +54,7 @@ export class Turns {
   /** The waiting work by kind, with the kind to resume next first. */
   readonly #waiting = new Map<WorkKind, Waiting>()
   #isTurnEndScheduled = false
-  /** The kind whose task is being resumed. That task does not queue behind the other tasks of its kind. */
+  /** The kind of work whose waiting task is being resumed. That task may start without queueing behind the other tasks of its kind. */
   #resumedKind: WorkKind | null = null
   #resumedCount = 0
   /**
@@ -82,8 +82,8 @@ export class Turns {
   }
 
   /**
-   * Whether there was a small write recently. Such a write needs several turns on each broker, so bulk work should then keep
-   * turns short. Otherwise bulk work runs in large pieces, which cost less.
+   * Whether a small produce request arrived recently. Such a request needs several event-loop turns on each broker, so bulk work
+   * should then keep turns short. Otherwise bulk work runs in large pieces, which cost less.
    */
   get isContended(): boolean {
     return this.#clock.monotonicMs() < this.#contendedUntilMs
@@ -100,10 +100,7 @@ export class Turns {
     return this.#hasTime(kind, sliceMs)
   }
 
-  /**
-   * Calls `task` in a later turn. It may start one piece of work without checking its slice, and must not
-   * throw.
-   */
+  /** Calls `task` in a later event-loop turn. The task may start one piece of work without calling `mayStart`, and must not throw. */
   wait(kind: WorkKind, task: () => void, sliceMs = SLICE_MS): void {
     let waiting = this.#waiting.get(kind)
     if (waiting === undefined) this.#waiting.set(kind, (waiting = { sliceMs, tasks: new Deque() }))
@@ -162,7 +159,8 @@ export class Turns {
     if (waiting === undefined) return
     if (this.#othersMs === null) {
       this.#othersMs = this.#clock.monotonicMs() - this.#endedMs
-      // Reset the slices, so that work that has started since the turn ended does not use up the time of the waiting work.
+      // Reset the time slices, so that the waiting tasks get their full time even if new work has already run since the last
+      // event-loop turn ended.
       this.#sliceEndMs.clear()
       this.#turnEndMs = Infinity
     }

@@ -24,7 +24,7 @@ export type RetentionNote = ResponseOf<'DescribeLogDirs'>['retentionNotes'][numb
 /** A hold: a service's request that time-based retention must not delete the records from `offset` on. */
 export interface Hold {
   readonly offset: number
-  /** The health note to show if the hold keeps expired records. The affected partitions are appended to its message. */
+  /** The health note to show if this hold keeps records past their retention time. The affected partitions are appended to its message. */
   readonly note: Pick<RetentionNote, 'message' | 'advice'> | null
 }
 
@@ -32,8 +32,8 @@ export interface Hold {
 export interface HoldSource {
   readonly appliesTo: (config: TopicConfig) => boolean
   /**
-   * Returns the service's holds on a partition. Called on the leader when records have expired. A service that cannot tell which
-   * records it needs holds offset 0.
+   * Returns the offsets from which the service still needs the partition's records. Called on the leader when records have
+   * expired. A service that cannot tell which records it needs returns offset 0.
    */
   readonly find: (partition: Partition) => Promise<readonly Hold[]>
 }
@@ -47,8 +47,8 @@ export interface HoldsPort {
 /** The node's interface to the retention checks. No method rejects, or waits for more than a few seconds. */
 export interface RetentionPort {
   /**
-   * The clock for the timestamps from which expiry is calculated. If this node's clock is behind those of all other nodes, it
-   * shows their time.
+   * The clock that supplies the timestamps from which expiry is later calculated. If this node's clock is behind those of all
+   * other nodes, this clock uses their time instead.
    */
   readonly clock: Clock
   readonly holds: HoldsPort
@@ -57,7 +57,10 @@ export interface RetentionPort {
    * @returns Null if this node decides alone.
    */
   opinionsOn(topic: string): Promise<readonly TopicOpinion[] | null>
-  /** Whether the topic's `cleanup.policy` is only this node's default, which another broker must confirm. */
+  /**
+   * Whether the topic's `cleanup.policy` comes only from this node's own defaults. Another broker must then confirm the policy
+   * before it deletes data.
+   */
   isPolicyLocal(topic: string): boolean
   confirmExpiry(state: ExpiringState): Promise<ConfirmExpiry>
   /** Records, for the health report, whether the last retention check kept a partition's expired records in the bucket. */

@@ -99,7 +99,10 @@ export interface RequestContext {
   readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'mute' | 'watchEnd' | 'unwatchEnd'>
   /** Set if the connection can report when it is done with the response, so that the handler may reuse its memory. */
   readonly exchange?: Pick<Exchange, 'leaseFrom'> | undefined
-  /** The same object for all pipelined requests of a client, also when another broker forwards them. */
+  /**
+   * An object that identifies the connection on which the request arrived. All pipelined requests of a client share it, also when
+   * another broker forwards them.
+   */
   readonly channel: Pick<ServerChannel, 'watchEnd' | 'unwatchEnd'>
 }
 

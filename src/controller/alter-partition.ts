@@ -70,11 +70,11 @@ function decideOne(
   if (error !== null) return failed(index, error)
   const isUnchanged = isr.length === partition.isr.length && isr.every((id) => partition.isr.includes(id))
   const hasRecovered = requested.leaderRecoveryState === RECOVERED
-  // A request that leaves the ISR unchanged still has an effect where elections compare logs: it clears the last known ELR, so
-  // that the leader may commit without those replicas.
+  // A request that leaves the ISR unchanged can still clear the last known ELR. If elections compare the replicas' logs, the
+  // leader commits nothing until that list is empty.
   const clearsLastKnown = rules.comparison !== undefined && partition.lastKnownEligibleLeaders.length > 0
-  // A request that leaves the ISR unchanged also clears the commit point (the recorded position at which commits stopped), unless
-  // the request is a retry from before that point was recorded.
+  // A request that leaves the ISR unchanged also lets the leader resume committing, by clearing the partition's commit point (the
+  // recorded position at which commits stopped). A retry of a request from before that point was recorded does not.
   const resumesCommits =
     isUnchanged &&
     !partition.isRecovering &&

@@ -51,8 +51,8 @@ export class BrokerSessions {
   }
 
   /**
-   * Whether less than a session timeout has passed since the controller became active, or since the first broker registered while
-   * no other was running.
+   * Whether the controller is in its grace period, in which brokers may still be starting. The period lasts one session timeout
+   * from the controller's activation, or from the registration of the first broker while no other was running.
    */
   get isNew(): boolean {
     return this.#nowMs - this.#newSinceMs < this.#sessionMs

@@ -52,7 +52,7 @@ export interface RegisterBroker {
   }[]
   /**
    * The previous incarnation's broker epoch if it shut down cleanly, so that the directories hold everything it
-   * acknowledged. It must be stored with the clean shutdown marker; otherwise an older epoch could hide a later
+   * acknowledged. The broker must store it in the clean shutdown marker; otherwise an older epoch could hide a later
    * incarnation's loss. Default: -1, for an unclean shutdown.
    */
   readonly previousBrokerEpoch?: number
@@ -300,17 +300,17 @@ function checkFeatures(request: RegisterBroker, { image }: DecisionContext): voi
 }
 
 /**
- * Whether the request comes from the registered broker's data directory. Only one process can lock a directory, so the registered
- * process has then exited, even if its session has not expired. The request cannot come from the exited process: once a new
- * incarnation has connected, nothing more is delivered from the old one (rpc/peer-sessions.ts).
+ * Whether a new registration comes from the same data directory as the current one. Only one process can lock a directory, so the
+ * registered process has then exited, even if its session has not expired. The request cannot be a late one from that process:
+ * once a new incarnation has connected, nothing more is delivered from the old one (rpc/peer-sessions.ts).
  */
 function isSameDisk(current: BrokerImage, { logDirs }: RegisterBroker): boolean {
   return logDirs.length > 0 && logDirs.every((id) => id !== ZERO_UUID && current.logDirs.includes(id))
 }
 
 /**
- * Whether the request may come from a copy of the data directory on another host, where the directory lock proves nothing. The
- * active controller's own broker is trusted, because its peers have elected it.
+ * Whether a registration may come from a copy of the broker's data directory on another host, so that the registered process may
+ * still be running. The active controller's own broker never counts as a copy, because its peers have elected it.
  */
 function mayBeCopy(current: BrokerImage, request: RegisterBroker, { settings }: DecisionContext): boolean {
   if (request.brokerId === settings.nodeId || request.previousBrokerEpoch === current.epoch) return false

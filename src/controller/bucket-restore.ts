@@ -113,8 +113,8 @@ export function rejectRestore(error: ErrorName, message: string): ResponseOf<'Re
 }
 
 /**
- * Rejects a restore whose metadata batch is too large. The quorum would reject it too, but not in a dry run, and only after the
- * bucket was taken over.
+ * Rejects a restore whose metadata batch is too large. The quorum would reject the batch too, but a dry run would miss that, and
+ * a real restore would by then have taken ownership of the bucket.
  */
 function checkSize(records: readonly MetadataRecordInput[]): void {
   const bytes = records.reduce(
@@ -222,7 +222,7 @@ export function replicationFactorOf(
 function* clusterRecords(request: BucketRestore, image: ClusterImage): Iterable<MetadataRecordInput> {
   const { saved, isWholeCluster, groupIds } = request
   // Do not advance the producer IDs when restoring topics from this cluster's own restore point, because the cluster issued those
-  // IDs itself. Advancing them would count as a recovery (`countRecoveries`), which ends all leases.
+  // IDs itself. Services would take the jump as a sign of lost writes (`countRecoveries`), and would end all leases.
   const isOwn =
     saved.bucketClaim?.ownerId === image.bucketClaim?.ownerId && saved.nextProducerId <= image.nextProducerId
   const passed = isWholeCluster ? Math.max(saved.nextProducerId, image.nextProducerId) : saved.nextProducerId

@@ -234,7 +234,7 @@ export class CommandProcessor {
     for (const wake of this.#waiters.splice(0)) wake()
   }
 
-  /** Resolves when the image, the role or a broker's metadata progress has changed. */
+  /** Resolves when the image, the role or a broker's metadata progress may have changed. Callers must check their condition again. */
   nextChange(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve))
   }

@@ -96,7 +96,7 @@ const CONFIGURED_RESOURCES_MAX = 200_000
 
 type Change<C> = (before: ConfigEntries, configs: readonly C[], target: Target) => ConfigEntries
 
-/** An existing resource, and the table that validates its configs. */
+/** A config resource and the table that validates its configs. A topic or broker must exist; a group or client-metrics resource need not. */
 interface Target {
   readonly resource: ConfigResource
   readonly table: ConfigTable
@@ -270,8 +270,8 @@ function applyOperations(
 }
 
 /**
- * Drops each set-if-absent operation whose key is already set. If that drops the dead-letter change, the entry that records its
- * user is dropped too.
+ * Drops each set-if-absent operation whose key is already set. If the operation that sets the dead-letter topic is dropped, so is
+ * the accompanying entry that records which user set that topic.
  */
 function withoutPresent(
   before: ConfigEntries,
@@ -314,7 +314,8 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
       continue
     }
     if (resource.type === BROKER_RESOURCE && table.find(name) === undefined) {
-      // The controller's table lacks the static keys, so one message must cover both static and unknown keys.
+      // The controller knows only the dynamic broker configs, so it cannot tell a static key from an unknown one. The message
+      // covers both cases.
       throw new Rejection(
         'INVALID_CONFIG',
         `Cannot change ${quote(name)} at run time: it is not a dynamic broker config. Check the key, or set it in the broker configuration and restart`,

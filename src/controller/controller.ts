@@ -71,14 +71,14 @@ export class Controller {
   #reports = new LogReports()
   #comparisons: Comparisons = new Map()
   /**
-   * Whether the controller still counts as new: from its activation, or from the start of the first broker, until the first round
-   * after a session timeout.
+   * Whether the controller is in its grace period, in which brokers may still be starting. The period begins at its activation or
+   * at the start of the first broker, and ends with the first periodic round after a session timeout.
    */
   #isNew = true
   /**
-   * When this node saw each broker become fenced. It is tracked on inactive controllers too, so that a failover does
-   * not restart the replacement delay. Any other change to a fenced broker does restart it: the broker was then present
-   * or, after a snapshot, this node cannot know. The measured time may thus be too short, but never too long.
+   * When this node saw each broker become fenced, from which the delay before replacing its replicas counts. Inactive controllers
+   * track it too, so that a failover does not restart the delay. Any other metadata change to a fenced broker does restart it,
+   * because the broker may have been running then. The measured downtime may thus be too short, but never too long.
    */
   readonly #fenced = new Map<number, Fenced>()
   /** Called once when the quorum has failed; this node must then stop. */
@@ -235,8 +235,8 @@ export class Controller {
     // A retry after a lost response must not reset the session.
     if (result.error === 'NONE' && this.#sessions.appliedEndOffset(request.brokerId) <= result.brokerEpoch)
       this.#sessions.begin(request.brokerId)
-    // Restart the new controller's grace period when the first broker registers, because a dedicated controller can be active
-    // long before any broker starts.
+    // Restart the period in which elections wait for starting brokers when the first broker registers, because a dedicated
+    // controller can be active long before any broker starts.
     if (result.error === 'NONE' && [...this.image.brokers.values()].every(({ isFenced }) => isFenced)) {
       this.#sessions.recordFirstBroker()
       this.#isNew = true
@@ -491,8 +491,8 @@ export class Controller {
     const nowMs = this.#ports.clock.monotonicMs()
     for (const [id, lost] of [...this.#fenced]) {
       const { image } = this
-      // Also require an expired session, so that a new controller waits one session timeout. Its predecessor may have been the
-      // node that was cut off from the network.
+      // Replace a broker only if its session with this controller has expired too, so that a new controller waits one session
+      // timeout. The previous controller may have fenced it only because that controller was itself cut off from the network.
       const isGone = nowMs - lost.sinceMs >= delayMs && this.#sessions.isExpired(id)
       if (!isGone || lost.settledImage === image) continue
       const { error, startedCount } = await this.#processor.run(drainBroker, { brokerId: id })

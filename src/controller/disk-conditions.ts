@@ -30,7 +30,10 @@ export function isStalledAlone(
   return 2 * stalledCount <= image.brokers.size && liveBrokers(image).some(({ id }) => !isStalled(id))
 }
 
-/** Whether the broker's disk is far slower than the others. It must become twice as fast as the limit to count as normal again. */
+/**
+ * Whether the broker's disk is far slower than the other brokers' disks. A disk that is marked slow counts as normal again only
+ * when its sync time is below half the threshold.
+ */
 export function isFarSlower(broker: BrokerImage, conditions: ReadonlyMap<number, DiskCondition>): boolean {
   const wasSlow = broker.isDiskSlow === true
   const ownMs = conditions.get(broker.id)?.syncMs

@@ -45,10 +45,9 @@ export const disputeLeaders: Operation<RequestOf<'ResignReplicas'>, ErrorName> =
 }
 
 /**
- * Whether a dispute (a follower's report that its leader lacks committed records) starts a new election that compares the
- * replicas' logs. A follower that is not a candidate for leader must not keep interrupting the partition, so its dispute is
- * ignored while a second candidate is available. That candidate either disputes the leader itself, or joins the ISR and so
- * overrules the follower.
+ * Whether to hold a new election, by comparing the replicas' logs, after a follower has reported that its leader lacks committed
+ * records. The report of a follower that cannot itself be elected is ignored while an electable replica other than the leader is
+ * available. That replica either reports the same problem, or joins the ISR and so shows that the leader is complete.
  */
 function reopensComparison(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
   const { leader, replicas } = partition

@@ -116,7 +116,7 @@ export function electionRules(
 
 /**
  * Which acknowledged data of a topic a broker may have lost: none, the data that was only in memory, or its whole log.
- * `unverified` means a clean shutdown, after which the files may still have been changed.
+ * `unverified` means that the broker shut down cleanly, but has not checked that its files are unchanged since then.
  */
 export type Loss = 'nothing' | 'unverified' | 'memory' | 'log'
 

@@ -74,7 +74,7 @@ export const resignReplicas: Operation<ResignReplicas, ReplicasResigned> = {
       if (!replicas.includes(brokerId) || !(mayResign || hasSuccessor(partition, brokerId, rules))) continue
       const isr = partition.isr.filter((id) => id !== brokerId)
       const reports = context.reportsOf(image, topicId, partitionId)
-      // If this replica is the only remaining candidate for leader, do not treat its log as lost, because the log may become
+      // If this replica is the only one that can still be elected, do not treat its log as lost, because the log may become
       // readable again.
       const hasLostLog = !isCandidate || (!hasLog && candidates.length > 1)
       const change = changeOf(partition, { isr, uncleanId: brokerId, hasLostLog, reports }, rules)
@@ -94,9 +94,9 @@ function isInIsrOrElr({ isr, eligibleLeaderReplicas }: PartitionImage, brokerId:
 }
 
 /**
- * Whether another replica has every acknowledged record, or the topic allows unclean elections. If the leader came from an
- * unclean election and has not used its log yet, the last known ELR counts too, because it has at least as much data. Replicas
- * that left earlier have less.
+ * Whether another replica has every acknowledged record, or the topic allows unclean elections. If the leader was elected
+ * uncleanly and has not used its log yet, a member of the last known ELR also qualifies, because it has at least as much data as
+ * that leader. Replicas that left the ISR earlier have less.
  */
 function hasSuccessor(
   { isr, eligibleLeaderReplicas, lastKnownEligibleLeaders, replicas, isRecovering }: PartitionImage,

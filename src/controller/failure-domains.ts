@@ -10,7 +10,10 @@ import type { BrokerImage } from '../metadata/cluster-image.ts'
 /** Ranks the locations for another replica from best (0) to worst (3). See `FailureDomains.overlap`. */
 export type Overlap = 0 | 1 | 2 | 3
 
-/** The overlap of a broker that shares both rack and machine with a replica, and so adds no protection against the loss of a machine. */
+/**
+ * The worst placement rank, for a broker that shares both rack and machine with an existing replica. It adds no protection
+ * against the loss of a machine.
+ */
 export const FULL_OVERLAP: Overlap = 3
 
 export class FailureDomains {

@@ -66,7 +66,8 @@ export function findGrowths(
       isSettled(partition) &&
       partition.replicas.every(isUsable)
     const partitionIds = [...topic.partitions.keys()].filter((index) => isShort(topic.partitions[index]!))
-    // Raise the minimum only once every ISR is larger than it, so that a single failure does not cause an outage.
+    // Raise `min.insync.replicas` only once every ISR is larger than the new value, so that a single broker failure does not
+    // block writes.
     const raisesMinIsr =
       Number(configsOf(image, { type: TOPIC_RESOURCE, name: topic.name }).get(MIN_INSYNC_REPLICAS)) <
         minIsr && topic.partitions.every((partition) => isSettled(partition) && partition.isr.length > minIsr)

@@ -14,7 +14,10 @@
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import type { CommitPoint } from '../metadata/commit-point.ts'
 
-/** The most leader epochs in one report. Two logs are presumed to match before the oldest reported epoch. */
+/**
+ * The most leader epochs that a replica lists when it reports its log for an election. Two logs are presumed to match before the
+ * oldest listed epoch.
+ */
 export const REPORTED_EPOCHS_MAX = 16
 
 /** The end of one replica's log while the partition has no leader. */
@@ -45,7 +48,7 @@ export interface LogReport {
 
 export interface Verdict {
   readonly leader: number
-  /** The candidates whose logs are contradicted by the logs of two other candidates. They can no longer be elected. */
+  /** The replicas that can no longer be elected, because the logs of two other electable replicas contradict theirs. */
   readonly overruled: readonly number[]
   /** True if every log may have lost records that were not synced. */
   readonly mayLoseRecords: boolean
@@ -61,8 +64,8 @@ export interface Electorate {
 /** @returns A candidate that has every committed record, or null while the reports cannot show one. */
 export function findCompleteReplica(electorate: Electorate, reports: readonly LogReport[]): Verdict | null {
   const ofCandidates = inOrderOf(electorate.candidates, reports)
-  // Try all candidates' reports first, then only those of electable brokers: the longest log may be on a fenced broker, and the
-  // other reports can suffice without it.
+  // First compare the logs of all candidates for leader, then only those on brokers that may lead now. The longest log may be on
+  // a fenced broker, and the other logs can be enough to choose a leader.
   for (const evidence of [
     ofCandidates,
     ofCandidates.filter(({ brokerId }) => electorate.mayLead(brokerId)),
@@ -75,9 +78,11 @@ export function findCompleteReplica(electorate: Electorate, reports: readonly Lo
 }
 
 /**
- * @returns The longest available log that is verified or provably contains the commit point, and that has every record which any
- * replica reports as committed. Null if there is none. A log is verified if it is unchanged since a clean shutdown. The commit
- * point is a recorded position that covers every committed record.
+ * Finds a replica whose log is provably complete. Such a log is either verified as unchanged since a clean shutdown, or contains
+ * the commit point (a recorded position that covers every committed record). It must also have every record that any replica
+ * reports as committed.
+ *
+ * @returns The available replica with the longest such log, or null if there is none.
  * @internal
  */
 export function findProvenReplica(
@@ -97,11 +102,12 @@ export function findProvenReplica(
     // Skip a log whose tail the partition has dropped on purpose, in an unclean election or a mirror's truncation.
     if (report.endOffset > point.endOffset && report.lastEpoch < lossEpoch) return false
     if (candidates.includes(brokerId)) return true
-    // A replica that is not a candidate needs more checks: it may have missed a DeleteRecords, or been removed and added again
-    // with an empty log since its report.
+    // A replica outside the ISR, the ELR and the last known ELR needs more checks: it may have missed a DeleteRecords, or been
+    // removed and added again with an empty log since it reported its log.
     return startOffset >= point.startOffset && report.partitionEpoch === partitionEpoch
   })
-  // Prefer a candidate whose log extends the proven one. It is complete too, and keeps more `acks=1` records.
+  // Prefer a candidate for leader whose log contains the provably complete log and continues beyond it. That log is complete too,
+  // and keeps more `acks=1` records.
   const [proven] = longest(holders)
   if (proven === undefined) return null
   const extensions = inOrderOf(candidates, usable).filter((report) =>
@@ -112,10 +118,10 @@ export function findProvenReplica(
 }
 
 /**
- * Chooses a leader after a follower has reported that the only candidate lacks committed records. The other replicas may lack any
- * record, so all of them must report, and none can overrule another.
+ * Chooses a leader after a follower has reported that the only electable replica lacks committed records. Any other replica may
+ * lack records too, so all of them must report their logs, and no log counts as evidence against another.
  *
- * @returns A replica that has the candidate's whole log and every record that is known to be committed; null if there is none.
+ * @returns A replica that has the electable replica's whole log and every record that is known to be committed; null if there is none.
  */
 export function findSuccessorOfLoneCandidate(
   { candidates, mayLead }: Electorate,
@@ -135,7 +141,8 @@ export function findSuccessorOfLoneCandidate(
 export function findBestReplica(electorate: Electorate, reports: readonly LogReport[]): number | null {
   const available = reports.filter(({ brokerId }) => electorate.mayLead(brokerId))
   const ofCandidates = inOrderOf(electorate.candidates, available)
-  // Prefer an intact candidate, because a replica that left the ISR earlier can have a later epoch and still lack committed records.
+  // Prefer an undamaged member of the ISR, the ELR or the last known ELR. A replica that left the ISR earlier can have a later
+  // leader epoch and still lack committed records.
   const hasIntactCandidate = ofCandidates.some(
     (candidate) => !candidate.isIncomplete && !reports.some((other) => lacksCommitted(candidate, other)),
   )
@@ -143,8 +150,8 @@ export function findBestReplica(electorate: Electorate, reports: readonly LogRep
 }
 
 /**
- * Chooses the longest log. If it lacks records that another replica reports as committed, one of the two logs is damaged. A third
- * candidate shows which, because it has acknowledged every committed record.
+ * Chooses the longest log. If it lacks records that another replica reports as committed, one of the two logs is damaged. The log
+ * of a third electable replica shows which, because that replica has acknowledged every committed record.
  */
 function chooseLongestLog(
   electorate: Electorate,
@@ -189,7 +196,7 @@ function provablyContains(report: LogReport, epoch: number, endOffset: number): 
 }
 
 /**
- * Whether a log contains the commit point (a recorded position that covers every committed record). A log that was fetched after
+ * Whether a log contains the commit point (a recorded position that covers every committed record). A log that was replicated after
  * all records were deleted has no epoch, and counts if the leader had deleted those records too.
  */
 function holdsPoint(report: LogReport, { startOffset, endOffset, epoch }: CommitPoint): boolean {
@@ -198,8 +205,8 @@ function holdsPoint(report: LogReport, { startOffset, endOffset, epoch }: Commit
 }
 
 /**
- * Whether a log that is proven complete has the records that another replica reports as committed. The proof also covers records
- * before the log's start, or before all its reported epochs.
+ * Whether a provably complete log has the records that another replica reports as committed. Records before the log's start, or
+ * before all its reported epochs, count as present.
  */
 function holdsClaim(report: LogReport, { committedEpoch = -1, committedEndOffset = 0 }: LogReport): boolean {
   if (committedEndOffset <= (report.startOffset ?? 0)) return true

@@ -40,7 +40,7 @@ const EPOCH_STEP = 100_000
 /** The highest leader epoch that a jump may reach. The epochs above it are left for elections and recoveries. */
 const STEPPED_EPOCH_MAX = 2_000_000_000
 const TEXT_LENGTH_MAX = 128
-/** The most cluster IDs in a topic's mirror state: a chain of eight clusters, plus a successor. */
+/** The most cluster IDs in a topic's mirror state: eight clusters that each mirror the previous one, plus the cluster that takes over. */
 const CLUSTER_IDS_MAX = 9
 
 export const manageMirrors: Operation<RequestOf<'ManageMirrors'>, ResponseOf<'ManageMirrors'>> = {
@@ -106,8 +106,8 @@ function decideOne(
 }
 
 /**
- * Returns the records that raise a copy's leader epochs above its source's. That happens when the copy is linked, and again when
- * it opens for writes (MR9).
+ * Returns the records that raise a mirrored topic's leader epochs above those of its source topic. That happens when mirroring
+ * starts, and again when the topic opens for writes (MR9).
  */
 function originRecords(
   change: MirroredTopic,
@@ -120,8 +120,8 @@ function originRecords(
       : change.state === SWITCHED && change.term > current.term
   if (!isDue) return []
   return partitions.map(({ leaderEpoch }, partitionId) => {
-    // A read-only topic has handed over to a copy, whose leader epoch is unknown here. Assume that it was `EPOCH_STEP` above this
-    // topic's.
+    // A read-only topic has handed its writes over to a copy in another cluster, whose leader epoch is unknown here. Assume that
+    // epoch is `EPOCH_STEP` above this topic's.
     const sourceEpoch =
       current?.state === READ_ONLY
         ? leaderEpoch + EPOCH_STEP

@@ -89,7 +89,10 @@ export interface PartitionTarget {
    * large enough.
    */
   readonly isFromLeader?: boolean
-  /** True if the leader asks to resume committing. Its default `min.insync.replicas` may be lower than the controller's. */
+  /**
+   * True if the leader asks to resume committing. The leader may find the ISR large enough when the controller does not, because
+   * its default `min.insync.replicas` may be lower.
+   */
   readonly resumesCommits?: boolean
   /** The log ends that replicas have reported while the partition has had no leader. */
   readonly reports?: readonly LogReport[]
@@ -152,8 +155,8 @@ export function changeOf(
 }
 
 /**
- * Marks a restarted replica as verified or unverified. An unchanged log counts as verified only if it was complete before the
- * restart (R26).
+ * Records whether a restarted replica's log is verified, that is, known to be complete. That requires a log that was complete
+ * before the restart and is unchanged since (R26).
  */
 function verificationOf(
   before: PartitionImage,
@@ -268,7 +271,10 @@ export function candidatesOf(partition: PartitionImage): readonly number[] {
   return [...new Set([...last, ...lastKnownEligibleLeaders, ...isr, ...eligibleLeaderReplicas])]
 }
 
-/** The candidates after the change. A replica that has lost its log is not one, unless it is the partition's only replica. */
+/**
+ * The replicas that can be elected after the change, because they have acknowledged every committed record. A replica that has
+ * lost its log is left out, unless it is the partition's only replica.
+ */
 function candidatesAfter(
   before: PartitionImage,
   replicas: readonly number[],
@@ -292,9 +298,9 @@ function lastKnownOf(
     return leader === null ? known : known.filter((id) => !elr.includes(id))
   }
   if (isUnclean && verdict === undefined) return []
-  // After an outage, the ISR can look large enough although its members are dead. So unless all of them are responsive, a removed
-  // replica stays a candidate until the leader asks to commit without it. Dropping it earlier is always safe, and saves that
-  // request in a normal failover.
+  // Decide whether replicas that left the ISR can stop being candidates for leader. After an outage, the ISR can look large
+  // enough although its members are dead. So they stay candidates until the leader asks to commit without them, or until all ISR
+  // members are responsive. The latter is safe too, and saves the leader's request in a normal failover.
   const isLargeEnough = isr.length >= Math.min(minInsyncReplicas, replicas.length)
   if (isLargeEnough && (target.isFromLeader === true || isr.every(comparison.isResponsive))) return []
   return candidatesAfter(before, replicas, target)

@@ -155,8 +155,8 @@ export function placeReplicas(
     (loads.get(a.id) ?? 0) - (loads.get(b.id) ?? 0)
   const byClusterLoad = (a: BrokerImage, b: BrokerImage): number =>
     tally === undefined ? 0 : tally.replicaCountOf(a.id) - tally.replicaCountOf(b.id)
-  // Consider the load of other topics only in the last round of partitions. That load does not change here, so using it
-  // throughout would give all of a broker's partitions the same followers.
+  // Take the brokers' load from other topics into account only for the last few partitions, one per broker. That load is constant
+  // here, so using it throughout would give all partitions of a leader the same followers.
   const lastRoundStart = partitionCount - brokers.length
   const hasChoice = replicationFactor > 1 && replicationFactor < brokers.length + offline.length
   return positions.map((position, index) => {
@@ -164,7 +164,8 @@ export function placeReplicas(
     const rotation = [...followersAt(brokers, position), ...rotated(offline, position)]
     let followers = rotation.slice(0, replicationFactor - 1)
     if (hasChoice) {
-      // Sort by load, because rotation alone is uneven: a broker would also get the turns of all skipped brokers before it.
+      // Sort the possible followers by load. Round-robin order alone is uneven, because a broker would also be picked in place of
+      // every skipped broker before it.
       const preferred = rotation.toSorted(
         (a, b) => byTopicLoad(a, b) || (index < lastRoundStart ? 0 : byClusterLoad(a, b)),
       )

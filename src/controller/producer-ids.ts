@@ -8,8 +8,8 @@ import type { ErrorName } from '../protocol/errors.ts'
 import type { Operation } from './operation.ts'
 
 /**
- * The number of producer ID blocks among which a new cluster picks its first. Together they span a tenth of `PRODUCER_ID_STEP`.
- * `countRecoveries` counts whole multiples of that constant, so the pick does not look like a recovery.
+ * A new cluster picks its first block of producer IDs at random from this many blocks. They span only a tenth of
+ * `PRODUCER_ID_STEP`, so that `countRecoveries` does not mistake the pick for the jump that a quorum recovery makes.
  */
 const FIRST_BLOCK_CHOICES = 100_000
 

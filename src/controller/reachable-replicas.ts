@@ -82,9 +82,9 @@ export function yieldsToComparison(
 }
 
 /**
- * Returns the election rules for a leaderless partition, where an unreachable ELR member may give way to a restarted candidate.
- * That member has every committed record, so its successor must prove its own log complete. If the candidates report without such
- * proof, the member leads again.
+ * Returns the election rules for a leaderless partition, in which an ELR member that other replicas cannot reach is passed over
+ * in favour of a restarted replica. The ELR member has every committed record, so the restarted replica must prove its own log
+ * complete. If the reported logs give no such proof, the ELR member leads again.
  */
 export function withoutYielding(
   partition: PartitionImage,

@@ -36,9 +36,9 @@ export function countRecoveries({ nextProducerId, bucketClaim }: ClusterImage): 
 }
 
 /**
- * How far a recovery or a restore advances the producer IDs of `image`. With a bucket it is twice `PRODUCER_ID_STEP`, because the
- * lost metadata may have included one more takeover of the bucket, which `countRecoveries` counts too. A restore advances just as
- * far, so that it passes a recovery that happened after its restore point.
+ * How far a quorum recovery or a restore advances the producer IDs of `image`. With a bucket it is twice `PRODUCER_ID_STEP`: the
+ * lost metadata may have recorded one more change of the bucket's owner, which also raises `countRecoveries`. A restore advances
+ * just as far, so that its IDs also exceed those of a recovery after its restore point.
  */
 export function skippedProducerIds({ bucketClaim }: ClusterImage): number {
   return (bucketClaim === null ? 1 : 2) * PRODUCER_ID_STEP
@@ -108,7 +108,7 @@ export function recoveredCandidates(
   { nodeId, lostIds }: QuorumSurvivor,
 ): readonly number[] {
   const inSync = [...partition.isr, ...partition.eligibleLeaderReplicas]
-  // Below level 3 the last known ELR may hold stale replicas.
+  // Below feature level 3, the last known ELR may hold stale replicas.
   const isExact = isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
   const candidates = isExact || inSync.length === 0 ? candidatesOf(partition) : inSync
   if (!candidates.includes(nodeId)) return candidates

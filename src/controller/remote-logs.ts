@@ -29,8 +29,8 @@ type Request = RequestOf<'CommitRemoteLog'>
 /** The most characters of a topic name in a bucket directory name. It leaves room for three numbers in a file name of 255 bytes. */
 const DIRECTORY_TOPIC_LENGTH_MAX = 200
 /**
- * The number of controller runs (periods in which one controller was active) that the cluster's claim on the bucket remembers. If
- * the bucket's last heartbeat or restore point is from an older run, the cluster considers itself behind the bucket.
+ * The number of recent controller terms ("runs") that the cluster's ownership record for the bucket lists. If the bucket's last
+ * heartbeat or restore point is from a term that is not listed, the cluster considers its metadata older than the bucket's.
  */
 const RUNS_MAX = 16
 
@@ -100,8 +100,9 @@ export interface ClaimChange {
 }
 
 /**
- * Replaces the cluster's claim on the bucket if the claim still equals `from`. A claim on another bucket has a new owner ID, and
- * drops the records of the copies in the previous bucket. The response is the offset of the record, or null if nothing changed.
+ * Replaces the cluster's claim (its record of owning a bucket) if the claim still equals `from`. A claim on another bucket has a
+ * new owner ID, and drops the metadata of the partitions' copies in the previous bucket. The response is the offset of the new
+ * record, or null if nothing changed.
  */
 export const changeClaim: Operation<ClaimChange, number | null> = {
   decide({ from, to }, { image, nextOffset }) {
@@ -120,13 +121,17 @@ export const changeClaim: Operation<ClaimChange, number | null> = {
 
 export interface Tick {
   readonly claim: BucketClaim
-  /** The metadata offset of the record that incremented the tick counter. Restore points are ordered by this offset. */
+  /**
+   * The metadata offset of the record that incremented the counter in the cluster's ownership record for the bucket. Restore
+   * points are ordered by this offset.
+   */
   readonly offset: number
 }
 
 /**
- * Increments the counter (`tick`) in the cluster's claim on the bucket, as the controller does before each bucket heartbeat and
- * restore point. The commit proves that this controller is still active. Below feature level 4 the claim is written unchanged.
+ * Increments the `tick` counter in the cluster's claim (its record of owning the bucket). The controller does so before each
+ * bucket heartbeat and restore point, because the commit proves that it is still active. Below feature level 4 the claim is
+ * written unchanged.
  */
 export const advanceClaim: Operation<{ readonly runId: string; readonly generation: number }, Tick | null> = {
   decide({ runId, generation }, { image, nextOffset: offset }) {
@@ -145,8 +150,8 @@ export const advanceClaim: Operation<{ readonly runId: string; readonly generati
 }
 
 /**
- * Raises the generation (the takeover count) of the cluster's claim on the bucket, and keeps the existing copies of partitions.
- * Every copy gets a new version, so uploads in progress are rejected.
+ * Raises the generation of the cluster's claim (its record of owning the bucket), which counts how often the bucket was taken
+ * over. The partitions' copies in the bucket stay, but each gets a new version, so uploads in progress are rejected.
  */
 export const branchClaim: Operation<
   { readonly from: number; readonly generation: number; readonly isChosen: boolean },
@@ -165,9 +170,9 @@ export const branchClaim: Operation<
   reject: () => false,
 }
 
-/** Assigns each copy an era (a writer epoch) that no other writer of its bucket directory has had. */
+/** Assigns each partition's copy in the bucket a writer epoch (`era`) that no other writer of the same bucket directory has had. */
 export class WriterEpochs {
-  /** The cluster's claim on the bucket, with `era` updated to the highest writer epoch assigned so far. */
+  /** The cluster's record of owning the bucket, with `era` updated to the highest writer epoch assigned so far. */
   claim: BucketClaim
   readonly #first: number
   readonly #lastByDirectory = new Map<string, number>()

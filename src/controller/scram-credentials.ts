@@ -1,6 +1,6 @@
 /**
  * AlterUserScramCredentials (KIP-554). The metadata log stores the salt and two derived keys. It never stores the salted
- * password, which would be sufficient to log in. Deleting a user's last credential also revokes its tokens.
+ * password, which would be sufficient to log in. From feature level 3, deleting a user's last credential also revokes its tokens.
  */
 import { HASH_BYTES, type Cryptography } from '../env/crypto.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'

@@ -23,8 +23,8 @@ export interface Reach {
 export const NOT_PROBED: Reach = { reachableIds: [], unreachableIds: [] }
 
 /**
- * For each partition, the leader and the broker epochs at the time when its leader was last removed so that an election could
- * compare the replicas' logs. Each combination gets one attempt, so that leadership cannot flap.
+ * Remembers, for each partition, the last time that an unreachable leader was removed to force an election by log comparison. The
+ * value identifies that leader and the broker epochs. The same combination is never tried twice, so that leadership cannot flap.
  */
 export type Comparisons = ReadonlyMap<string, string>
 

@@ -14,7 +14,10 @@
  */
 import type { Clock } from '../env/index.ts'
 
-/** The average interval between rounds under load, in ms. It is also the longest extra wait of a commit. */
+/**
+ * Coordinator shards append their pending writes together, in rounds. This is the average interval between rounds under load, in
+ * ms, and also the longest extra wait of an offset commit.
+ */
 export const ROUND_MS = 10
 /** The number of rounds that may run back to back before the rate limit applies. */
 export const BURST = 10
@@ -23,7 +26,7 @@ export class AppendRounds {
   readonly #clock: Pick<Clock, 'after' | 'endOfTurn' | 'monotonicMs'>
   readonly #roundMs: number
   #waiting: (() => void)[] = []
-  /** The rate limiter's state: the monotonic time at which all rounds so far would have ended if each took `ROUND_MS`. */
+  /** The rate limiter's state: the monotonic time at which all rounds of appends so far would have ended if each took `ROUND_MS`. */
   #paidMs = -Infinity
 
   constructor(clock: Pick<Clock, 'after' | 'endOfTurn' | 'monotonicMs'>, roundMs: number = ROUND_MS) {

@@ -50,8 +50,8 @@ export interface CoordinatorLog {
   readonly batchBytesMax: number
 
   /**
-   * The number, as returned by `checkLeadership`, of the newest confirmed leadership check. Confirmed means that no later leader
-   * had committed anything when the check started.
+   * The newest leadership check that has succeeded, by the number that `checkLeadership` returned. Success means that no later
+   * leader had committed anything when the check started.
    */
   readonly confirmedCheck: number
   /** Whether a leadership check can succeed although the ISR is smaller than min.insync.replicas. Default: no. */

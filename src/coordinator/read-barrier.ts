@@ -49,8 +49,8 @@ export class ReadBarrier {
     const log = this.#log
     const check = endOffset > log.logEndOffset ? NO_CHECK : log.checkLeadership()
     if (log.highWatermark >= endOffset && log.confirmedCheck >= check) return undefined
-    // Fail at once below min.insync.replicas unless a leadership check is enough: nothing commits then, and a replica outside the
-    // ISR may already lead.
+    // Below min.insync.replicas, fail the read at once, unless the state that it read is committed and only the leadership
+    // remains to be checked. Nothing commits in that state, and a replica outside the ISR may already lead.
     const needsOnlyCheck = log.highWatermark >= endOffset && log.canConfirm === true
     if (!needsOnlyCheck && log.findAppendFault() === 'NOT_ENOUGH_REPLICAS')
       throw this.#failure('COORDINATOR_NOT_AVAILABLE')

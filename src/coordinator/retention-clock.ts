@@ -13,9 +13,12 @@
  */
 import type { Clock } from '../env/index.ts'
 
-/** How long nothing expires after a load, in ms. It gives an operator time to correct a wrong clock. */
+/** How long nothing expires after a coordinator shard is loaded, in ms. It gives an operator time to correct a wrong clock. */
 const CORRECTION_MS = 86_400_000
-/** The number of extra retention periods for state that already seemed expired at the load. */
+/**
+ * Offsets or transactional IDs that already seemed expired when the shard was loaded are kept, in case the clock is wrong, unless
+ * they expired more than this many retention periods earlier.
+ */
 const MARGIN_PERIODS = 3
 
 export class RetentionClock {

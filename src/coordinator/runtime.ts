@@ -199,8 +199,8 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
         endOffset: readOnlyEnd ?? log.logEndOffset,
         signal: giveUp.signal,
       })
-      // Check again for an abort, because a microtask has passed since the load ended. The writer detects any change of the log
-      // in that time.
+      // Check again for an abort, because one may have happened while this function was resuming. If the log changed in that
+      // time, `ShardWriter` detects it.
       giveUp.signal.throwIfAborted()
       const ms = Math.round(clock.monotonicMs() - startedMs)
       this.#ready(led, shard, endOffset, readOnlyEnd !== null)
@@ -272,7 +272,8 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     led.failureCount = wasSound ? 1 : led.failureCount + 1
     if (isLed) this.#pause(led)
     else led.state = { kind: 'waiting', cancel: () => undefined }
-    // Close the shard at the end of the turn, because the code that made the write is still running in it.
+    // Close the shard only at the end of the event-loop turn, because the shard method that made the failed write may still be on
+    // the stack.
     clock.endOfTurn(() => shard.close('NOT_COORDINATOR'))
   }
 

@@ -23,8 +23,9 @@ import type { ConfirmExpiry } from '../base/expiry.ts'
 export type ShardWrite<R> = (records: readonly R[], transaction?: TransactionalWrite) => Promise<void>
 
 /**
- * The read barrier. Take the result from the state, call this function in the same event-loop turn, and respond when it resolves.
- * The result is then committed, and no other leader had acknowledged a write when it was taken. It appends nothing.
+ * Confirms that a result read from the shard's state is safe to return. Take the result, call this function in the same
+ * event-loop turn, and respond when it resolves. The result is then committed, and no other leader had acknowledged a write when
+ * it was taken. Nothing is appended.
  *
  * @throws {CoordinatorFailure} (as a rejection) if leadership cannot be confirmed.
  */
@@ -51,7 +52,10 @@ export interface ShardContext<R, Config> {
   readonly batchBytesMax: () => number
   readonly write: ShardWrite<R>
   readonly read: ShardRead
-  /** Consults a second broker before state expires, and never rejects. If omitted, the shard decides alone. */
+  /**
+   * Asks a second broker to confirm the time and the retention period before state such as committed offsets expires. Never
+   * rejects. If omitted, the shard decides alone.
+   */
   readonly confirmExpiry?: () => Promise<ConfirmExpiry>
 }
 

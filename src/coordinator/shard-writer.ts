@@ -47,11 +47,14 @@ export interface ShardWriterOptions<R> {
   readonly codec: RecordCodec<R>
   /** The offset up to which the state was loaded. The state has exactly the records below it. */
   readonly endOffset: number
-  /** Whether the shard only serves reads. `endOffset` is then the log's `stalledEndOffset`. */
+  /**
+   * Whether the shard only serves reads, because too few replicas are in sync to commit. `endOffset` is then the log's
+   * `stalledEndOffset`, below which all records are safe.
+   */
   readonly isReadOnly?: boolean
   /**
-   * If true, a read that cannot be served because the ISR is below min.insync.replicas closes the shard, provided that the shard
-   * can then be reloaded read-only and serve such reads.
+   * If true, a shard that cannot serve a read because the ISR is below min.insync.replicas closes itself, so that it is reloaded
+   * as a read-only shard. It does so only if the read-only shard could serve the read.
    */
   readonly readsWhileStalled?: boolean | undefined
   /** How long a write may take to be committed, in ms. */
@@ -74,7 +77,10 @@ interface Waiter {
   readonly reject: (failure: CoordinatorFailure) => void
 }
 
-/** Returns the end offset for a read-only shard if the log cannot commit but can still confirm its leadership. Otherwise null. */
+/**
+ * Returns the offset up to which a read-only shard should load the log, if too few replicas are in sync to commit but the
+ * leadership can still be confirmed. Otherwise null.
+ */
 export function findReadOnlyEnd(log: CoordinatorLog): number | null {
   const endOffset = log.stalledEndOffset ?? null
   return endOffset !== null && log.canConfirm === true ? endOffset : null

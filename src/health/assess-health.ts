@@ -199,7 +199,7 @@ function lowMinIsr(partitions: readonly Placed[]): Health['notes'] {
 
 function cappedMinIsr(partitions: readonly Placed[], facts: HealthFacts): Health['notes'] {
   const found = partitions.filter(({ topic, replicas, hasUnacceptedLoss }) => {
-    if (hasUnacceptedLoss === true) return false // Do not advise adding replicas, which would copy the lost log.
+    if (hasUnacceptedLoss === true) return false // Adding replicas would copy the empty log, so do not advise it.
     const configured = facts.minInsyncReplicas.get(topic) ?? 1
     return configured > replicas.length
   })
@@ -274,7 +274,7 @@ function belowMinIsr(partitions: readonly Placed[]): readonly Finding[] {
       status: 'unavailable',
       name: 'below-min-isr',
       message: `${subject(found, 'has', 'have')} fewer in-sync replicas than min.insync.replicas: acks=all is rejected`,
-      // Includes replicas that a reassignment is adding: the partition waits for them too.
+      // The advice also names replicas that a reassignment is adding, because the partition waits for them too.
       advice: adviceToJoin(found, outOfSync(found)),
       partitions: found.map(({ name }) => name),
     },

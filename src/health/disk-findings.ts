@@ -145,7 +145,8 @@ function isLost(
   const stateOf = ({ topic, partition }: Pick<SetAsideFile, 'topic' | 'partition'>) =>
     topics.find(({ name }) => name === topic)?.partitions.find((each) => each.partition === partition)
   if (file.topic === null) {
-    // A set-aside journal does not show which records were lost. They are safe in each partition where another replica has taken over.
+    // A write-ahead journal that was set aside does not show which records it held. Count them as lost if a partition on this
+    // broker has no other replica, or is incomplete here and has no leader.
     return partitions.some((replica) => {
       const state = stateOf(replica)
       return (

@@ -16,7 +16,8 @@ export function findMirrorProblems({ statuses, nowMs }: MirrorFacts): Finding[] 
     const errors = status.findings.filter(({ severity }) => severity === 'error')
     const stuck = status.partitions.filter(({ isStuck }) => isStuck)
     if (isStale(status, nowMs) && status.updatedMs > 0) {
-      // A stale status without partitions is no problem: all the mirror's topics have been switched.
+      // Do not report a mirror that has stopped updating its status if it has no partitions left, because all its topics have
+      // been switched over to this cluster.
       if (status.partitions.length === 0 && errors.length === 0) return []
       return [
         {

@@ -49,8 +49,8 @@ export interface MirrorStatus {
   readonly sourceSeenMs: number | null
   readonly isConsistent: boolean
   /**
-   * In consistent mode, the time of the cut: the set of source offsets, consistent across partitions, up to which consumers of
-   * the copy may read.
+   * In consistent mode, consumers of the copy may read only up to a set of source offsets that is consistent across partitions
+   * (the cut). This is the time of that cut.
    */
   readonly cutMs: number | null
   /** The number of records copied since the instance became active. */

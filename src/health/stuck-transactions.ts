@@ -51,7 +51,8 @@ export async function findStuckTransactions(
     listed.map(({ transactionalId }) => transactionalId),
     options,
   )
-  // The listing is complete only if no coordinator was offline or moved meanwhile, because it silently omits such a coordinator's IDs.
+  // The list of transactions is complete only if no coordinator was offline or moved while it was fetched, because the list
+  // silently omits the transactional IDs of such a coordinator.
   const isComplete = coordinators !== null && coordinators === (await coordinatorEpochs(admin, options))
   const byProducer = new Map(described.map((transaction) => [transaction.producerId, transaction]))
   const suspects = open.flatMap((producer) => {
@@ -62,7 +63,8 @@ export async function findStuckTransactions(
       : [{ ...producer, reason, transactionalId: transaction?.transactionalId ?? null }]
   })
 
-  // Check that the suspects are still open. A transaction that ended between the two lookups would otherwise appear to hang.
+  // Check that the transactions that seem stuck are still open. One that ended between the queries to the partition leader and to
+  // the coordinator would otherwise appear to hang.
   const affected = new Map(suspects.map((suspect) => [placeOf(suspect), suspect]))
   const stillOpen = new Set((await admin.describeProducers([...affected.values()], options)).map(keyOf))
   return suspects.filter((suspect) => stillOpen.has(keyOf(suspect)))

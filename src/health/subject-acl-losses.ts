@@ -62,8 +62,8 @@ function matches({ resourceName, patternType }: AclBinding, name: string): boole
 }
 
 /**
- * Returns sample resource names of subjects that inherit the ACL `grant` from their topic. They include one name for each subject
- * ACL in `naming` that overlaps `grant`.
+ * Returns sample resource names of schema subjects that inherit the topic ACL `grant`. For each subject ACL in `naming` that
+ * covers some of those subjects, one name that it covers is included.
  */
 function inheritingSubjects(grant: AclBinding, naming: readonly AclBinding[]): string[] {
   const named = naming.map(({ resourceName }) => resourceName.slice(SUBJECT_RESOURCE_PREFIX.length))

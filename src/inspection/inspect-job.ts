@@ -56,8 +56,8 @@ export async function inspectJob(
   if (!partitions.some((one) => one.topic === topic && one.partition === partition))
     throw notFound(`queue '${groupId}' does not read that partition`)
   const requests = Admin.requestsOf(client.admin())
-  // Read the end offset before listing the jobs. Otherwise a record that becomes stable after the listing would look like a job
-  // that has ended.
+  // Read the partition's end offset before listing the jobs. In the other order, a record whose transaction commits between the
+  // two requests would be below the end offset but unlisted, and would look like a finished job.
   const [range] = await client
     .admin()
     .listOffsetRanges([{ topic, partition }], { ...options, isolation: queue.settings.isolation })
@@ -136,7 +136,7 @@ async function findReports(
   }
 }
 
-/** @param line - The first unfinished jobs of the job's partition. */
+/** Lists what keeps a job from running. @param line - The oldest unfinished jobs in the job's partition. */
 function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], isNamed: boolean): string[] {
   const { settings, members, partitions, inFlight } = queue
   if (job.state === 'running') return []
@@ -150,8 +150,8 @@ function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], 
   if (members.length === 0) obstacles.push('a worker: the queue has none')
   else if (isUnread(queue, job.topic)) obstacles.push(`a worker: none reads topic ${job.topic}`)
   const earlier = line.filter(({ offset }) => offset < job.offset)
-  // Look for an earlier job with the same key. That applies to a named job too: its name is its key, and it waits until the
-  // delivery of the job that it replaces has ended.
+  // Look for an earlier job with the same key, which blocks this one in a queue that is ordered by key. A named job is blocked in
+  // the same way: its name is its key, and it waits until the job that it replaces is no longer being delivered.
   const blocker =
     settings.orderByKey === true || isNamed ? earlier.find((one) => hasSameKey(one, job)) : undefined
   if (blocker !== undefined)

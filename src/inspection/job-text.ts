@@ -9,7 +9,10 @@ export interface ReadOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** The error codes after which a value is searched as raw bytes: it only looks as if it had a schema, or the user may not read its schema. */
+/**
+ * The schema decoding errors after which the search falls back to a value's raw bytes: the value only looks as if it had a
+ * schema, or the user may not read that schema.
+ */
 const UNDECODABLE =
   /^(CLIENT_BAD_FORMAT|INVALID_REQUEST|CLIENT_UNSUPPORTED_BY_BROKER|\w+_AUTHORIZATION_FAILED)$/
 

@@ -21,7 +21,7 @@ export interface LetterFilter {
 }
 
 export interface LetterSearch extends LetterFilter, ReadOptions {
-  /** Formats an error as it is shown to the user, who may pass `error` in that form. */
+  /** Formats a dead letter's error text as the user sees it. The `error` filter also matches this form. */
   readonly show?: ((error: string) => string) | undefined
   readonly only?: readonly LetterPlace[] | undefined
   readonly after?: LetterPlace | undefined
@@ -49,7 +49,10 @@ export interface ErrorCount {
   readonly count: number
 }
 
-/** The target size of one search step, in bytes. Each step's length is estimated from the sizes of the previous step's dead letters. */
+/**
+ * A search reads dead letters in batches of about this many bytes. The number of dead letters in each batch is estimated from the
+ * sizes in the previous batch.
+ */
 const STEP_BYTES = 16 * 2 ** 20
 const STEP_LETTERS = { first: 101, max: 2000 }
 /** The most distinct errors to count. A limit is needed because errors that contain an ID are all different. */

@@ -23,7 +23,7 @@ export interface JobSearch extends ReadOptions {
   readonly limit: number
 }
 
-/** The number of jobs in one search step, which is the most that one response of a leader holds. */
+/** The number of jobs that a search lists with each request, which is the most that one response of a leader holds. */
 const STEP_JOBS = 1000
 
 /** Lists jobs one batch at a time, and yields the matches so far after each batch. Ends when the page is full or no job is left. */

@@ -34,8 +34,8 @@ export function minIsrWhileBalancing(
 }
 
 /**
- * Finds the topics in which another reassignment has replaced a balancer move. Such a move ends without a partition change, but
- * its cap on the minimum ISR must end too.
+ * Finds the topics in which another reassignment has replaced a balancer move. No partition record marks the end of such a move,
+ * but the lower minimum ISR that applied during the move must end too.
  */
 export function topicsWithEndedMoves(before: ClusterImage, after: ClusterImage): string[] {
   if (before.balanceRun === after.balanceRun) return []

@@ -165,7 +165,8 @@ export function checkGroupConstraints(
       new ConfigError('CONFIG_INVALID', name, `Cannot set ${name} to ${value}: ${rule}`)
     const min = `${property}Min` as const
     const max = `${property}Max` as const
-    // Kafka's default minimum forbids a delivery count limit of 1. Here that minimum applies only if an operator has set it.
+    // A group may set a delivery count limit of 1, which Kafka's default minimum forbids. So check that minimum only if an
+    // operator has set it.
     const hasMin = property !== 'deliveryCountLimit' || staticEntries.has(groupBoundShape[min].name)
     if (hasMin && value < bounds[min])
       throw invalid(`it must be at least ${groupBoundShape[min].name} (${bounds[min]})`)

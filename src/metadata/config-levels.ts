@@ -44,7 +44,10 @@ const LEVEL_1_TOPIC_KEYS = new Map<string, ValueTest>([
   ['remote.storage.enable', (text) => text === 'false'],
 ])
 
-/** The only dynamic broker keys of level 1 are the first synonyms of its topic keys. */
+/**
+ * The broker settings that are dynamic at feature level 1: for each topic setting of that level, the main broker key that
+ * supplies its default.
+ */
 const LEVEL_1_BROKER_KEYS = new Map(
   [...LEVEL_1_TOPIC_KEYS].flatMap(([key, test]) => {
     const synonym = topicConfigs.get(key).synonyms[0]

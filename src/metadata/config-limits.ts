@@ -31,7 +31,7 @@ export const connectionLimitShape = {
   connectionsPerSecondMax: intConfig({
     name: 'max.connection.creation.rate',
     min: 1,
-    fallback: '5000', // A connection costs about 50 µs, so a flood takes a quarter of a core, and 1,000 clients can still reconnect at once.
+    fallback: '5000', // A new connection costs about 50 µs, so at the default rate a flood takes a quarter of a core, and 1,000 clients can still reconnect at once.
     documentation: 'Maximum new connections per second and listener. Further connections are closed.',
   }),
 } as const

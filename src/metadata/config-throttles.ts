@@ -41,8 +41,9 @@ export function includesReplica(replicas: ThrottledReplicas, partition: number, 
 }
 
 /**
- * The throttle rate keys. Kafka's tools assume an active throttle if a broker's configs list them, so those tools get them only
- * while they are set. Millrace's client always gets them, because its command refuses to set an unlisted key.
+ * The keys of the replication throttle rates. DescribeConfigs lists them for Kafka's tools only while they are set, because those
+ * tools take a listed key for an active throttle. It always lists them for Millrace's client, whose CLI refuses to set an
+ * unlisted key.
  */
 export const THROTTLE_RATE_KEYS: ReadonlySet<string> = new Set([
   'leader.replication.throttled.rate',

@@ -31,7 +31,10 @@ export function copyRuleOf(name: string): TopicConfigUse['copy'] | undefined {
   return DEFINITIONS.get(name)?.use.copy
 }
 
-/** The effective values of the configs that a copy keeps even if the source only inherits them. */
+/**
+ * The effective values of the topic configs that a restored or mirrored topic must keep even if the source topic only inherits
+ * them from its cluster.
+ */
 export function effectiveConfigs(layers: readonly ConfigLayer[]): Configs {
   const definitions = TOPIC_CONFIGS.filter(({ use }) => use.copy === 'effective')
   return Object.fromEntries(definitions.map((each) => [each.name, explainConfig(each, layers).value]))
@@ -131,7 +134,10 @@ export function liftRetention(
   }
 }
 
-/** Resets a local retention limit when a restore disables the total limit. With uploads disabled, the two must be equal. */
+/**
+ * Resets a topic's local retention limit when a restore disables its overall retention limit. While uploads to tiered storage are
+ * disabled, the two limits must be equal.
+ */
 export function liftedLocalLimit(configs: Configs, key: string): Configs {
   const isBound =
     configs['remote.log.copy.disable']?.trim().toLowerCase() === 'true' && `local.${key}` in configs

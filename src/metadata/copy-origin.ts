@@ -7,7 +7,10 @@ import { int32, struct, uuid } from '../protocol/schema/fields.ts'
 export interface CopyOrigin {
   /** The source topic's ID, or `ZERO_UUID` if it is unknown. */
   readonly topicId: string
-  /** The copy's first own leader epoch. Clients are told that every lower epoch ends where the copied records end. */
+  /**
+   * The first leader epoch that the copied partition started in this cluster. Clients are told that every lower epoch ends where
+   * the copied records end.
+   */
   readonly firstOwnEpoch: number
 }
 

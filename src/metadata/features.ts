@@ -51,8 +51,8 @@ export const VersionLevel = {
   /** A random ID that a quorum gets when it is bootstrapped. */
   FOUNDING_IDENTITY: 4,
   /**
-   * Bucket generations (which count takeovers of a bucket), kept and pinned restore points, and restore points that list the
-   * partitions that are behind.
+   * A count of a bucket's changes of owner (its generation), restore points that are kept or pinned, and restore points that list
+   * the partitions whose uploads are behind.
    */
   BUCKET_HISTORY: 4,
   /** The topic config for conditions on a key. */
@@ -68,7 +68,7 @@ export const VersionLevel = {
   MIRRORS: 4,
   /** The origin of a copied partition, whose leader epochs continue above its source's. */
   COPY_ORIGINS: 5,
-  /** Brokers restrict read access to the secret salt for the digests in a mirror's ledgers (its records of the state that it has copied). */
+  /** Brokers restrict read access to the secret salt with which a mirror hashes its records of the state that it has copied. */
   LEDGER_SALT: 5,
   /** The reads that an HTTP gateway makes at other brokers. */
   EVENT_STREAMS: 5,
@@ -90,7 +90,7 @@ export const VersionLevel = {
   RETENTION_WITNESS: 5,
   /** Inherited topic configs in restore points, and backups of format 4. */
   COPIED_DEFAULTS: 5,
-  /** The committed intent to renew the vote of a node with a new data directory. */
+  /** A voters record can note that a removed voter is to be added again with its new data directory. */
   VOTE_RENEWAL: 5,
   /** A dedicated controller keeps a connection to the active controller, which may resign if nodes cannot connect to it. */
   CONTROLLER_LINKS: 5,
@@ -98,7 +98,7 @@ export const VersionLevel = {
   QUEUE_CONTROLS: 6,
   /** The topic config that refuses a key in the wrong partition. */
   KEY_PLACEMENT: 6,
-  /** Mirrors and restores store a zstd frame with a window that holds its content. */
+  /** When mirrors and restores store a zstd batch, its frame header declares a window at least as large as the content. */
   COPIED_ZSTD_WINDOWS: 7,
   /** Names of jobs, and the group configs for priorities, outcomes and the jitter of retries. */
   NAMED_JOBS: 8,
@@ -166,7 +166,7 @@ const TRANSACTION_VERSION_LEVEL = 2
 export const SHARE_VERSION = 'share.version'
 const SHARE_VERSION_LEVEL = 1
 
-/** The levels that ApiVersions reports beside the stored ones. */
+/** The feature levels that are derived from `millrace.version` instead of stored. ApiVersions reports them together with the stored ones. */
 export function derivedLevels(image: FinalizedFeatures): [name: string, level: number][] {
   const levels: [name: string, level: number][] = []
   if (isVersionFinalized(image, VersionLevel.SHARE_GROUPS)) levels.push([SHARE_VERSION, SHARE_VERSION_LEVEL])

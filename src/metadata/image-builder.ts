@@ -261,7 +261,7 @@ export class ImageBuilder {
     if (this.#topicsById.has(topicId)) throw invalid(`topic id ${topicId} of ${name} is taken`)
     const draft: TopicDraft = { name, id: topicId, partitions: [] }
     this.#topicDrafts.set(topicId, draft)
-    this.#topicsById.set(topicId, draft) // replaced by the frozen one in finish()
+    this.#topicsById.set(topicId, draft) // `finish()` replaces this mutable draft with a frozen topic.
     this.#topicsByName.set(name, draft)
     this.#collisionKeys.set(topicCollisionKey(name), name)
     this.#touchedTopics.add(topicId)
@@ -323,8 +323,8 @@ export class ImageBuilder {
     const entries = this.#draftConfigs(resourceKey(resource))
     const isSwitched =
       name === REMOTE_STORAGE_ENABLE && enablesTiering(value) !== enablesTiering(entries.get(name))
-    // Drop the topic's copies in the bucket whenever tiering is switched. While it is off, records are deleted only from the
-    // disks, and an old copy would bring them back.
+    // Drop the topic's copies in the bucket whenever `remote.storage.enable` is turned on or off. While it is off, records are
+    // deleted only from the disks, and an old copy would bring them back.
     if (isSwitched && resource.type === TOPIC_RESOURCE)
       this.#removeRemoteLogs(this.#topicsByName.get(resource.name)!)
     if (value === null) entries.delete(name)

@@ -31,8 +31,8 @@ const KEEPING_ALL: Values = {
 
 /**
  * How long the key store's topic keeps tombstones, and its maximum compaction lag. Every released lock leaves two tombstones,
- * which each new coordinator replays. They need not stay for a day: only replicas read this log, and a replica that has missed a
- * tombstone refetches the log (replication/missed-tombstones.ts).
+ * which each new coordinator replays. Kafka's default of a day is not needed: only replicas read this log, and a replica that has
+ * missed a tombstone refetches the log (replication/missed-tombstones.ts).
  */
 const KEYS_CLEANUP_MS = 300_000
 

@@ -37,7 +37,7 @@ export function isCopy(topic: MirroredTopic | undefined): boolean {
   return topic !== undefined && topic.state !== MirrorState.SWITCHED && topic.state !== MirrorState.READ_ONLY
 }
 
-/** The ID of the topic whose offsets this one continues, or `ZERO_UUID`. */
+/** The ID of the source topic from which this topic was mirrored or restored with the same offsets, or `ZERO_UUID`. */
 export function sourceTopicIdOf({ mirrors }: ClusterImage, { id, partitions }: TopicImage): string {
   const link = mirrors.get(id)
   return (isCopy(link) ? link?.sourceTopicId : partitions[0]?.origin?.topicId) ?? ZERO_UUID
@@ -60,8 +60,8 @@ export function mirrorRulesOf(topic: MirroredTopic | undefined, index: number): 
   const { state, generation, mirror, clusterIds } = topic
   const { offset, cutStableOffset } = topic.partitions[index] ?? NEW_MIRRORED_PARTITION
   const isSource = state === MirrorState.READ_ONLY
-  // Ignore the consistent cut (the offsets up to which a copy's consumers may read) of a topic that is now a source. The topic
-  // may have been a copy once, but its last cut is older than its own records.
+  // In consistent mode, a mirrored copy shows consumers only the records below a set of offsets (the cut). Ignore that mode for a
+  // topic that is now the source: its last cut is from when it was a copy, and would hide its newer records.
   const isConsistent = topic.isConsistent && !isSource
   return {
     state,

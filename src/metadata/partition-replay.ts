@@ -88,8 +88,9 @@ export function changePartition(
 }
 
 /**
- * The partition's commit point and verified replicas after a change. Either can prove a single log complete (faults.md R25, R26).
- * A loss or a dispute clears both.
+ * Returns the partition's evidence that a log is complete, after a change (faults.md R25, R26): the commit point, which is a
+ * position that covers every committed record, and the replicas whose logs were verified after a restart. A loss of records, or a
+ * follower's report of one, clears both.
  */
 function proofsAfter(
   before: PartitionImage,

@@ -15,15 +15,15 @@ import type { ClusterImage } from './cluster-image.ts'
 const RANGE = 2 ** 42
 const RANGE_COUNT = 1023
 /**
- * The largest offset of a cluster's base from the start of its range. This offset plus the IDs issued between two recoveries
- * stays below `PRODUCER_ID_STEP`, by which a recovery advances the IDs.
+ * The largest shift of a cluster's producer ID base from the start of its range. The shift plus the IDs issued between two quorum
+ * recoveries stays below `PRODUCER_ID_STEP`, by which a recovery advances the IDs.
  */
 const SHIFT_MAX = 500_000_000
 
 export function producerIdBase({ mirrors }: ClusterImage, clusterId: string): number {
   if (mirrors.size === 0) return 0
-  // Two clusters that have the same cluster ID are told apart by longer names that start with that ID, so use the longer name if
-  // there is one.
+  // If two mirroring clusters have the same cluster ID, the mirror state names this one by that ID plus a suffix. Derive the base
+  // from that longer name if there is one.
   let name = clusterId
   for (const { clusterIds } of mirrors.values())
     if (clusterIds[0]!.startsWith(`${clusterId}.`) && clusterIds[0]! > name) name = clusterIds[0]!

@@ -144,7 +144,8 @@ export const PartitionChangeRecord = message(
     // Millrace's own fields, from feature level 4. The next election clears `isDisputed`.
     lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // -1 unchanged
     isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: false }), // false leaves it unchanged
-    // Millrace's own, from feature level 5. One entry sets the commit point. An empty list clears it, as a loss or a dispute does.
+    // A Millrace extension, from feature level 5. One entry sets the partition's commit point (a position that covers every
+    // committed record), and an empty list clears it. A change that sets `lossEpoch` or `isDisputed` clears it too.
     commitPoints: array(commitPointStruct, {
       versions: '2+',
       nullable: '2+',
@@ -152,11 +153,11 @@ export const PartitionChangeRecord = message(
       fallback: null,
     }),
     unacceptedLoss: int8({ versions: '2+', tag: OWN_TAG_FIRST + 3, fallback: 0 }), // -1 loss accepted, 0 unchanged, 1 log lost
-    // The replica to add to, or remove from, the partition's verified replicas; -1 for none. A replica is also removed when it
-    // leaves the last known ELR, and after a loss or a dispute.
+    // The replica to add to, or remove from, those whose logs were verified as unchanged after a restart; -1 for none. A replica
+    // is also removed when it leaves the last known ELR, and by a change that sets `lossEpoch` or `isDisputed`.
     verifiedReplica: int32({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: -1 }),
     unverifiedReplica: int32({ versions: '2+', tag: OWN_TAG_FIRST + 5, fallback: -1 }),
-    // One entry sets the copy's origin, and raises the leader epoch to the entry's `firstOwnEpoch`.
+    // One entry records which topic the partition was copied from, and raises the leader epoch to the entry's `firstOwnEpoch`.
     origins: array(copyOriginStruct, { versions: '2+', tag: OWN_TAG_FIRST + 6 }),
   },
 )

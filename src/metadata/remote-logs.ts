@@ -16,8 +16,8 @@ export interface BucketClaim {
    */
   readonly ownerId: string
   /**
-   * The claim's generation, which rises with each takeover of the bucket. It is the number of the owner object, an object in the
-   * bucket that names `ownerId` as the owner. 0 until that object exists.
+   * A number that rises each time a cluster takes the bucket over. It is also the number of the object in the bucket that names
+   * `ownerId` as the owner, and is 0 until that object exists.
    */
   readonly generation: number
   /**
@@ -25,13 +25,19 @@ export interface BucketClaim {
    * memory, so a copy of this cluster continues with different IDs.
    */
   readonly runs?: readonly { readonly id: string; readonly firstTick: number }[]
-  /** A counter that is incremented before each bucket heartbeat and restore point. Both record it, together with their run. */
+  /**
+   * A counter that the controller increments before it writes a heartbeat or a restore point to the bucket. Each of those stores
+   * the counter and the ID of the controller's current entry in `runs`.
+   */
   readonly tick?: number
-  /** The highest era (writer epoch) that any copy has been given. See `writerEpochOf`. */
+  /**
+   * The highest writer epoch assigned to any partition's copy in the bucket. Writer epochs tell apart the logs that write to one
+   * bucket directory: see `writerEpochOf`.
+   */
   readonly era?: number
   /**
-   * How often `generation` was raised because an operator resolved an ownership conflict. No state was lost, so these do not
-   * count as recoveries.
+   * How often `generation` was raised because an operator chose between two clusters that both claimed the bucket. No state was
+   * lost then, so `countRecoveries` leaves these out.
    */
   readonly chosenCount?: number
   /** True if this cluster only reads another cluster's bucket. */
@@ -46,9 +52,9 @@ export const VERSIONS_PER_WRITER_EPOCH = 1_000_000_000
 export const WRITER_EPOCHS_PER_GENERATION = 1000
 
 /**
- * Returns the era (writer epoch) of a copy's version. A copy that is restored, or whose bucket has been taken over, skips to
- * the versions of a new era. Several logs can therefore add objects to one directory, and the version in an object's name tells
- * which of them wrote it.
+ * Returns the writer epoch (`era`) that a version number of a partition's copy in the bucket belongs to. After a restore or a
+ * takeover of the bucket, the version jumps to the start of a new writer epoch. Several logs can therefore add objects to one
+ * directory, and the version in an object's name shows which log wrote it.
  */
 export function writerEpochOf(version: number): number {
   return Math.floor(version / VERSIONS_PER_WRITER_EPOCH)

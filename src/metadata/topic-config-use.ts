@@ -22,8 +22,9 @@ export interface TopicConfigUse {
    */
   readonly whileRestoring: 'unchanged' | 'computed' | { readonly always: string } | { readonly ifSet: string }
   /**
-   * The value that an internal topic must have: any, the built-in default, or `value` for topics of strictness `from` or higher.
-   * With `default`, the config has no broker default, and a stored value is ignored.
+   * The value that this config must have in an internal topic. `default` requires the built-in default: the config then has no
+   * broker default, and a stored value is ignored. `{ value, from }` requires `value` in internal topics whose protection level
+   * (`Strictness`) is `from` or higher.
    */
   readonly internalTopic: 'any value' | 'default' | { readonly value: string; readonly from: Strictness }
 }

@@ -104,8 +104,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Age at which the log rolls a segment that is not full.',
     }),
   ),
-  // Internal topics from which lock tokens or schema IDs are issued need a large limit, because a rejected batch would keep a
-  // lease from ending.
+  // Internal topics from which lock tokens or schema IDs are issued need a large `max.message.bytes`, because a lock's lease
+  // could not end if the batch that records its end were rejected.
   maxMessageBytes: used(
     {
       copy: 'effective',
@@ -329,7 +329,8 @@ export const topicConfigs = new ConfigTable('topic', {
         'Maximum random time subtracted from segment.ms, so that partitions do not all roll at once.',
     }),
   ),
-  // These checks are off during a restore, because saved records carry the offsets and tokens from when they were first written.
+  // Conditional append and fencing are off during a restore, because saved records carry the expected offsets and lock tokens
+  // from when they were first written.
   conditionalAppendEnable: used(
     { copy: 'if set', whileRestoring: { ifSet: 'false' } },
     booleanConfig({
@@ -374,7 +375,8 @@ export const topicConfigs = new ConfigTable('topic', {
         "What happens to a record whose key is in another partition than Java's partitioner chooses. warn: cluster health names the topic, if the record has an ID or is a job of an ordered queue. refuse: its batch is rejected.",
     }),
   ),
-  // Off during a restore, because a backup can hold the same ID twice, written more than a window apart.
+  // Deduplication is off during a restore, because a backup can hold the same record ID twice, written more than a deduplication
+  // window apart.
   deduplicationWindowMs: used(
     { copy: 'if set', whileRestoring: { ifSet: '0' }, internalTopic: 'default' },
     intConfig({

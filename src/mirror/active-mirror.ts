@@ -1,4 +1,7 @@
-/** The work of the active instance. Each task repeats on its own, so one that fails or hangs delays no other. Control plane. */
+/**
+ * The periodic tasks of a mirror's active instance (the one that is not on standby). Each task repeats on its own, so one that
+ * fails or hangs delays no other. Control plane.
+ */
 import { ClientError } from '../client/client-error.ts'
 import { hasCode } from '../client/keys/coordination-error.ts'
 import {
@@ -29,17 +32,20 @@ import { identify } from './survey.ts'
 
 const TOPICS_INTERVAL_MS = 5000
 const POSITIONS_INTERVAL_MS = 2000
-/** The timeout for reading positions, which bounds how much a hanging broker delays each round. */
+/** The timeout for reading the source's group offsets. It limits how long a hanging broker can delay each round of copying them. */
 const POSITIONS_TIMEOUT_MS = 5000
 const STATE_INTERVAL_MS = 10_000
 const COORDINATORS_INTERVAL_MS = 60_000
 /** An operator command that has run for longer than this has probably been interrupted. */
 const COMMAND_MS = 60_000
-/** The poll interval of a task that is not ready to run, for example because the topics of both clusters have not been compared yet. */
+/**
+ * How often a periodic mirror task is retried while it is not ready to run, for example because the topics of both clusters have
+ * not been compared yet.
+ */
 const START_POLL_MS = 200
 /**
- * The longest time for which each task may skip rounds in a large, idle mirror. A detected change ends the pause, so only
- * undetected changes are delayed.
+ * For each periodic task, the longest time for which a large mirror skips it while nothing seems to change. A detected change
+ * makes the task run at once, so this delays only changes that are not detected.
  */
 const REST_MS = { topics: 60_000, positions: 10_000, status: 6000, leaders: 60_000 }
 
@@ -74,7 +80,7 @@ export class ActiveMirror {
   #cutMs: number | null = null
   /** Decides which rounds are skipped while the mirror is idle, by task name. */
   readonly #paces = new Map(Object.entries(REST_MS).map(([name, restMs]) => [name, new IdleThrottle(restMs)]))
-  /** The source's positions in the last round, as JSON. */
+  /** The source's group offsets from the last round of copying them, as JSON. */
   #positions = ''
 
   constructor(sides: Sides, options: RunOptions) {
@@ -111,7 +117,7 @@ export class ActiveMirror {
     try {
       for (;;) {
         const findings = await task().catch((error: unknown) =>
-          // An operator command holds the lock, so treat the task as not ready.
+          // If an operator command holds the mirror's lock, treat the task as not ready to run, and report no error.
           hasCode(error, 'LOCK_BUSY') || hasCode(error, 'LOCK_LOST') ? null : findingsOf(error, name),
         )
         if (findings !== null) this.#findings.set(name, findings)
@@ -123,7 +129,10 @@ export class ActiveMirror {
     }
   }
 
-  /** @param state - What the task depends on, besides the target's metadata. */
+  /**
+   * Whether a periodic task must run now, or may be skipped because nothing has changed. @param state - The values that the task
+   * depends on, besides the target cluster's metadata.
+   */
   #isDue(task: keyof typeof REST_MS, state: unknown): boolean {
     const { revision, clock } = this.#sides.target
     const text = revision === '' ? null : JSON.stringify([revision, state])
@@ -168,7 +177,8 @@ export class ActiveMirror {
   }
 
   async #linkTopics(): Promise<readonly MirrorFinding[]> {
-    // After an error, always compare the topics again, because the comparison also identifies the source.
+    // After an error, always compare the topics of both clusters again, because that step also checks which cluster is at the
+    // source's address.
     const isSound = this.#findings.get('topics')?.some(isError) === false
     if (!isSound || this.#linked === null || this.#isDue('topics', await atSource(this.#readSourceState())))
       this.#linked = await linkTopics(this.#sides, this.#options)

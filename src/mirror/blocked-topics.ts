@@ -1,12 +1,14 @@
 /**
- * Finds the topics that must stay at the last cut because they share transactions with a topic that the source has recreated
+ * Finds the mirrored topics whose consumers must not see newer records yet, because they share transactions with a topic that the
+ * source has recreated. They stay at the last cut, the set of offsets up to which a consistent mirror shows records
  * (docs/development/faults.md MR5).
  */
 import { atSource } from './findings.ts'
 import { partitionsOf, type Sides } from './side.ts'
 
 /**
- * Call after taking the cut, so that the source knows the producer of each transaction in it.
+ * Call it after taking the cut (the new set of consistent end offsets), so that the source knows the producer of each transaction
+ * below those offsets.
  *
  * @returns The topics that share a transactional producer with a `recreated` topic, directly or indirectly. They can include
  * recreated topics.

@@ -7,7 +7,10 @@ import { readRecords, type RecordView } from '../records/record-reader.ts'
 import { atSource } from './findings.ts'
 import type { Side, Sides } from './side.ts'
 
-/** The size of the first window that is searched for a common end, in offsets. Each further window is 16 times as large. */
+/**
+ * The number of offsets at the end of two logs that are compared first to find where the logs diverge. Each further attempt
+ * compares 16 times as many.
+ */
 const WINDOW_OFFSETS = 256
 /** The most keys tracked for a compacted partition, about 50 MB. Further keys are ignored. */
 const KEYS_MAX = 1_000_000
@@ -22,8 +25,8 @@ export interface OffsetRange extends TopicPartition {
 
 export interface Comparison {
   /**
-   * The number of offsets at which both clusters have a record, equal or not. Each checksum below covers those records, plus the
-   * records that only its cluster has and that count as differences.
+   * The number of offsets at which both clusters have a record, equal or not. `sourceChecksum` and `targetChecksum` each cover
+   * those records, plus any records that exist only in that cluster and count as differences.
    */
   readonly recordCount: number
   readonly sourceChecksum: number
@@ -33,8 +36,8 @@ export interface Comparison {
   /** The offset of the first record that is equal, or null. */
   readonly firstMatch: number | null
   /**
-   * For a compacted partition: the keys, by hash, whose last value exists on only one side. The map holds the record's offset for
-   * the source, and -1 - offset for the target.
+   * For a compacted partition: the keys whose latest value exists in only one of the two clusters, by key hash. The map's value
+   * is the record's offset if it is in the source, and -1 - offset if it is in the target.
    */
   readonly oneSidedKeys: ReadonlyMap<number, number>
 }
@@ -92,8 +95,9 @@ export async function compareRange(
 }
 
 /**
- * Tracks a key of a compacted partition whose record exists on only one side. A one-sided tombstone is harmless if the other side
- * has also removed the value. The stored offset's sign says which side has the live value.
+ * Records in `keys` that a compacted partition has a record of this key in only one of the two clusters. A tombstone in only one
+ * cluster is harmless if the other has also removed the value. The sign of the stored offset says which cluster has the live
+ * value.
  */
 function noteOneSided(
   keys: Map<number, number>,

@@ -1,6 +1,7 @@
 /**
- * Copies the records of many partitions. Each broker has one request of each kind in flight, for all partitions that are ready for it,
- * so fetches overlap with writes, and a slow broker or a failing partition delays no other.
+ * Copies the records of many partitions. Each broker has at most one request of each kind (describe, validate, fetch, write) in
+ * flight, which covers all partitions that are ready for it, so fetches overlap with writes, and a slow broker or a failing
+ * partition delays no other.
  *
  * Data plane. Batches are copied once and never decompressed here; the target validates their records.
  */
@@ -22,7 +23,10 @@ import { SourceSession } from './source-session.ts'
 const MIB = 2 ** 20
 const FETCH_BYTES = 4 * MIB
 const FETCH_WAIT_MS = 200
-/** The fetch wait while some partition is left out of the fetch. A long wait would delay that partition's next fetch. */
+/**
+ * The maximum wait of a fetch from the source while some mirrored partition is not included in it. A long wait would delay
+ * that partition's next fetch.
+ */
 const SHORT_WAIT_MS = 10
 const WRITE_BYTES = 4 * MIB
 /** The limits on queued bytes, per partition and in total. No fetch starts above them, but one batch can exceed them. */
@@ -31,12 +35,15 @@ const QUEUE_BYTES = 24 * MIB
 /** The write timeout, which bounds how long a partition with slow replicas delays the other partitions in its request. */
 const WRITE_TIMEOUT_MS = 3000
 const LOOKUP_TIMEOUT_MS = 3000
-/** After a small response, a fetch waits this long for each partition in it, so that a trickle does not keep a core busy. */
+/**
+ * After a small fetch response, the next fetch is delayed by this many ms for each partition in it, so that a trickle of records
+ * does not keep a core busy.
+ */
 const LINGER_MS_PER_PARTITION = 0.05
 const LINGER_MS_MAX = 50
 const SMALL_RESPONSE_BYTES = 256 * 1024
 const RETRY_MS = 100
-/** The retry delay once a problem is being reported as a finding. */
+/** The retry delay for a partition whose problem has lasted long enough to be reported to the operator. */
 const SLOW_RETRY_MS = 2000
 /** How long a retriable problem must last before it is reported, so that a leader change causes no finding. */
 const REPORT_AFTER_MS = 10_000
@@ -52,7 +59,7 @@ export class Copier {
   readonly #codecs = new CodecSet()
   readonly #alarm: Alarm
   #cursors = new Map<string, Cursor>()
-  /** By kind and broker: when the next request may start. Infinity while one is in flight. */
+  /** For each kind of request and each broker, when the next request may start. Infinity while one is in flight. */
   readonly #lanes = new Map<string, number>()
   readonly #sessions = new WeakMap<BrokerLink, SourceSession>()
   readonly #isDryRun: boolean
@@ -90,7 +97,7 @@ export class Copier {
     return problem !== null && problem.reportMs <= this.#nowMs()
   }
 
-  /** Copies exactly these topics from now on. All must have the same mode. */
+  /** Copies exactly these topics from now on. Either all or none of them must be mirrored in consistent mode. */
   follow(topics: readonly FollowedTopic[], reported: MirrorStatus | null): void {
     const lags = new Map(reported?.partitions.map((each) => [nameOf(each), reported.updatedMs - each.lagMs]))
     const { target } = this.#sides
@@ -287,7 +294,8 @@ export class Copier {
     if (this.#sides.signal.aborted) return
     const nowMs = this.#nowMs()
     const isRequest = cause instanceof ClientError
-    // An offset out of range, at either side, means that a log has changed. The next attempt shows how.
+    // Treat an offset that is out of range, in either cluster, as transient. It means that a log has changed, and the next
+    // attempt finds out how.
     const mayPass = isRequest && (cause.retriable || cause.code === 'OFFSET_OUT_OF_RANGE')
     const reportMs = Math.min(cursor.problem?.reportMs ?? Infinity, nowMs + (mayPass ? REPORT_AFTER_MS : 0))
     cursor.problem = { finding: isRequest ? findingFor(cursor, sideName, cause) : cause, reportMs }
@@ -334,6 +342,6 @@ function findingFor(cursor: Cursor, sideName: 'source' | 'target', error: Client
 }
 
 function refreshQuietly({ cluster }: Side, doubted: BrokerLink | null): void {
-  // Ignore a failure, which the next attempt will run into.
+  // Ignore a failed metadata refresh. If the problem persists, the next attempt to copy reports it.
   cluster.refresh(doubted).catch(() => undefined)
 }

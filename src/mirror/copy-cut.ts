@@ -1,6 +1,8 @@
 /**
- * One round of a consistent mirror: takes a cut at the source, waits until it is copied, makes it visible to consumers, and then
- * writes its positions. In that order, no position is ever ahead of its output (docs/development/faults.md MR5).
+ * One round of a consistent mirror. It takes a cut at the source (a set of end offsets that splits no transaction), waits until
+ * the records below the cut are copied, makes them visible to consumers, and then writes the group offsets that belong to the
+ * cut. In that order, a group's offset is never ahead of the records that the group has produced (docs/development/faults.md
+ * MR5).
  */
 import { groupBy } from '../base/group-by.ts'
 import { releaseCut, renewCut, takeCut, type Cut, type CutRange } from '../client/backup/take-cut.ts'
@@ -19,7 +21,10 @@ import { copyBeforeCut, type StateCopier } from './state-copier.ts'
 import { findBlockedTopics } from './blocked-topics.ts'
 
 const POLL_MS = 50
-/** How often the source's compaction pins are renewed: a sixth of their lease. */
+/**
+ * How often the mirror renews the pins that stop the source from compacting records that it still has to copy: a sixth of the
+ * pins' lease.
+ */
 const RENEWAL_MS = 10_000
 const LOCK_WAIT_MS = 2000
 
@@ -34,7 +39,10 @@ export interface CutWork {
   readonly refresh: (held: Sides) => Promise<void>
 }
 
-/** @returns Null if the cut was overtaken by a change, such as a new leader. */
+/**
+ * Copies the records up to a new cut (a set of end offsets that splits no transaction), and makes them visible. @returns Null if
+ * a change, such as a new leader, has invalidated the cut.
+ */
 export async function copyCut(
   sides: Sides,
   work: CutWork,
@@ -45,7 +53,8 @@ export async function copyCut(
 } | null> {
   const { source, signal } = sides
   const { links, sourceTopics } = work.linked()
-  // Find the mirrored topics that are not being copied. A transaction may span such a topic and the others, so it blocks the cut.
+  // Find the mirrored topics that are not being copied at the moment. A transaction may span such a topic and the others, so no
+  // newer records can be made visible in any of them.
   const uncopied = [...links.values()].filter(
     (link) =>
       link.mirror === sides.mirror &&
@@ -71,7 +80,7 @@ export async function copyCut(
     const recreated = uncopied.map(({ name }) => name)
     const waiting = await findBlockedTopics(sides, recreated, [...topics])
     if (waiting.size > 0) {
-      // Publish no positions, because any of them may belong to output in the topics that must wait.
+      // Write no group offsets this time. Any of them may cover input whose output is in a topic that cannot show its newer records yet.
       const rest = {
         ...cut,
         ranges: cut.ranges.filter(({ topic }) => !waiting.has(topic)),
@@ -100,7 +109,7 @@ async function take(
 ): Promise<Cut<Positions>> {
   let topics = new Set<string>()
   const sources: Parameters<typeof takeCut<Positions>>[1] = {
-    // Include topics that are not linked yet, because a transaction may have written to one.
+    // Include topics that the mirror has not started to copy yet, because a transaction may have written to one.
     async topics(options) {
       const added = (await source.admin.listTopics(options))
         .map(({ name }) => name)
@@ -119,9 +128,9 @@ async function take(
 }
 
 /**
- * Waits until the cut is copied.
+ * Waits until all records below the cut (a consistent set of the source's end offsets) are copied.
  *
- * @returns Null when all is copied, `overtaken` if a change has invalidated the cut, or else a range that is stuck.
+ * @returns Null when they are, `overtaken` if a change has invalidated the cut, or else the range of a partition that is stuck.
  */
 async function awaitCopy(
   { source, signal }: Sides,
@@ -135,7 +144,8 @@ async function awaitCopy(
       const cursor = copier.find(range.topic, range.partition)
       if (cursor !== undefined && copier.isStuck(cursor)) return range
       if (cursor === undefined && linked() !== before) return 'overtaken'
-      // A new leader invalidates the cut, because it may have other records at the cut's offsets.
+      // A new leader at the source invalidates the offsets that this round waits for, because it may have different records at
+      // those offsets.
       if (cursor?.isVerified === true && cursor.leaderEpoch > range.leaderEpoch) return 'overtaken'
       isComplete &&= isCopied(copier, range)
     }

@@ -1,6 +1,7 @@
 /**
- * Holds back a queue's position while it may cancel a job whose replacement has not been copied. A failover would lose both. A replaced job
- * looks like any cancelled one, so a position waits whenever the partition's count of cancellations has changed. Control plane.
+ * Delays mirroring a queue's position while it may mark a job as cancelled whose replacement job has not been copied yet. A
+ * failover would lose both jobs. A replaced job looks like any cancelled one, so a position is delayed whenever the partition's
+ * count of cancellations has changed. Control plane.
  */
 import type { GroupPositions, Position } from '../client/backup/read-group-positions.ts'
 import { ClientError } from '../client/client-error.ts'
@@ -24,16 +25,19 @@ export interface CopyProgress {
 interface Reading {
   readonly position: Position
   readonly cancelledCount: number
-  /** The source's end offset. It is read after the position, so the replacements of all the position's cancelled jobs lie below it. */
+  /**
+   * The source partition's end offset. It is read after the queue's position, so every job that replaced a cancelled job in that
+   * position lies below it.
+   */
   readonly endOffset: number
 }
 
 interface Coverage {
-  /** The number of cancellations whose replacements are known to be in the copy. */
+  /** The number of cancelled jobs in the queue's partition for which any replacement job is known to have been copied. */
   coveredCount: number
   /**
-   * The oldest reading whose end offset the copy has not reached. Newer readings do not replace it, so that constant job
-   * replacements cannot stall the positions.
+   * The oldest queue position that waits for the copy to reach the source's end offset at the time of reading. Newer positions do
+   * not replace it, so that it is eventually written even if jobs are replaced constantly.
    */
   waiting: Reading | null
 }
@@ -43,8 +47,8 @@ export class CoveredPositions {
   #coverages = new Map<string, Coverage>()
 
   /**
-   * Selects the positions that are safe to write. A position whose replacements are not copied yet gives way to an earlier, safe
-   * position, or is listed as held.
+   * Selects the queue positions that are safe to write to the target. If a position cancels jobs whose replacements are not
+   * copied yet, an earlier, safe position is used instead, or the position is listed in `held`.
    */
   async select(positions: Positions, copy: CopyProgress): Promise<Positions> {
     const coverages = positions.isComplete ? new Map<string, Coverage>() : this.#coverages

@@ -1,4 +1,7 @@
-/** The cursors that take part in one request. The response is ignored for any cursor that has restarted since the request began. */
+/**
+ * The partitions (as cursors, which hold their copy state) that take part in one request. The response is ignored for any cursor
+ * that has restarted since the request began.
+ */
 import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import type { Cursor } from './cursor.ts'

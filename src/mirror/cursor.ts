@@ -55,8 +55,8 @@ export class Cursor {
   attempt = 0
   notBeforeMs = 0
   /**
-   * When a fetch last returned records for this partition. The longest-waiting partitions go first in a fetch, so that each gets
-   * its turn for a large batch.
+   * When a fetch last returned records for this partition. The partitions that have waited longest go first in a fetch, because
+   * only the first partition with records may return an oversized batch.
    */
   servedMs = 0
   /** The kinds of request in flight. */
@@ -75,8 +75,8 @@ export class Cursor {
   /** Offsets that the source deleted before they were copied. They must be recorded before the copy passes them. */
   expired: { readonly startOffset: number; readonly endOffset: number } | null = null
   /**
-   * Whether compaction at the source may have removed tombstones before they were copied. Like `expired`, it must be recorded
-   * before the copy continues.
+   * Whether compaction at the source may have removed tombstones before they were copied. This must be stored in the topic's
+   * mirror state before copying continues.
    */
   mayLackTombstones = false
   /** The target's leader epoch when its log end was described. Another leader may have a shorter log. */
@@ -205,8 +205,9 @@ export class Cursor {
       if (!this.#wasCopied(batch))
         return this.#diverged(`it has another record at offset ${baseOffsetAt(batch, 0)}`)
     }
-    // If the fetch made no progress although the source has more records, wait until a batch arrives. The source's log may start
-    // in the middle of a batch, and that batch could not be appended to a copy that already ends at the start offset.
+    // If the fetch returned nothing although the source has more records, wait for a batch before advancing the copy. The
+    // source's log may start in the middle of a batch, which could not be appended to a copy that was already advanced to that
+    // start offset.
     const awaitsBatch = endOffset === this.fetchOffset && endOffset < highWatermark
     this.fetchOffset = endOffset
     if (endOffset < startOffset) return null
@@ -287,7 +288,8 @@ export class Cursor {
     if (isControl(attributesAt(batch, 0))) return true
     const baseOffset = baseOffsetAt(batch, 0)
     const { isCompacted } = this.link
-    // A batch that contains a log start offset is partly deleted, and cannot be compared.
+    // Without a last copied batch to compare with, accept the batch if the topic is compacted or the batch starts before the
+    // fetch offset. In the latter case it contains a log start offset, and so is partly deleted.
     if (tail === null) return isCompacted || baseOffset < this.fetchOffset
     // Compaction at the target may have removed this batch.
     if (isCompacted && baseOffset > tail.lastOffset) return true

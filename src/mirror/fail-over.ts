@@ -34,13 +34,16 @@ type Target = Omit<Sides, 'source'>
 export interface FailoverOptions {
   readonly filter: TopicFilter
   readonly isDryRun: boolean
-  /** In consistent mode: keep what was copied after the last complete cut, although transactions may be partial. */
+  /**
+   * Only for a consistent mirror: keep the records that were copied after the last complete cut (a set of offsets that splits no
+   * transaction), although they may include partial transactions.
+   */
   readonly keepsAll: boolean
   readonly stateCopiers: readonly StateCopier[]
 }
 
 export interface FailoverReport {
-  /** Whatever the source accepted after this time may be lost too. Null if that is unknown. */
+  /** When the source last responded to the mirror. Records that the source accepted later may be lost too. Null if the time is unknown. */
   readonly sourceSeenMs: number | null
   readonly partitions: readonly (TopicPartition & {
     /** The offset from which the source's records are lost. */
@@ -191,8 +194,8 @@ function seenMsOf(
 }
 
 /**
- * Makes topics writable again that were made read-only by a switch, or by a return (in which an old primary becomes a mirror).
- * Used when the cluster that took over is lost.
+ * Makes this cluster's read-only topics writable again after the cluster that took over from it is lost. The topics became
+ * read-only in a planned switch, or when this cluster began to turn into a mirror (`millrace mirror return`).
  * @returns The names of the topics.
  */
 export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boolean): Promise<string[]> {
@@ -203,9 +206,9 @@ export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boole
     const links = selectLinks(fenced, filter, `the topics that mirror ${mirror} has made read-only`)
     const topics = await target.listTopics(signal)
     const ends = await target.getEnds(linkedPartitions(links, topics), signal)
-    // Raise the term, which orders the takeovers of a topic, by 2. The cluster that took over has a term at most one higher, so
-    // this cluster becomes the newer primary. If that cluster later returns as a mirror, the return finds where the two logs
-    // diverge.
+    // Raise the topic's term, the number that orders its takeovers, by 2. The lost cluster's term is at most 1 higher than the
+    // current one, so this cluster becomes the newer primary. If the lost cluster later comes back as a mirror, `millrace mirror
+    // return` finds where the two logs diverge.
     const opened = links.map((link) => ({
       ...withPartitions(link, topics, () => ({ ...NEW_MIRRORED_PARTITION, offset: ends.shift()!.endOffset })),
       term: link.term + 2,
@@ -218,7 +221,10 @@ export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boole
   })
 }
 
-/** Completes a return or a resync (see rejoin.ts) that was interrupted while it truncated the target's logs. It does not need the source. */
+/**
+ * Completes a `millrace mirror return` or `resync` (see rejoin.ts) that was interrupted while it truncated the target's logs. It
+ * does not need the source.
+ */
 async function afterTruncation(
   { target, signal }: Target,
   links: readonly Link[],

@@ -96,7 +96,10 @@ export function finding(code: FindingCode, subject: string, message: string): Mi
   return { code, severity, subject, message, remedy }
 }
 
-/** Reports a copy that starts later than its source. An old primary may have deleted more than the cluster that took over. */
+/**
+ * Reports a copy whose log start offset is above its source's. This can happen when a former primary becomes a mirror, because it
+ * may have deleted more records than the cluster that took over.
+ */
 export function findLateStart(name: string, sourceStart: number, targetStart: number): MirrorFinding[] {
   if (targetStart <= sourceStart) return []
   return [

@@ -1,6 +1,9 @@
 /** Lets a task whose cost grows with the number of partitions skip rounds while nothing changes. It does no I/O. */
 
-/** From this many partitions on, an idle task pauses for its full limit. Smaller mirrors pause proportionally less. */
+/**
+ * With at least this many partitions, a mirror task that finds no change pauses for its full maximum time. In smaller mirrors it
+ * pauses proportionally less.
+ */
 const LARGE_PARTITION_COUNT = 1000
 
 export class IdleThrottle {
@@ -13,7 +16,7 @@ export class IdleThrottle {
   }
 
   /**
-   * Whether the task must run now. A change makes two rounds due, because the first may read from a lagging broker.
+   * Whether the task must run now. After a change it runs twice, because the first run may read stale data from a lagging broker.
    *
    * @param state - The state that the task depends on; null if unknown.
    */

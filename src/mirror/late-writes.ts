@@ -1,4 +1,4 @@
-/** Finds the records that the source has beyond the end of a topic that was switched. */
+/** Finds records that producers still wrote to the source cluster after a topic was switched over to the target. */
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding } from './findings.ts'

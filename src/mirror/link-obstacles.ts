@@ -58,8 +58,8 @@ export function findObstacle(
 }
 
 /**
- * Rejects consistent mirroring of a topic that is itself a copy. Its partitions end at arbitrary offsets, so a cut of it could
- * split transactions.
+ * Rejects consistent mirroring of a source topic that is itself a mirrored copy. Its partitions end at arbitrary offsets, so
+ * their end offsets could split a transaction.
  */
 function findChainObstacle(
   name: string,
@@ -74,7 +74,7 @@ function findChainObstacle(
   }
 }
 
-/** Whether the source's topic took over from the target's, and the target has not taken over since. */
+/** Whether the target's topic is a former primary: the source's topic took over its writes, and the target has not taken them back since. */
 export function isOldPrimary(
   { sourceLinks, links, sourceTopics, targetTopics, sourceId, targetId }: Survey,
   name: string,
@@ -84,8 +84,8 @@ export function isOldPrimary(
 }
 
 /**
- * If the topic of `link` has taken over from the topic `other` in that cluster, returns its term (the number that orders a
- * topic's takeovers). Otherwise returns 0.
+ * Returns the term (the number that orders a topic's takeovers) with which the topic of `link` took over the writes of the topic
+ * `other` in the cluster `clusterId`. Returns 0 if it did not take over from that topic.
  */
 export function termOver(link: Link | undefined, clusterId: string, other: Topic | undefined): number {
   const hasTakenOver =

@@ -4,7 +4,10 @@ import type { Side } from './side.ts'
 import { hasCode } from '../client/keys/coordination-error.ts'
 import { finding, MirrorError } from './findings.ts'
 
-/** How long to wait for the change lock: longer than a round of copying positions usually takes. */
+/**
+ * How long to wait for the lock that serializes changes to a mirror's topics and group offsets. It is longer than a round of
+ * copying group offsets usually takes.
+ */
 const WAIT_MS = 60_000
 
 interface Holder {
@@ -26,8 +29,9 @@ export function whileActive<T>(
 }
 
 /**
- * Runs `work` under the mirror's change lock. The lock is held while positions or a cut are written, and while a command changes
- * the state of topics, so that no stale position is written after a switch.
+ * Runs `work` under the lock that serializes a mirror's changes at the target. The lock is held while group offsets or new
+ * visible end offsets are written, and while a command changes the mirror state of topics, so that no stale group offset is
+ * written after a switch.
  */
 export function exclusively<H extends Holder, T>(
   holder: H,

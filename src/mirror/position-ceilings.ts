@@ -51,7 +51,10 @@ export class PositionCeilings {
     ceilings[partition] = ceiling
   }
 
-  /** @param isComplete - Whether the groups that were not `set` are gone. */
+  /**
+   * Stores the highest offset that the mirror has written for each group and partition. @param isComplete - Whether `set` was
+   * called for every existing group, so that the entries of other groups can be dropped.
+   */
   async save(target: Client, isComplete: boolean, options: AdminOptions): Promise<void> {
     const textOf = (groups: ByGroup = {}): string => JSON.stringify(groups, Object.keys(groups).sort())
     await mapConcurrently([...this.#next], WRITES_AT_ONCE, async ([topic, groups]) => {
@@ -61,8 +64,8 @@ export class PositionCeilings {
       try {
         await target.keys().put(PREFIX + topic, text, options)
       } catch {
-        // Delete the key instead, so that a full store or an oversized value does not stop the positions. Any other cause makes
-        // the deletion fail too.
+        // If the value cannot be written, delete the key instead, so that a full key store or an oversized value does not stop
+        // group offsets from being mirrored. With any other cause, the deletion fails too.
         await target.keys().delete(PREFIX + topic, options)
       }
     })

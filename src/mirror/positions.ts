@@ -60,7 +60,8 @@ export async function readPositions(
 ): Promise<Positions> {
   const positions = await read(source, 'source', ({ topic }) => topics.has(topic), options)
   const { cluster } = Admin.requestsOf(source.admin())
-  // Add the newly created partitions only if all partitions are available, because an unavailable one would be mistaken for a new one.
+  // Add a queue's positions for newly created partitions only if all of its partitions are available, because an unavailable
+  // partition would be mistaken for a new one.
   const groups = positions.groups.map((group) =>
     group.type === 'share' && group.unavailable.length === 0
       ? { ...group, offsets: withAddedPartitions(group.offsets, (topic) => cluster.countPartitions(topic)) }
@@ -70,9 +71,11 @@ export async function readPositions(
 }
 
 /**
- * Writes min(position, copied end) where the target differs, and lowers whatever else is beyond the copied end.
+ * Writes the source's group offsets to the target where they differ, each capped at its partition's copied end offset. It also
+ * lowers any other offset at the target that is beyond the copied end.
  *
- * @param isTruncated - A queue's position is then written even if it is equal, which discards its acknowledgements of later offsets.
+ * @param isTruncated - Whether the target's logs were just truncated. A queue's position is then written even if it is unchanged,
+ * which discards its acknowledgements of later offsets.
  */
 export async function writePositions(
   target: Client,
@@ -224,7 +227,10 @@ interface GroupPlan extends Pick<GroupPositions, 'groupId' | 'type'> {
   readonly differing: readonly Position[]
 }
 
-/** @param ceilings - Receives the new ceilings, which must be stored before the plans are carried out. */
+/**
+ * Plans the offsets to write for each group. @param ceilings - Receives the highest offset that the mirror will have written for
+ * each group and partition. It must be stored before the plans are carried out.
+ */
 function planGroups(
   positions: Positions,
   current: Positions,

@@ -9,7 +9,10 @@ import { findGaps } from './status.ts'
 
 const POLL_MS = 20
 
-/** @param topics - Must all be in the same mode, with the target's partition counts. */
+/**
+ * Checks that each partition's copy could continue. @param topics - Either all or none must be mirrored in consistent mode. Their
+ * partition counts must be the target's.
+ */
 export async function probeCopies(
   sides: Sides,
   topics: readonly FollowedTopic[],

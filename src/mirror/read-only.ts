@@ -1,4 +1,4 @@
-/** Fences the topics of a Millrace cluster that another one takes over from. */
+/** Makes the topics of a Millrace cluster read-only when another cluster takes over their writes. */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { finding, MirrorError } from './findings.ts'
@@ -68,7 +68,7 @@ export async function reopen(side: Side, links: readonly Link[], signal: AbortSi
   )
 }
 
-/** Waits until each leader has applied the fence, and no transaction is open. Nothing can be appended after that. */
+/** Waits until each leader has applied the read-only state, and no transaction is open. Nothing can be appended after that. */
 export async function awaitFinalEnds(
   side: Side,
   partitions: readonly LinkedPartition[],

@@ -42,8 +42,8 @@ async function linksWith(sides: Sides, gaps: readonly Gap[]): Promise<Link[]> {
   return [...groupBy(gaps, ({ cursor }) => cursor.topic)].flatMap(([topic, some]) => {
     const link = links.get(topic)
     const { generation, link: followed } = some[0]!.cursor
-    // Skip a topic whose mirror state has changed (it has another generation) since copying began. The cursor's next write will
-    // be rejected anyway.
+    // Skip a topic whose mirror state has changed since copying began, as its `generation` counter shows. The target will reject
+    // the next write to that topic anyway.
     if (link?.generation !== generation) return []
     const length = Math.max(link.partitions.length, followed.partitionCount)
     const partitions = Array.from({ length }, (_, index) => partitionOf(link, index))
@@ -65,11 +65,11 @@ async function linksWith(sides: Sides, gaps: readonly Gap[]): Promise<Link[]> {
 }
 
 /**
- * Finds the gaps that every group of the partition has already read, as when Kafka Streams purges a repartition topic. No group
- * needs those records.
+ * Finds the gaps (records that the source deleted before they were copied) that every group of the partition had already read, as
+ * when Kafka Streams purges a repartition topic. No group needs those records.
  */
 async function findConsumed({ source, target, signal }: Sides, gaps: readonly Gap[]): Promise<Set<Cursor>> {
-  // A gap is never harmless while the copy has an open transaction, because it may have contained that transaction's marker.
+  // Never treat missing records as harmless while the copy has an open transaction, because that transaction's marker may be among them.
   const candidates = gaps.filter(({ cursor, expired }) => expired !== null && !cursor.hasOpenTransaction)
   if (candidates.length === 0) return new Set()
   const topics = new Set(candidates.map(({ cursor }) => cursor.topic))

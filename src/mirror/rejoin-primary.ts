@@ -1,6 +1,6 @@
 /**
- * The steps of rejoin.ts (which makes a diverged topic follow its source again) for topics that are still writable: those of an
- * old primary, and those whose takeover is being undone.
+ * The steps that make a writable topic follow its source again (see rejoin.ts). They apply to the topics of a former primary, and
+ * to topics whose switch or failover is being undone.
  */
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'

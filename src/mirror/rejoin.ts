@@ -113,8 +113,8 @@ export async function setTailsAside(
     const { partitionCount } = seen.targetTopics.get(topic)!
     let name = link === undefined ? null : tailTopicOf(link, '')
     const recordCount = await copyTail(sides, tail, name, partitionCount)
-    // If the topic that preserves the diverged records (the tail) lacks some of them, use a new topic. An earlier attempt may
-    // have started the existing one at a later offset.
+    // The target's records after the point where the logs diverge are saved in a separate topic. If that topic already exists but
+    // lacks some of them, use a new one, because an earlier attempt may have started saving at a later offset.
     if (
       link !== undefined &&
       recordCount > 0 &&
@@ -146,8 +146,9 @@ async function mayOverlap({ target, signal }: Sides, partition: TopicPartition):
 }
 
 /**
- * The name of the topic that preserves a tail (the records after the point where the logs diverge). The name includes the
- * generation of the mirror state, so it stays the same when a command is retried, but differs for each later rejoin.
+ * The name of the topic that saves the target's records after the point where the logs diverge. It includes the change counter
+ * (`generation`) of the topic's mirror state, so it stays the same when a command is retried, but differs for each later
+ * divergence.
  */
 function tailTopicOf({ name, generation, topicId }: Link, variant: string): string {
   const suffix = `.tail-${generation}${variant}`
@@ -175,7 +176,8 @@ async function createTailTopic(
     await create(replicaCount)
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'INVALID_REPLICATION_FACTOR') throw error
-    // Retry with fewer replicas. A broker that is down gets no replica if it is being removed, or if the controller runs 0.3.0.
+    // Retry with no more replicas than there are live brokers. The controller places no replica on a broker that is down if that
+    // broker is being removed, or if the controller runs release 0.3.0.
     const { brokers } = await admin.describeCluster({ signal })
     await create(Math.min(replicaCount, brokers.filter(({ isFenced }) => !isFenced).length))
   }
@@ -227,7 +229,10 @@ async function copyTail(
   return recordCount
 }
 
-/** Orders the truncation of fenced topics. @param offsetOf - Where each partition is truncated. */
+/**
+ * Tells the target to truncate topics that no longer accept writes. @param offsetOf - Returns the offset at which each partition
+ * is truncated.
+ */
 export function beginTruncation(
   { target, signal }: Sides,
   seen: Survey,

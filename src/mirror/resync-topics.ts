@@ -42,8 +42,8 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
       (link) => link.mirror === mirror && hasTakenOver(seen, link),
     )
     const isNamed = ({ name }: Link): boolean => isSelected(filter, name)
-    // Undo a takeover only if that was requested, or if a plain resync selects only switched topics. After a partial switch, a
-    // plain resync thus leaves the switched topics alone.
+    // Undo a switch or failover only if that was requested, or if a resync without `--from-start` selects only topics that were
+    // switched. If it selects both switched and still mirrored topics, the switched ones are left alone.
     if (undoesSwitch || (!options.isFromStart && !own.some(isNamed) && opened.some(isNamed))) {
       const copies = own.filter(({ clusterIds }) => clusterIds[0] === seen.sourceId)
       const named = selectLinks([...opened, ...copies], filter, `the topics of mirror ${mirror}`)
@@ -72,8 +72,8 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
         .filter((tail, index) => options.isFromStart || isStale(seen, ends[index]!, tail.endOffset))
         .map(nameOf),
     )
-    // A consistent mirror hides its records after the last cut, so they cannot be compared. Assume that they match the source if
-    // the visible records and the leader epochs do.
+    // A consistent mirror hides copied records that are not yet part of a consistent set of offsets, so those records cannot be
+    // compared. Assume that they match the source if the visible records and the leader epochs do.
     const tails = found.map((tail, index): Tail => {
       const { endOffset } = ends[index]!
       const isIntact = tail.commonEndOffset === tail.endOffset && bounds[index]!.endOffset === endOffset
@@ -127,7 +127,10 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
   })
 }
 
-/** Whether a gap may have had a tombstone, or the marker of a transaction that would stay open in the copy forever. */
+/**
+ * Whether the records that the source deleted before they were copied may have included a tombstone, or the marker of a
+ * transaction that would then stay open in the copy forever.
+ */
 function isStale(seen: Survey, end: LogEnd, stableOffset: number): boolean {
   const { mayLackTombstones, expiredCount, expiredEndOffset } = partitionOf(
     seen.links.get(end.topic)!,

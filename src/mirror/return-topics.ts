@@ -84,7 +84,8 @@ async function findUnrepairable(
   for (const [index, each] of shared.entries()) {
     const [sourceStart, targetStart] = [sourceStarts[index], targetStarts[index]]
     if (typeof sourceStart !== 'number' || typeof targetStart !== 'number') continue
-    // A log that starts after the takeover is copied again in full.
+    // Report a later start offset only if the former primary's log starts at or before the offset of the takeover. A log that
+    // starts after it is copied again in full.
     if (targetStart <= partitionOf(seen.sourceLinks.get(each.topic)!, each.partition).offset)
       pushAll(findings, findLateStart(nameOf(each), sourceStart, targetStart))
   }
@@ -121,8 +122,8 @@ export async function boundsOf(
   const stored = successors.flatMap((link) =>
     partitionsOf(link.name, seen.targetTopics.get(link.name)!.partitionCount).map((each) => {
       const { offset, sourceEpoch: leaderEpoch, cutStableOffset } = partitionOf(link, each.partition)
-      // For a consistent mirror, the logs may differ from the last cut's stable offset on: a transaction that was open at the cut
-      // is aborted in one cluster, and may be committed in the other.
+      // For a consistent mirror, the logs may differ from the last stable offset of the last consistent cut on. A transaction
+      // that was still open there was aborted in one cluster, and may have been committed in the other.
       return {
         ...each,
         leaderEpoch,

@@ -24,8 +24,8 @@ const NO_RECORDS: readonly Uint8Array[] = []
 /** The FindCoordinator key types of groups and transactions. */
 const COORDINATOR_KEY_TYPES = [0, 1]
 /**
- * Kafka's tiering metadata topic, which is not mirrored although Kafka does not mark it as internal. Its brokers keep writing to
- * it, which would block a switch and count as late writes.
+ * Kafka's tiering metadata topic, which is not mirrored although Kafka does not mark it as internal. Kafka's brokers keep writing to
+ * it, which would block a switch and be reported as writes to the retired source.
  */
 const KAFKA_TIERING_TOPIC = '__remote_log_metadata'
 
@@ -139,8 +139,8 @@ export class Side {
   }
 
   /**
-   * Moves topics to a mirror state. A change of state also raises the topic's generation, the counter that fences writes based on
-   * the earlier state.
+   * Moves topics to a new mirror state, such as FOLLOWING or SEALED. That also increments each topic's `generation` counter, so
+   * that brokers reject writes made under the earlier state.
    */
   enter(state: number, links: readonly MirroredTopic[], signal: AbortSignal): Promise<Link[]> {
     const enteredMs = Math.floor(this.clock.wallTimeMs())
@@ -181,8 +181,8 @@ export class Side {
   }
 
   /**
-   * Describes the log ends, after waiting until each leader has applied the given generation of the mirror state and its log is
-   * fully replicated.
+   * Describes the partitions' log ends. It first waits until each leader has applied the mirror state with the given `generation`
+   * (change counter), and its log is fully replicated.
    * @throws {ClientError}
    */
   getEnds(partitions: readonly LinkedPartition[], signal: AbortSignal): Promise<LogEnd[]> {

@@ -45,8 +45,8 @@ export interface FetchResult {
 }
 
 /**
- * @param cursors - Must all be in the same mode. @returns The results in their order, or null if the fetch was throttled or lost
- * its session.
+ * @param cursors - Either all or none must be mirrored in consistent mode. @returns The results in their order, or null if the
+ * fetch was throttled or lost its session.
  */
 export async function fetchBatches(
   link: BrokerLink,

@@ -31,9 +31,10 @@ export async function copyState(
 }
 
 /**
- * Copies the schemas that the records of a cut may name. Call it after the cut was taken, and before it is published.
+ * Copies the schemas that newly copied records may refer to. Call it after the cut (the next consistent set of end offsets) was
+ * taken, and before its records become visible to consumers.
  *
- * @returns Why the cut must wait; or null.
+ * @returns Why the records must stay hidden for now, or null.
  */
 export async function copyBeforeCut(
   sides: Sides,

@@ -56,8 +56,8 @@ export async function survey({ mirror, source, target, signal }: Sides): Promise
 }
 
 /**
- * The IDs of both clusters. If they are equal, as for two Helm installs with the same name, each gets a dot and the ID of its
- * quorum bootstrap appended.
+ * The IDs of both clusters. If they are equal, as for two Helm installs with the same name, each is extended with a dot and the
+ * random ID that its quorum generated at bootstrap.
  */
 export async function identify({
   source,

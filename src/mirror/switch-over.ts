@@ -67,13 +67,14 @@ export function cancelSwitch(sides: Sides, filter: TopicFilter): Promise<string[
 }
 
 /**
- * Undoes a switch in two steps: returns the sealed copies at the target to the FOLLOWING state, and then makes the source topic
- * of each FOLLOWING copy writable again.
+ * Undoes a switch in two steps. First, the target's copies that were sealed for the switch go back to the FOLLOWING state. Then
+ * the source topic of each FOLLOWING copy is made writable again.
  */
 export async function undoSwitch(sides: Sides, names: ReadonlySet<string>): Promise<string[]> {
   const { source, target, signal } = sides
   const links = [...(await target.listLinks(signal)).values()].filter(({ name }) => names.has(name))
-  // This raises the states' version, which also rejects any late request that would make the copies writable.
+  // This also raises the version of each topic's mirror state, so the controller rejects any delayed request that would make the
+  // copies writable.
   const sealed = links.filter(({ state }) => state === MirrorState.SEALED)
   await target.enter(MirrorState.FOLLOWING, sealed, signal)
   const seen = await survey(sides)

@@ -102,7 +102,8 @@ export class Switch {
     if (this.#options.isDryRun) pushAll(findings, await findUnderMinIsr(this.#sides, existing))
     const copiedEnds = await target.getOffsets(existing, 'end', signal)
     const copied = new Map(existing.map((each, index) => [each, copiedEnds[index]!]))
-    // Read the target's start offsets first, because they follow the source's.
+    // Read the target's log start offsets before the source's. The target's follow the source's, so in this order they cannot
+    // seem to be ahead.
     const copiedStarts = await target.getOffsets(existing, 'start', signal)
     const starts = await atSource(source.getOffsets(existing, 'start', signal))
     for (const [index, each] of existing.entries())
@@ -258,7 +259,7 @@ export class Switch {
       target.revision !== '',
       { signal },
     )
-    // In a real switch, keep only the notes here; the final positions are checked later.
+    // In a real switch, drop the errors about group offsets here and keep only the notes, because the final offsets are checked later.
     return findings.filter(({ severity }) => isDryRun || severity === 'note')
   }
 
@@ -293,8 +294,8 @@ export class Switch {
   }
 
   /**
-   * Checks state other than records, so that anything that cannot be copied stops the switch before the source is fenced. Mere
-   * differences are ignored, because the switch copies them.
+   * Checks the mirrored state other than records, such as ACLs and schemas, so that anything that cannot be copied stops the
+   * switch before the source becomes read-only. Mere differences are ignored, because the switch copies them.
    */
   async #checkState(): Promise<MirrorFinding[]> {
     const findings = await copyState(
@@ -307,8 +308,8 @@ export class Switch {
   }
 
   /**
-   * Stores the final end offsets as the last cut. The final positions belong to these offsets, so if the switch fails, a failover
-   * must not truncate below them.
+   * Stores the source's final end offsets as the consistent offsets to which a failover would truncate the copy. The final group
+   * offsets depend on all records below them, so if the switch fails, a failover must not truncate further.
    */
   async #storeCut(sealed: readonly Link[], ends: ReadonlyMap<string, number>): Promise<void> {
     const { target, signal } = this.#sides

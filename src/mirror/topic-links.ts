@@ -238,8 +238,9 @@ class LinkRound {
       const topicId = created.get(name)?.topicId
       const upstream = this.#seen.sourceLinks.get(name)
       const isCurrent = source.cluster.findTopic(name)?.topicId === this.#seen.sourceTopics.get(name)!.topicId
-      // Records that the source deleted before the mirror began, or never got from its own source, do not count as lost. If the
-      // start offset is unknown, assume 0, so that any gap is reported.
+      // Start each partition's mirror state at the source's current start offset, so that records which the source deleted before
+      // mirroring began, or never got from its own source, do not count as lost. If that offset is unknown, assume 0, so that any
+      // missing records are reported.
       const stored = starts.splice(0, partitionCount).map((start, index) => ({
         ...NEW_MIRRORED_PARTITION,
         sourceEpoch: isCurrent ? source.leaderEpochOf({ topic: name, partition: index }) : -1,

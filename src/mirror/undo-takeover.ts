@@ -18,7 +18,10 @@ const { SWITCHED, READ_ONLY, RETURNING } = MirrorState
 /** How long to wait for open transactions to end: twice the default transaction timeout. */
 const TRANSACTIONS_MS = 120_000
 
-/** Whether the topic took over from the source. An interrupted `undoTakeover` leaves it read-only. */
+/**
+ * Whether the target's topic took over the source's writes, by a switch or a failover. It may be read-only, if an `undoTakeover`
+ * was interrupted.
+ */
 export function hasTakenOver({ sourceId }: Survey, { state, clusterIds }: Link): boolean {
   return (
     clusterIds[0] === sourceId && (state === SWITCHED || (state === READ_ONLY && clusterIds[1] === sourceId))

@@ -101,7 +101,10 @@ export async function verifyMirror(
   return { partitions, findings }
 }
 
-/** Reports the partitions that are behind and are not being copied. Records that were not compared must at least be on their way. */
+/**
+ * Reports the partitions that are behind the source and are not being copied. Their missing records cannot be compared, which is
+ * acceptable only while a mirror is still copying them.
+ */
 async function findStuck(sides: Sides, behind: readonly VerifiedPartition[]): Promise<MirrorFinding[]> {
   const status = await readStatus(sides)
   const isRunning = status !== null && !isStale(status, sides.target.clock.wallTimeMs())
@@ -154,7 +157,8 @@ async function verifyPartition(
   if (difference !== null) problems.push(`The record at offset ${difference} of ${name} differs`)
   if (copiedEnd > sourceEnd)
     problems.push(`The copy of ${name} ends at offset ${copiedEnd}, after the source’s end at ${sourceEnd}`)
-  // Ignore keys that have a later record, which may have superseded the value on the side that lacks it.
+  // A value that only one cluster has is no difference if its key has a later record, because compaction may have removed the
+  // value in the other cluster. Ignore such keys.
   const keys = new Map(oneSidedKeys)
   for (const side of keys.size === 0 ? [] : [source, target]) {
     const later = { ...partition, startOffset: endOffset, endOffset: await read(side, 'stable') }

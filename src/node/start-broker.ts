@@ -110,8 +110,8 @@ export async function startBrokerOn(
     network: joinNetworks(inProcessNetwork(machine.clock), machine.network),
   }
   if (!ephemeral && config.literalDataDirectory !== null) {
-    // Earlier releases took log.dir literally, so use that directory if it exists. Errors are ignored, because the literal name
-    // may be invalid on this system.
+    // If a directory exists under the exact text of `log.dir`, with its quotes, escapes or `~` unresolved, use it, because
+    // earlier releases stored their data there. Errors are ignored, because that text may be an invalid path on this system.
     const existing = await env.files.stat(absolutePath(config.literalDataDirectory)).catch(() => null)
     if (existing !== null) config = loadBrokerConfig({ ...options, literalLogDir: true })
   }

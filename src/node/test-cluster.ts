@@ -107,8 +107,8 @@ export class Cluster {
     const cluster = new Cluster({ ...options, settings }, brokers, secured?.security)
     try {
       await Promise.all(cluster.brokers.map((broker) => broker.start()))
-      // Wait until every broker has applied the newest image. Each broker's own image shows it as live, so the newest one shows
-      // all of them.
+      // Wait until every broker has applied the newest metadata image that any of them has. Each broker is live in its own image,
+      // so the newest image lists all brokers as live.
       const running = cluster.brokers.flatMap(({ broker }) => broker ?? [])
       const endOffset = maxOf(running.map(({ image }) => image.endOffset))
       await Promise.all(running.map((broker) => Promise.race([broker.inEffect(endOffset), broker.stopped])))

@@ -10,8 +10,8 @@ import { hasRoom, mayMove, moveReplica, type Layout, type Node, type Slot } from
 const TOLERANCE = 0.1
 const TOLERANCE_BYTES_MIN = 4 * 2 ** 20
 /**
- * The minimum gain of swapping two replicas between brokers, as a fraction of the larger replica's size. The net bytes that the
- * swap moves must be at least this much, and must stay at least this much below the difference between the two brokers' bytes.
+ * Two brokers swap replicas only if that evens out their disks enough. The size difference of the two replicas must be at least
+ * this fraction of the larger one, and must stay at least as far below the difference between the two brokers' total bytes.
  */
 const GAIN_MIN = 0.2
 

@@ -9,8 +9,8 @@ export function evenLeaders({ nodes, slots }: Layout): void {
   for (const slot of slots) led.get(slot.nodes[0]!)!.add(slot)
   const count = (node: Node): number => led.get(node)!.size
   const mean = slots.length / nodes.length
-  // First hand leaderships over directly, which does most of the work. Visiting every fourth partition spreads the changes over
-  // the topics.
+  // First move leaderships directly from a broker to another replica of the same partition, which does most of the balancing.
+  // Visiting every fourth partition spreads the changes over the topics.
   for (const first of [0, 2, 1, 3]) {
     for (let index = first; index < slots.length; index += 4) {
       const slot = slots[index]!
@@ -27,7 +27,10 @@ export function evenLeaders({ nodes, slots }: Layout): void {
   }
 }
 
-/** Passes one leadership along the shortest chain of partitions to a broker that has at least two fewer leaderships. */
+/**
+ * Moves one preferred leadership from `from` to a broker that has at least two fewer. If the two share no partition, each broker
+ * along the shortest chain of shared partitions passes one leadership to the next.
+ */
 function shiftOne(from: Node, led: Leaderships): boolean {
   const reachedBy = new Map<Node, Slot | null>([[from, null]])
   for (const node of reachedBy.keys()) {

@@ -50,7 +50,8 @@ export function planReplicas(
   for (const slot of layout.slots) repair(slot, layout)
   if (goal !== 'repair') {
     for (const slot of layout.slots) separate(slot, layout)
-    // First even out the counts with the replicas that must be copied anyway, because redirecting those costs nothing.
+    // First even out the replica counts using only replicas that must be copied anyway, because choosing another target for those
+    // costs nothing.
     evenCounts(layout, true)
     do evenCounts(layout, false)
     while (goal === 'disks' && evenDisks(layout))
@@ -123,7 +124,8 @@ function evenCounts(layout: Layout, onlyCopies: boolean): void {
     }
     return false
   }
-  // A move can make a blocked pair of brokers usable again, so repeat until a pass makes no move.
+  // Pairs of brokers between which no replica could move are skipped. A later move can change that, so clear the skipped pairs
+  // and repeat until a whole pass makes no move.
   while (moveOne()) {
     while (moveOne());
     for (const set of blocked.values()) set.clear()
@@ -150,8 +152,8 @@ function pickReplica(
   for (let step = 0, seen = 0; step < held.length && seen < CANDIDATES_MAX; step++) {
     const slot = held[((step + to.held.length * CANDIDATES_MAX) * STRIDE) % held.length]!
     if ((onlyCopies && !isCopy(slot, from)) || !mayMove(slot, from, to)) continue
-    // Skip a full disk that already holds its share of the data. If a full disk holds less, plan the move anyway, so that the
-    // caller's space check fails.
+    // Do not move a replica to a full disk that already holds the mean number of bytes. If a full disk holds less, plan the move
+    // anyway, so that the caller's check of disk space reports the problem.
     if (!hasRoom(slot, to) && (onlyCopies || to.bytes >= mean.bytes)) continue
     seen++
     const skew = from.countByTopic.get(slot.topic)! - (to.countByTopic.get(slot.topic) ?? 0)

@@ -57,8 +57,8 @@ export interface ClientChannelOptions {
   /** Called again after each further `unresponsiveMs`. */
   readonly onUnresponsive?: () => void
   /**
-   * `run` is called before the first request after `idleMs` without any request in flight. It may send a request of its own,
-   * which goes first. @internal
+   * A hook for an idle connection. `run` is called before the first request that follows `idleMs` without any request in flight.
+   * If it sends a request, that request goes first. @internal
    */
   readonly afterIdle?: { readonly idleMs: number; readonly run: (timeoutMs: number) => void } | undefined
   readonly onClose: (reason: string) => void

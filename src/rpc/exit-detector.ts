@@ -18,10 +18,16 @@ import type { PeerAddresses } from './peer-addresses.ts'
 import type { PeerAuthenticator } from './peer-authenticator.ts'
 import type { PeerSession } from './peer-limits.ts'
 
-/** Delay before each probe, in ms. The first can reach the listener of a dying process, which the kernel closes last. */
+/**
+ * The delay in ms before each attempt to connect to a node that may have exited. The first attempt can still reach the listener
+ * of a dying process, because the kernel closes that socket last.
+ */
 const PROBE_DELAYS_MS: readonly number[] = [0, 10, 20, 40, 80, 160, 320]
 
-/** How long a falsely suspected incarnation must stay connected before evidence against it counts again, in ms. */
+/**
+ * After a running node was wrongly taken to have exited, it must stay connected for this many ms before lost connections count as
+ * a sign of its exit again.
+ */
 export const HOLD_DOWN_MS = 60_000
 
 interface WatchedNode {
@@ -106,8 +112,8 @@ export class ExitDetector {
     const delayMs = PROBE_DELAYS_MS[attempt]
     if (delayMs === undefined) return
     node.cancelProbe = this.#clock.after(delayMs, () => {
-      // Probe the address that is known to have worked. Without one, all addresses must refuse, because a stale address refuses
-      // connections too.
+      // Probe the address at which the node was last reached. If there is none, every known address must refuse the connection
+      // before the node counts as exited, because a stale address refuses connections too.
       const urls = node.reachedUrl === null ? this.#addresses.all(nodeId) : [node.reachedUrl]
       this.#probe(nodeId, node, urls, attempt)
     })

@@ -323,7 +323,8 @@ export class ForwardChannels {
     pooled.state = 'idle'
     pooled.idleSinceMs = this.#ports.clock.monotonicMs()
     pooled.node.idle.push(pooled)
-    // Serve the other nodes' queues too, because this user may be queued there after reaching its share of all channels.
+    // Serve the requests that wait for channels to other nodes too. This user may have some queued there, because it had reached
+    // its share of the channels to all nodes together.
     if (pooled.kind === 'long-poll' && pooled.user !== null)
       for (const other of this.#nodes.values()) if (other !== pooled.node) this.#serveQueue(other)
     this.#serveQueue(pooled.node)

@@ -1,6 +1,7 @@
 /**
  * Finds a node that has restarted at another IP address, such as a pod, while DNS caches still resolve its name to the old one.
- * The node connects to this one from its new address, so that address is tried when the name fails. Control plane.
+ * The moved node connects to this one from its new IP address, so this node dials that source address when the host name fails.
+ * Control plane.
  *
  * Invariants:
  * - An address is used only after a handshake there has proved the node's identity, because a connection's source can be a proxy.
@@ -12,13 +13,13 @@ import type { PeerSession } from './peer-limits.ts'
 import { hostNameOf, ipAddressOf } from './verified-addresses.ts'
 
 /**
- * How long only the name is tried before the source address is tried too. An old address usually drops packets, so its failure
- * takes seconds.
+ * How long a node is dialled only by its host name, before the IP address from which it last connected is tried too. A stale DNS
+ * entry usually leads to an address that drops packets, so waiting for that attempt to fail would take seconds.
  */
 const HEAD_START_MS = 250
 /**
- * How long the source address is used in place of the name. It exceeds the combined lifetime of the usual DNS caches. Open
- * connections stay open after it.
+ * How long a moved node is dialled at the IP address from which it connected, instead of by its host name. This exceeds the
+ * combined lifetime of the usual DNS caches. Connections that are open by then stay open.
  */
 const ADDRESS_OVERRIDE_MS = 120_000
 
@@ -40,7 +41,7 @@ type Reaches = (url: string, nodeId: number, address?: string) => Promise<boolea
 export class MovedNodes {
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #reaches: Reaches
-  /** The search for each node's latest incarnation, by node ID. */
+  /** The search for the current IP address of each node's latest incarnation, by node ID. */
   readonly #searches = new Map<number, Search>()
 
   constructor(ports: { readonly clock: Clock; readonly logger: Logger }, reaches: Reaches) {
@@ -71,7 +72,8 @@ export class MovedNodes {
     let isNameCurrent = false
     const trySource = async (): Promise<void> => {
       if (!(await this.#reaches(url, nodeId, address))) {
-        // If neither the name nor the address responded in time, the node may be busy, so let its next connection start another search.
+        // If the node responded in time neither at its host name nor at the IP address from which it connected, it may just be
+        // busy. Forget this search, so that its next connection starts a new one.
         if (!(await byName) && this.#searches.get(nodeId) === search) this.#searches.delete(nodeId)
         return
       }

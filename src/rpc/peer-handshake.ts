@@ -263,8 +263,9 @@ export class AcceptorHandshake implements Handshake {
       this.#self
     const fault = findProofFault(proof, proofOf(prover, 'dialler', frame, this.#challenge))
     if (fault !== null) return reject('PEER_WRONG_PROOF', fault)
-    // Check for a duplicate node ID only after the proof. That rejection makes a node that started from a copied data directory
-    // stop. It is not needed for a copy with a different secret, which can do no harm here.
+    // Check for a duplicate node ID only after the peer has proved that it knows the cluster secret. This rejection stops a node
+    // that started from a copied data directory. A copy with a different secret need not be stopped, because it cannot join this
+    // cluster.
     const { nodeId } = this.#self
     if (peer.nodeId === nodeId)
       return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)

@@ -42,14 +42,17 @@ export const PEER_VERSIONS = { first: 1, last: 1 } as const
 /** The size limit of a frame before authentication. A `Hello` has about 120 bytes. */
 export const HANDSHAKE_BYTES_MAX = 512
 /**
- * The size limit of a `Welcome` message to a node that supports feature level 4. Only the node that opened the connection accepts
- * such a message.
+ * The size limit of a `Welcome`, the last message of the handshake, if its receiver supports feature level 4. Only the node that
+ * opened the connection accepts a message this large.
  */
 export const WELCOME_BYTES_MAX = 64 * 1024
 /** The longest rejection reason. At 3 bytes per character, a rejection stays within `HANDSHAKE_BYTES_MAX`. */
 const REASON_CHARACTERS_MAX = 160
 
-/** The lowest API key that is sent in `shortApis`. Older nodes ignore that field, but know no API with this key or a higher one. */
+/**
+ * APIs with this key or a higher one may be announced in the handshake's `shortApis` field. Older nodes ignore that field, which
+ * is harmless because they know none of these APIs.
+ */
 const SHORT_KEY_MIN = 1010
 
 const MAGIC = [0x4d, 0x50] as const
@@ -93,7 +96,10 @@ const Challenge = message('PeerChallenge', FIRST, {
 const Proof = message('PeerProof', FIRST, { proof: bytes() })
 const Welcome = message('PeerWelcome', FIRST, {
   proof: bytes(),
-  /** The versions that the acceptor serves (peer-versions.ts), at 5 bytes each. Nodes before level 4 accept no more than `HANDSHAKE_BYTES_MAX`. */
+  /**
+   * The API versions that the accepting node serves (peer-versions.ts), at 5 bytes each. A node that does not support feature
+   * level 4 accepts at most `HANDSHAKE_BYTES_MAX` for the whole message.
+   */
   apis: array(struct({ key: int16(), first: int8(), last: int8() }), { tag: 0 }),
   /**
    * A shorter encoding, 2 bytes each, for the APIs with a key of at least `SHORT_KEY_MIN` that have only version 0. Decoding

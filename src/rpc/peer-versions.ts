@@ -29,7 +29,10 @@ export function acceptsLongWelcome(features: Features): boolean {
   return features.some(({ name, max }) => name === 'millrace.version' && max >= LARGE_WELCOME_LEVEL)
 }
 
-/** The APIs to announce to a dialler. One that does not support level 4 rejects a long list, so it gets only the APIs that it can know. */
+/**
+ * The APIs to announce to the node that opened the connection. A node that does not support feature level 4 rejects a long list,
+ * so it gets only the APIs that its release knows.
+ */
 export function apisFor(features: Features, served: readonly ServedApi[]): ServedApi[] {
   const takesAll = acceptsLongWelcome(features)
   return served.filter(

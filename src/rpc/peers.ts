@@ -358,7 +358,7 @@ export class Peers {
       return
     }
     const isForward = purpose === 'forward'
-    // Twice the limit, because connections that the peer has closed may still be open at this end.
+    // Allow twice the peer's limit on forwarding connections, because connections that the peer has closed may still be open at this end.
     const forwardsMax = 2 * this.#limits.forwardsPerNodeMax
     if (isForward && this.#sessions.countOf(peer.nodeId, purpose) > forwardsMax) {
       connection.onClose = (reason) => this.#ended(session, null, reason)

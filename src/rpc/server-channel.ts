@@ -35,8 +35,8 @@ export type OverlapKind = number
  */
 const PIPELINED_SLICE_MS = 4
 /**
- * A connection that has sent a large write counts as a bulk producer until it sends this many small writes in a row, because bulk
- * producers send small requests too.
+ * A connection that has sent a large Produce request is scheduled as a bulk producer until it sends this many small ones in a
+ * row. A single small request proves nothing, because bulk producers send some too.
  */
 const BULK_SMALL_WRITES = 16
 /** The time slice for SASL logins, in ms. Logins in progress must finish faster than TLS handshakes admit new ones. */
@@ -206,9 +206,9 @@ export class ServerChannel {
   }
 
   /**
-   * Stops charging the shared budgets for memory that this client could hold indefinitely, and so stall all other clients: long
-   * polls, the requests queued behind them, and unread responses. `account` is charged for the queued requests. The channel's
-   * owner must account for the long polls and the responses.
+   * Moves this connection's long-lived memory off the shared budgets: long polls, the requests queued behind them, and unread
+   * responses. A client could hold that memory indefinitely, and so stall all other clients. The queued requests are charged to
+   * `account` instead, and the channel's owner must account for the long polls and the responses.
    */
   restrict(account: WaitingAccount): void {
     this.#account = account
@@ -243,9 +243,9 @@ export class ServerChannel {
   }
 
   /**
-   * Whether a large write that has already been received is started although the connection is muted. That is allowed only if the
-   * connection can stop reading further large messages (`deferLargeMessages`). Otherwise, leaving the write waiting is the only
-   * backpressure on the client.
+   * Whether a large Produce request that has already been received is started although the connection is muted. That is allowed
+   * only if the connection can stop reading further large messages (`deferLargeMessages`). If it cannot, leaving the request
+   * waiting is the only way to slow the client down.
    */
   get #startsDespiteMute(): boolean {
     return this.#waitingWriteBytes > 0 && this.connection.deferLargeMessages !== undefined
@@ -386,8 +386,8 @@ export class ServerChannel {
    */
   #startHeldBack(): void {
     const overlap = (this.#started.peek() ?? this.#waiting.peek())?.overlap ?? null
-    // Also start a non-pipelined request that was only waiting for its turn, because it would otherwise have started on arrival.
-    // A read-only request can be dropped.
+    // Also start a non-pipelined request that was only waiting for its share of event-loop time, because it would have started on
+    // arrival on a less busy broker. A read-only request can be dropped.
     const first = this.#waiting.peek()
     const isOwed = this.#muted === null && this.#account === null && first !== undefined
     if (overlap === null && isOwed && this.#options.isReadOnly?.(first.frame) !== true)
@@ -424,8 +424,8 @@ export class ServerChannel {
   }
 
   /**
-   * Defers reading large messages while the connection is muted. A client that was muted before is also deferred while one of its
-   * writes awaits its turn, because that write may mute it again.
+   * Stops reading large messages while the connection is muted for a quota. If the client was muted before, reading also stops
+   * while one of its Produce requests waits to start, because that request may mute it again.
    */
   #regulateLargeMessages(): void {
     const isDeferring = this.#isMuted || (this.#wasMuted && this.#waitingWriteBytes > 0)

@@ -19,16 +19,19 @@ export type AuditEvent = keyof typeof EVENTS
 /** Clients choose most of the text, so each field is truncated to this many characters. */
 const FIELD_LENGTH_MAX = 1024
 const WINDOW_MS = 1000
-/** The most lines in one window for each event and source. */
+/** The most audit lines in one time window for each kind of event from one source (a user or a host). */
 const SOURCE_LINES_MAX = 100
 /**
- * The most lines about successful changes in one window for each source. It covers all items of the largest request, so that
- * other lines cannot crowd out a change.
+ * The most audit lines about successful changes in one time window for each user. It covers all items of the largest request, so
+ * that every change is logged.
  */
 const SOURCE_CHANGES_MAX = 10_000
-/** When the lines in one time window reach this many times the per-source limit, each source may log only its first line. */
+/**
+ * Once the lines logged in one time window reach this multiple of the per-source limit, each user or host may log only its first
+ * line in that window.
+ */
 const BUSY_SOURCES = 10
-/** The most sources tracked in one window. Further sources share one count. */
+/** The most sources of audit events (users or hosts) that are counted separately in one time window. Further sources share one count. */
 const SOURCES_MAX = 1000
 
 interface Source {

@@ -34,7 +34,10 @@ export function operationBit(operation: OperationName): number {
 const IMPLY_DESCRIBE =
   operationBit('READ') | operationBit('WRITE') | operationBit('DELETE') | operationBit('ALTER')
 
-/** A suffix that turns a prefix into a sample name, one that no longer prefix and no literal pattern matches. */
+/**
+ * A suffix that turns an ACL's prefix into a sample resource name. The sample matches that prefix, but no longer prefix and no
+ * literal name.
+ */
 export const UNNAMED = '\0'
 
 /**

@@ -30,7 +30,7 @@ export function entityKey(entity: QuotaEntityParts): string {
   return JSON.stringify(sortEntity(entity).map(({ entityType, entityName }) => [entityType, entityName]))
 }
 
-/** Client IDs that have this many leading characters in common share an account, which limits the length of account names. */
+/** Client IDs whose first this many characters are equal share one quota account. That limits the length of account names. */
 const ACCOUNT_ID_LENGTH_MAX = 255
 
 export interface AppliedQuota {

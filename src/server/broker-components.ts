@@ -268,8 +268,8 @@ export class BrokerComponents {
   }
 
   /**
-   * Whether other brokers have taken over because this broker's disk has stalled. It cannot store the metadata with the new
-   * leaders, and would keep naming itself as leader, so it closes its client connections.
+   * Whether other brokers have taken over because this broker's disk has stalled. This broker then closes its client connections:
+   * it cannot store the metadata with the new leaders, so it would keep telling clients that it leads.
    */
   get isWithdrawn(): boolean {
     const { disk, peers } = this.#resources
@@ -301,7 +301,7 @@ export class BrokerComponents {
     listeners.revokeTokens(after.tokenRevocations)
     counters.isr.record(delta, nodeId)
     for (const service of this.services) service.apply?.(delta)
-    // Repeat the replica reports for a new controller, which has none of the earlier ones.
+    // Report failed replicas and log ends again when the controller changes, because the new controller has none of the earlier reports.
     if (after.epoch !== before.epoch) this.partitionMaintenance.reportSoon()
     if (after.brokers.get(nodeId)?.isDiskSlow === true && before.brokers.get(nodeId)?.isDiskSlow !== true)
       quorum.resign()

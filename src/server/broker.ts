@@ -191,7 +191,7 @@ export class Broker {
             addressesOf,
             features: features.own,
             addressHash: () => (isInProcess ? 0 : addressHash(advertisedAddresses(listeners?.bound ?? []))),
-            limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // Match the limit at which the listeners' connections signal backpressure.
+            limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // Use the same limit on unsent bytes as the listeners' connections use to signal backpressure.
             onAttempt: (nodeId, error) => admission.onAttempt(nodeId, error),
           },
         )
@@ -290,7 +290,8 @@ export class Broker {
       await admission
         .until(Promise.race([started.#start(), started.#failed()]), view)
         .catch(async (error: unknown) => {
-          // Check again whether this node is a copy of a running node, which may have been unreachable when this one started.
+          // If the cluster rejects this node, check again whether its data directory is a copy of a running node's. That node may
+          // have been unreachable at the first check.
           if (error instanceof BrokerError && error.code === 'BROKER_REFUSED')
             await copyGuard?.checkOriginal()
           throw error
@@ -299,7 +300,7 @@ export class Broker {
         await imageUsers.decide(logs.withReserve(files), logger, started.image.scramCredentials.size > 0)
       return started
     } catch (error) {
-      if (broker !== null && broker.#failure !== null) await broker.#failed() // the broker is already stopping by itself
+      if (broker !== null && broker.#failure !== null) await broker.#failed() // Ignore the rejection: the broker is already stopping by itself.
       // Only the first error is reported, because the cleanup steps may fail for the same reason.
       const faults = new Faults()
       logs.noteFailure(error)

@@ -8,7 +8,10 @@ import { brokerError } from '../client/client-error.ts'
 import { MILLRACE_VERSION, VersionLevel } from '../metadata/features.ts'
 import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 
-/** The epoch to assume if the backup has no leader epochs. It exceeds the epochs of a cluster that has been recovered nine times. */
+/**
+ * The leader epoch to assume for the source if the backup records none. It exceeds the leader epochs of a cluster that has gone
+ * through nine quorum recoveries, each of which makes them jump.
+ */
 const ASSUMED_EPOCH = 10_000_000
 const RESTORED = {
   state: MirrorState.NONE,

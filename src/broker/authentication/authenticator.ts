@@ -29,7 +29,7 @@ export interface SharedAuthentication extends Pick<
   'queue' | 'findStored' | 'allowsBootstrapUsers'
 > {
   readonly audit: AuditLog
-  /** Returns the wall-clock time up to which a user's tokens are revoked. */
+  /** Returns a user's revocation time, on the wall clock. Tokens issued to the user up to that time are invalid. */
   readonly findRevocation: (user: string) => number | undefined
 }
 

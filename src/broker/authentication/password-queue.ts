@@ -23,7 +23,10 @@ export interface PasswordCheck {
    * an old password cause only one pause.
    */
   readonly guess: string
-  /** The listener of the login. Checks fail together only within one listener, because another may accept the same password. */
+  /**
+   * The listener on which the login arrived. A wrong password fails other waiting checks of the same guess only on this listener,
+   * because another listener may accept the password.
+   */
   readonly listener: object
   /** True if the client has gone, so that the check can be skipped. */
   readonly isAbandoned: () => boolean

@@ -23,7 +23,7 @@ import { EMPTY_REPLY, type SaslStep, type SaslSuccess } from './server-mechanism
 const API_VERSIONS_REQUESTS_MAX = 4
 
 /**
- * The limit on requests in flight before authentication. It is one more than a login needs, so that the socket is still read and
+ * The limit on requests in flight before authentication. A login needs only one. The second keeps the broker reading the socket, so that
  * a disconnect is noticed.
  */
 const IN_FLIGHT_MAX = 2
@@ -37,7 +37,7 @@ const LIFETIME_MS_MAX = 2 ** 31 - 1
 interface Challenged {
   readonly kind: 'challenged'
   readonly step: SaslStep
-  /** After SaslHandshake v0, messages have no Kafka header. */
+  /** True after SaslHandshake v0, whose SASL messages are sent without a Kafka request header. */
   readonly isBare: boolean
 }
 
@@ -159,7 +159,7 @@ export class SaslGate {
     }
   }
 
-  /** @param header - Null for a bare message. */
+  /** @param header - Null after SaslHandshake v0, whose SASL messages have no Kafka request header. */
   async #verify(
     exchange: Exchange,
     header: RequestHeader | null,

@@ -38,7 +38,8 @@ export class TokenVerifier {
     const { oauthJwksUrl, oauthJwksRefreshMs } = this.#settings
     if (oauthJwksUrl === '') return null
     const isStale = this.#ports.clock.monotonicMs() - this.#loadedAtMs >= oauthJwksRefreshMs
-    // During an outage of the provider, logins with cached keys do not wait for it.
+    // Try the cached keys first if they are fresh or their last reload failed, so that logins do not wait for an OAuth provider
+    // that is down.
     if (!isStale || this.#hasFailed) {
       if (isStale && this.#reloadDelayMs() <= 0) void this.#reload()
       const verified = await this.#verifyWithCachedKeys(token)

@@ -190,8 +190,8 @@ export class Access {
   }
 
   /**
-   * Whether the client may read the mirror salt. That needs ALTER on the cluster or READ on all other keys: such a client can
-   * learn every key name anyway.
+   * Whether the client may read the key-store entry that holds the mirror's salt. This needs ALTER on the cluster, or READ on all
+   * other keys, with which a client can learn every key name anyway.
    */
   #mayReadSalt(): boolean {
     return this.allows('ALTER', 'CLUSTER') || this.#mayReadAllKeys(SALT_RESOURCE)
@@ -217,9 +217,9 @@ export class Access {
   }
 
   /**
-   * Returns the operations allowed on the topic resource `name`, which inherits the ACLs of `parent`. If an ACL names the
-   * resource itself, its own ACLs apply instead, but the parent's denials still hold unless such an ACL allows this client. A
-   * token's scope may list either name.
+   * Returns the operations allowed on the topic resource `name`, which normally inherits the ACLs of the resource `parent`. If
+   * any ACL names `name` directly, the ACLs of `name` apply instead. The denials on `parent` then still hold, unless a direct ACL
+   * allows this client. A token's scope may list either resource.
    */
   #inherited(name: string, parent: string): number {
     const { acls, isExempt, scope, subject } = this.#options

@@ -34,7 +34,10 @@ import type { DeclaredCall, PeerCall } from './peer-call.ts'
 /** The pseudo-user to which a call between brokers charges its `forward` connection, so that the per-user connection limit applies. */
 const FORWARDING_USER = '(gateway)'
 
-/** `not sent`: the request had no effect. `unknown`: it has no response, and may have taken effect or may still. */
+/**
+ * The result of a call between brokers: the response, `not sent` if the request had no effect, or `unknown` if no response
+ * arrived and the request may have taken effect or still may.
+ */
 export type CallOutcome<A extends ApiName> = ResponseOf<A> | 'not sent' | 'unknown'
 
 /** Options that apply only to a call to another node. */

@@ -33,7 +33,7 @@ export interface DeclaredCall<S = BrokerServices> {
 
 export interface PeerCall<A extends ApiName, S = BrokerServices> extends DeclaredCall<S> {
   readonly api: A
-  /** For a long poll on `forward`: how long the request may wait, which is added to the timeout. */
+  /** For a long poll on a `forward` connection: returns how long the request may wait at the receiver. This time is added to the timeout. */
   readonly waitMs?: (request: RequestInputOf<A>) => number
   /** Applies the timeout to a local call too. Set it if the handler has no deadline of its own. */
   readonly timesOutLocally?: true

@@ -7,7 +7,7 @@ import { liveBrokers, type ClusterImage } from '../../metadata/cluster-image.ts'
 import type { Peers } from '../../rpc/peers.ts'
 
 const INTERVAL_MS = 1000
-/** A failed check is repeated after this time, because a name can lead to a node's former address for a while. */
+/** A failed address check is repeated after this time, because DNS may still return a node's former address for a while. */
 const RETRY_MS = 5000
 /** A node is checked again after this time, or when it has registered again. */
 const REPEAT_MS = 60_000
@@ -17,7 +17,7 @@ interface Options {
   readonly peers: Pick<Peers, 'verifyAddress'>
   readonly image: () => ClusterImage
   readonly voterIds: () => readonly number[]
-  /** A dedicated controller needs only the voters. */
+  /** Whether the brokers' addresses are checked as well as the voters'. A dedicated controller needs only the voters. */
   readonly needsBrokers: boolean
 }
 

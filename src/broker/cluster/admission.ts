@@ -40,7 +40,7 @@ export interface AdmissionView {
     'isFounding' | 'leaderId' | 'namedLeaderId' | 'strangers' | 'voters'
   > &
     Partial<Pick<QuorumDescription, 'refusals' | 'historyHolderIds'>>
-  /** Why the controller, once found, does not register the broker yet. */
+  /** Returns why the controller has not registered this broker yet, or null. */
   readonly obstacle: () => string | null
   /** Explains why the node does not connect to its stored peer addresses. Null if it does. */
   readonly isolation?: () => string | null

@@ -74,8 +74,8 @@ export interface ControllerGatewayOptions {
   /** The channel to another node for this broker's own requests. */
   readonly control: (nodeId: number) => PeerChannel
   /**
-   * The channel for the requests of clients. Their responses may wait for heartbeats, so heartbeats must
-   * never queue behind them.
+   * The channel to another node for forwarded client requests. It is separate from the heartbeats' channel, because a response to
+   * a client may itself wait for heartbeats.
    */
   readonly admin: (nodeId: number) => PeerChannel
 }
@@ -112,7 +112,7 @@ export const OWN_REQUESTS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
  * (DescribeQuorum's directory ids, ElectLeaders' NOT_CONTROLLER), and these versions keep every older request field.
  */
 const FORWARDED_VERSION_MIN: Readonly<Partial<Record<ControllerApi, number>>> = {
-  CreateTopics: 5, // The broker's defaults are tagged fields.
+  CreateTopics: 5, // CreateTopics v5 is needed because the broker's defaults travel in tagged fields.
 
   DescribeQuorum: 2,
   ElectLeaders: 1,

@@ -35,7 +35,7 @@ const COPY_MARKER = 'copied-node'
 /** The maximum number of lines in `former-addresses`. Each address change adds a line per node, and the oldest lines are dropped. */
 const FORMER_LINES_MAX = 1000
 const FORMER_LINE = /^\d+( \S+:\d+)+$/
-/** A controller has fenced every broker that sends it no heartbeats within this many session timeouts. */
+/** After this many session timeouts, a controller has fenced every broker that sends it no heartbeats. */
 const FENCING_SESSIONS = 3
 
 interface CopyGuardPorts {
@@ -84,7 +84,7 @@ export class CopyGuard {
   /** Call before the quorum sends anything. @throws {BrokerError} `BROKER_REFUSED` for the copy of a running node. */
   async check(stored: readonly StoredNode[]): Promise<void> {
     const { config, ownAddresses } = this.#options
-    // A single node has no cluster that its copy could join.
+    // Skip the check for a copied data directory if this is the only node: there is no cluster that a copy could join.
     const ids = [...stored.map(({ id }) => id), ...config.quorumVoters.map(({ nodeId }) => nodeId)]
     if (ids.every((id) => id === config.nodeId)) return
     if ((await this.#read(COPY_MARKER)) === this.#settingsText()) throw this.#copyError()
@@ -133,7 +133,8 @@ export class CopyGuard {
   allowed<E extends Address>(nodeId: number, endpoints: readonly E[]): readonly E[] {
     const barred = this.#barred()
     if (barred.length === 0) return endpoints
-    // Trust only the addresses in the broker's registration: the voters record may still hold those of the original cluster.
+    // For a node with a barred (former) address, trust only its current broker registration. The voters record may still hold the
+    // addresses of the cluster from which this data directory was copied.
     const live = this.#isLiveHere(nodeId) ? this.#options.currentImage()?.brokers.get(nodeId) : undefined
     const registered = live?.listeners.map(addressText) ?? []
     // Allow all endpoints if the node has announced exactly these to this process: it has kept some of its former addresses.
@@ -150,7 +151,8 @@ export class CopyGuard {
   #barred(): readonly FormerNode[] {
     const isOriginal = this.#former.some(({ id, endpoints }) => {
       const hash = this.#options.peers.addressHashOf(id)
-      // A node of an earlier release announces the hash 0 and has no copy guard, so it counts as unchanged.
+      // A node of an earlier release announces the address hash 0 and cannot detect copied data directories, so treat its address
+      // as unchanged.
       return hash === 0 || hash === addressHash(endpoints)
     })
     if (isOriginal) this.#former = []

@@ -12,7 +12,10 @@ import { listedVoters } from './voter-changes.ts'
 
 const METADATA_TOPIC = '__cluster_metadata'
 const NONE = -1
-/** How long a node that refuses this leader is reported in `refusingIds`. The node repeats its refusal after each fetch timeout. */
+/**
+ * How long a node that refuses to follow this quorum leader stays listed in `refusingIds`. The node repeats its refusal after
+ * each fetch timeout.
+ */
 const REFUSAL_MS = 10_000
 
 type Request = RequestOf<'DescribeQuorum'>

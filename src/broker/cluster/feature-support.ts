@@ -54,8 +54,8 @@ export class FeatureSupport {
   }
 
   /**
-   * Whether voters records may use Kafka's layout. A new cluster writes its first voters record before its feature levels, so its
-   * initial level is used instead.
+   * Whether the feature level allows voters records in Kafka's layout. A new cluster writes its first voters record before it
+   * finalizes a level, so the initial level is used instead.
    *
    * @param isNewLog - Whether the metadata log was empty when this process started.
    */

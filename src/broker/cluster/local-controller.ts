@@ -46,7 +46,7 @@ export interface LocalControllerParts {
   readonly metadataInEffect: (withLogs: boolean) => Promise<void>
 }
 
-/** The requests that need the bucket as well as the controller. */
+/** Handles the controller requests that also need the object storage bucket, such as creating a restore point. */
 export interface BucketService {
   createRestorePoint(request: RequestOf<'CreateRestorePoint'>): ResponseOf<'CreateRestorePoint'>
   manage(request: RequestOf<'ManageBucket'>): Promise<ResponseOf<'ManageBucket'>>

@@ -72,8 +72,8 @@ const RETRY_MAX_MS = 1000
 const LEAVE_MS = 10_000
 const LEAVE_WITHOUT_CONTROLLER_MS = 1000
 /**
- * While a stopping broker waits for a controller, its timeout is extended by this many disk syncs and round trips, because the
- * controller responds only after up to two commits. `LEAVE_EXTRA_MS_MAX` limits the extension.
+ * The number of disk syncs and round trips by which a stopping broker extends its wait for the controller, which responds only
+ * after up to two commits. `LEAVE_EXTRA_MS_MAX` limits the extension.
  */
 const LEAVE_STEPS = 6
 const LEAVE_EXTRA_MS_MAX = 4000
@@ -113,8 +113,8 @@ const OBSTACLES: ReadonlyMap<string, string> = new Map([
 ])
 
 /**
- * An acknowledged heartbeat. It grants a lease once this broker has applied the metadata up to `metadataEndOffset`, which was
- * committed at the time.
+ * A heartbeat that the controller has acknowledged. It grants a lease (a period in which the controller does not move this
+ * broker's leaderships) once this broker has applied the metadata up to `metadataEndOffset`, the committed offset at that time.
  */
 interface AcknowledgedHeartbeat {
   readonly sentMs: number
@@ -140,8 +140,8 @@ export class Membership {
   #isCaughtUp = true
   #shouldProbe = false
   /**
-   * The send time of the last request that the controller responded to. The session counts from that time at
-   * the earliest.
+   * The send time of the last request that the controller responded to. The controller's session timeout for this broker started
+   * no earlier than this.
    */
   #heardAtMs = 0
   /** How long the last heartbeat with a response took. */
@@ -154,7 +154,7 @@ export class Membership {
     revocationCount: 0,
     isFromItself: false,
   }
-  /** The lease that applies until the broker has applied the metadata of `#newestLease`. */
+  /** The previous leadership lease. It stays in force until the broker has applied the metadata that `#newestLease` requires. */
   #earlierLease = this.#newestLease
   #obstacle: string | null = null
   #pausing: AbortController | null = null
@@ -205,8 +205,8 @@ export class Membership {
    */
   get hasLease(): boolean {
     const { sentMs, revocationCount, isFromItself } = this.#lease
-    // A lease that this node granted itself ends when it stops being the controller. An isolated controller renews its own
-    // session until it resigns, which can be after its successor has started the session timeout.
+    // A leadership lease that this node granted itself as controller ends when it stops being the controller. An isolated
+    // controller keeps renewing its own session until it resigns, possibly after its successor has started the session timeout.
     if (isFromItself && !this.#isController) return false
     return this.#isWithinSession(sentMs) && revocationCount === this.#revocationCount
   }
@@ -352,8 +352,9 @@ export class Membership {
   }
 
   /**
-   * Waits until the commit points of the stopped partitions are recorded, because the quorum may need this node's vote for that.
-   * The heartbeats only check that there still is a controller.
+   * Waits until the controller has recorded a commit point (a log position that covers every committed record) for each stopped
+   * partition, because the quorum may need this node's vote for that. Heartbeats during the wait only check that there still is a
+   * controller.
    */
   async #awaitCommitPoints(patienceMs: number): Promise<void> {
     const { awaitsCommitPoints = (): boolean => false, registration } = this.#options

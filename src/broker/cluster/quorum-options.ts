@@ -17,14 +17,17 @@ import { endpointsOf } from './registration.ts'
  * link, so every running broker has reached a voter by then.
  */
 const FOUNDING_DELAY_MS = 2000
-/** The same delay for a voter that is also a broker. It only has to hear from a recovered leader, which announces itself every 100 ms. */
+/**
+ * How long a voter that is also a broker waits before it bootstraps a new quorum. This is enough to hear from the leader of a
+ * recovered quorum, which announces itself every 100 ms.
+ */
 const BROKER_FOUNDING_DELAY_MS = 500
 /** The maximum for `unanimousStartMs`. It limits how long a start is delayed when one voter is down. */
 const UNANIMOUS_START_MS_MAX = 3000
 
 /**
- * The kinds of metadata records that a cluster writes without any client request. Its initial `min.insync.replicas` is one more
- * such record.
+ * The kinds of metadata records that a cluster writes without any client request, and that therefore do not show that it has been
+ * used. The record of the initial `min.insync.replicas` is treated the same way.
  */
 const UNUSED_KINDS: ReadonlySet<MetadataRecordKind> = new Set([
   'featureLevel',
@@ -62,7 +65,8 @@ export function quorumOptions(
       unanimousStartMs: Math.min(3 * config.quorumElectionTimeoutMs, UNANIMOUS_START_MS_MAX),
       fetchTimeoutMs: config.quorumFetchTimeoutMs,
       fetchWaitMs: fetchWaitMs(config.quorumFetchTimeoutMs, isInProcess),
-      // Dedicated controllers always use the full delay, because their brokers are separate nodes.
+      // Dedicated controllers always wait the full `FOUNDING_DELAY_MS` before they bootstrap a quorum, because their brokers are
+      // separate nodes that must connect first.
       foundingDelayMs:
         config.isDedicatedController === true
           ? FOUNDING_DELAY_MS

@@ -12,7 +12,7 @@ import type { RaftQuorum } from '../../raft/raft-quorum.ts'
 import type { Peers } from '../../rpc/peers.ts'
 
 /**
- * The minimum time, in session timeouts, between two occasions on which the controller resigns instead of fencing brokers. If the
+ * A controller that brokers cannot reach resigns instead of fencing them, but at most once in this many session timeouts. If the
  * brokers can reach no voter at all, some controller must still fence them eventually.
  */
 const SESSIONS_BETWEEN = 10
@@ -31,9 +31,8 @@ interface Options {
 }
 
 /**
- * Makes the controller resign instead of fencing when most other live brokers send no heartbeats, although one of them still
- * fetches metadata. The controller also resigns when most fetching nodes are connected only through connections that it opened
- * itself.
+ * Makes the controller resign if its own port seems unreachable. There are two signs: most other live brokers send no heartbeats
+ * although one of them still fetches metadata, or most fetching nodes use only connections that the controller opened itself.
  */
 export function resignWhenUnreachable(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },

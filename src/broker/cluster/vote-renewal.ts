@@ -15,12 +15,18 @@ import { VoterSet, type Endpoint, type Voter } from '../../raft/voter-set.ts'
 import { identifyingAddresses, shareAddress } from './node-address.ts'
 import { isHeard, type ChangingQuorum } from './voter-changes.ts'
 
-/** The minimum number of voters for moving a vote to a node's new data directory. With fewer, the other voters are not a majority. */
+/**
+ * The minimum number of voters for moving a node's vote to its new data directory. With fewer, the remaining voters could not
+ * form a majority without that node.
+ */
 const VOTERS_MIN = 3
 const CHECK_INTERVAL_MS = 500
-/** How long this controller must have had no fetch from the old directory. A running node fetches twice a second. */
+/**
+ * A node's vote moves to its new data directory only after this controller has had no fetch from the old directory for this long.
+ * A running node fetches twice a second.
+ */
 const SILENCE_MS = 3000
-/** A step of a vote renewal relies only on nodes that have fetched metadata within this time. */
+/** When a vote is moved to a node's new data directory, only nodes that have fetched metadata within this time count as live. */
 const RECENT_MS = 1000
 
 interface ControllerState {
@@ -97,7 +103,7 @@ export function findRenewalStep(
   const hasQuorum = (set: readonly Voter[]): boolean =>
     set.filter((voter) => hasFetched(voter, RECENT_MS)).length >= new VoterSet(set).majority
   if (renewal !== null) {
-    // Add the node even if it has stopped again, so that it does not block other renewals.
+    // Add the node back to the voters even if it has stopped again, so that it does not block moving the votes of other nodes.
     const directoryId = findCaughtUpDirectory(described, renewal, nowMs) ?? renewal.directoryId
     const renewed = [...voters, { ...renewal, directoryId }]
     return hasQuorum(renewed) ? { voters: renewed, renewal: null } : null
@@ -115,7 +121,10 @@ export function findRenewalStep(
   return null
 }
 
-/** For `/syncz`: why this node's vote is not yet on its data directory. Null if it is, or if no renewal is possible. */
+/**
+ * For `/syncz`: explains why the quorum still lists this voter under its former data directory. Null if it lists the current
+ * directory, or if the vote cannot be moved.
+ */
 export function describeAwaitedVote(
   { voters, committedVoters, renewal = null }: QuorumDescription,
   image: FinalizedFeatures,

@@ -149,7 +149,7 @@ function findProblemOfRemoving(
   const voter = listedVoters(described).find((each) => each.id === id)
   if (voter === undefined) return answer('VOTER_NOT_FOUND', `Node ${id} is not a voter`)
   // Also accept the former directory ID, so that a script that removes the old directory and adds the new one still works after
-  // the controller has renewed the vote itself.
+  // the controller has already moved the vote to the new directory.
   if (![ZERO_UUID, voter.directoryId, voter.formerDirectoryId].includes(directoryId))
     return answer('VOTER_NOT_FOUND', `Node ${id} is a voter with data directory ${voter.directoryId}`)
   if (rest.voters.length === 0) return answer('INVALID_REQUEST', `Node ${id} is the only voter`)

@@ -66,13 +66,16 @@ export interface ConfigSources {
   readonly kafkaEnvironment?: boolean | undefined
   /** Advertised for a listener without a host, such as `PLAINTEXT://:9092`. Default `localhost`. */
   readonly hostName?: string | undefined
-  /** Use `log.dir` exactly as written. `startBroker` does so by itself if that directory exists. Default false. */
+  /**
+   * Use the value of `log.dir` exactly as written, without resolving quotes, escapes, a trailing comment or `~`. `startBroker`
+   * does so by itself if a directory with that literal name exists. Default false.
+   */
   readonly literalLogDir?: boolean | undefined
   /** Access to local files. If omitted, the volumes and files that variables name are not checked. @internal */
   readonly localFiles?: LocalFiles
   /**
-   * Also check for problems that would otherwise appear only later in the broker's start, and fail at once if there are several.
-   * @internal
+   * Also check for configuration problems that would otherwise appear only later in the broker's start. If there are several,
+   * loading fails with all of them. @internal
    */
   readonly isStarting?: boolean
   /** Add a warning for each problem that would make the broker's start fail after the configuration is loaded. @internal */
@@ -293,7 +296,8 @@ function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
     if (TOPOLOGY_KEYS.has(name) || (definition !== undefined && definition.isInert !== true)) continue
     const cause = findUnsupported(name, setting.value)
     if (cause === null) inert.push(name)
-    // Only warn about a vendor's environment variable, because earlier releases start with it unless ZooKeeper is configured.
+    // If a Kafka vendor's unsupported setting comes from an environment variable, warn instead of failing. Earlier Millrace
+    // releases start with such a variable unless ZooKeeper is configured.
     else if (
       isVendorKey(name) &&
       (given.get('zookeeper.connect')?.value ?? '') === '' &&

@@ -1,4 +1,7 @@
-/** Kafka's behaviours that are opt-in, because they widen access or would change what running applications see. */
+/**
+ * Settings that enable Kafka behaviours which are off by default in Millrace, because they widen access or change what running
+ * applications see.
+ */
 import { booleanConfig, defineConfig, splitList } from '../../metadata/config-table.ts'
 
 export const compatibilitySettingsShape = {

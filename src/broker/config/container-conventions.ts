@@ -62,7 +62,10 @@ export function containerSettings(given: Container): GivenSetting[] {
   ])
 }
 
-/** Removes the quotes that an env file puts around values. A password keeps them, unless the user names have them too. */
+/**
+ * Removes the quotes that an env file leaves around the values of variables. Passwords keep their quotes, unless the variable
+ * with the user names is quoted too.
+ */
 function unquoted({ environment, report }: Container): Map<string, string> {
   // A list such as `"a","b"` does not count as quoted: its outer quotes do not belong together.
   const isQuoted = (value = ''): boolean => withoutQuotes(value) !== value && !/["'],\s*["']/.test(value)
@@ -144,8 +147,8 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
 }
 
 /**
- * Whether the node sets a keystore explicitly and has no ZooKeeper setting. Earlier releases could start such a node, so settings
- * derived from container variables must not change which certificates it trusts.
+ * Whether the node sets a keystore explicitly and has no ZooKeeper setting. Such a node already worked in earlier Millrace
+ * releases, so TLS settings derived from container variables must not change which certificates it trusts.
  */
 function hasOwnTls(given: GivenSettings): boolean {
   return (

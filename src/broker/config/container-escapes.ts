@@ -9,7 +9,10 @@ import { baseKey } from './listener-settings.ts'
 import { parseMappingRules } from './principal-mapping.ts'
 import { hasOnlyPlainEscapes } from './setting-value.ts'
 
-/** The keys whose backslashes always stay literal, because other nodes or stored data depend on the text that earlier releases read. */
+/**
+ * The settings in whose values backslash escapes are never resolved. Earlier Millrace releases read these values literally, and
+ * other nodes or stored data depend on that text.
+ */
 const LITERAL_KEY = /^(log\.dirs?|broker\.rack|cluster\.secret.*)$/
 const PASSWORD_KEY = /(password|secret|secrets|bootstrap\.users|access\.key)$/
 const PEM_KEY = /^ssl\.(keystore\.key|keystore\.certificate\.chain|truststore\.certificates)$/

@@ -35,7 +35,10 @@ const DERIVED: readonly (readonly [
   ],
 ]
 
-/** Defaults for the keys in hours. Kafka reports its defaults on these keys, and tools parse them as numbers. */
+/**
+ * The default values of the broker settings that are given in hours. Kafka reports its defaults under these keys, and tools parse
+ * them as numbers.
+ */
 const DEFAULTS_IN_HOURS = topicConfigs.definitions.flatMap(({ synonyms, fallback }) =>
   synonyms
     .filter(({ name }) => name.endsWith('.hours'))

@@ -1,6 +1,6 @@
 /**
- * Kafka's broker keys that are not in Millrace's own table. Each is an alias, describes the topology (kafka-topology.ts),
- * is inert, or promises a protection that Millrace lacks and is therefore rejected.
+ * Kafka's broker settings that Millrace does not define itself. Each is an alias, describes the node's roles and listeners
+ * (kafka-topology.ts), is ignored, or is rejected because it promises a protection that Millrace lacks.
  */
 
 export const KEY_ALIASES: ReadonlyMap<string, string> = new Map([
@@ -182,7 +182,10 @@ export function isVendorKey(name: string): boolean {
   return /^(confluent|ldap)\./.test(name)
 }
 
-/** Vendors' features that authenticate, authorize, audit, encrypt, validate, place or keep records. */
+/**
+ * Matches the settings of Kafka vendors' features that are unsafe to ignore: authentication, authorization, auditing, encryption,
+ * validation, replica placement and tiered storage.
+ */
 const VENDOR_PROTECTION =
   /^ldap\.|^confluent\.(authorizer|security|oauth|oidc|metadata\.server|tier|.*(encrypt|placement|validation))/
 
@@ -203,5 +206,8 @@ export function findUnsupported(name: string, value: string): string | null {
     : unsupported.cause
 }
 
-/** Keys that earlier releases ignored. Those releases started with any value, so an invalid value causes only a warning. */
+/**
+ * Settings that earlier Millrace releases ignored. An invalid value causes only a warning, so that a broker still starts after an
+ * upgrade.
+ */
 export const ONCE_INERT_KEYS: ReadonlySet<string> = new Set(['producer.id.expiration.check.interval.ms'])

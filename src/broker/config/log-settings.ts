@@ -26,8 +26,8 @@ export function toLogConfig(
 ): LogConfig {
   const isTiered = topic.remoteStorageEnable === 'true'
   const localLimit = (local: number, total: number): number => {
-    // Use a local limit only while uploads are enabled, because the disk otherwise has the only copy. Validation is not enough: a
-    // cluster default can set a local limit after the topic was validated.
+    // Apply the local retention limit only while uploads to tiered storage are enabled, because the disk otherwise has the only
+    // copy. Topic validation cannot ensure this: a cluster default can set a local limit after the topic was validated.
     if (isTiered && !topic.remoteLogCopyDisable && local !== -2) return local
     return isTiered && !topic.cleanupPolicy.includes('delete') ? -1 : total
   }
@@ -48,7 +48,8 @@ export function toLogConfig(
     keepsUncopied: isTiered && !topic.remoteLogCopyDisable,
     indexIntervalBytes: topic.indexIntervalBytes,
     deletesOldSegments: isTiered || topic.cleanupPolicy.includes('delete'),
-    // Never compact a tiered topic. Validation is not enough: the cluster's default policy can change after the topic was validated.
+    // Never compact a tiered topic. Topic validation rejects that combination, but the cluster's default `cleanup.policy` can
+    // change afterwards.
     isCompacted: !isTiered && topic.cleanupPolicy.includes('compact'),
     deleteRetentionMs: topic.deleteRetentionMs,
     minCleanableDirtyRatio: topic.minCleanableDirtyRatio,

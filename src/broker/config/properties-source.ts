@@ -42,7 +42,7 @@ export function readProperties(
     const followsSecret =
       MULTILINE_SECRET.test(previous) || (SECRET.test(previous) && (isLone || !LIKE_A_KEY.test(name)))
     if (!isKnownKey(name) && (followsSecret || LIKE_A_SECRET.test(name))) {
-      // The line may be part of the secret, so the message must not quote it.
+      // The unknown line may continue a secret value from the previous line, so the error message must not quote it.
       const cause = `it is not a known setting. If it continues ${previous || 'a value'}, end the line before it with a backslash`
       report.add(new ConfigError('CONFIG_INVALID', previous, `Cannot read ${source}: ${cause}`))
       continue

@@ -1,4 +1,4 @@
-/** The `ssl.*` settings. A request can change only the stores, and only as dynamic-keystores.ts allows. */
+/** The `ssl.*` settings. Only keystores and truststores can be changed at runtime, within the limits that dynamic-keystores.ts checks. */
 import type { Keystore, KeystoreSources, ListenTls, TlsOptions, TlsVersion } from '../../env/tls.ts'
 import { defineConfig, intConfig, splitList, type ConfigDefinition } from '../../metadata/config-table.ts'
 import { listenerSettings, overrideKey, type ListenerEntries } from './listener-settings.ts'
@@ -152,7 +152,7 @@ export function tlsSettingsOf(
   const inlineKeystore = settings.sslKeystoreKey + settings.sslKeystoreChain
   const hasClientAuth =
     securityProtocol === 'SSL' || config.listenerOverrides.has(overrideKey(name, 'ssl.client.auth'))
-  // Drop each TLS version that has no suite in the list, because OpenSSL would use its default suites for that version.
+  // Drop each TLS version for which `ssl.cipher.suites` lists no suite, because OpenSSL would use its default suites for that version.
   const versions = settings.sslVersions.filter(
     (version) =>
       sslCiphers.length === 0 ||

@@ -1,4 +1,7 @@
-/** Translates the settings of Kafka's releases with ZooKeeper. It rejects a member of a cluster, which would run alone. */
+/**
+ * Translates the settings of ZooKeeper-based Kafka releases. It rejects the settings of a broker in a multi-broker cluster,
+ * because without ZooKeeper that broker would run alone.
+ */
 import { STANDARD_AUTHORIZER } from './authorization-settings.ts'
 import type { ConfigReport, GivenSetting, GivenSettings } from './given-setting.ts'
 import { hasDefaultListeners } from './container-conventions.ts'
@@ -34,8 +37,8 @@ export function applyDefaultListener(given: Map<string, GivenSetting>, report: C
   if (advertised !== undefined && parseListenerSpec(advertised.value)?.name !== 'PLAINTEXT') return
   const keys = ['host.name', 'port', 'advertised.host.name', 'advertised.port']
   const [host, port, advertisedHost = host, advertisedPort = port] = keys.map((key) => given.get(key))
-  // `advertised.host.name` and `advertised.port` may open a broker to the network if they come from the properties file, so look
-  // for them there. As environment variables they are not enough, because other software sets such variables too.
+  // Look for `advertised.host.name` and `advertised.port` in the properties file, where they show that the broker should be
+  // reachable from the network. Environment variables of these names do not show that, because other software sets them too.
   const inFile = [advertisedHost, advertisedPort].find((setting) => setting?.javaValue !== undefined)
   const zookeeper = given.get('zookeeper.connect')
   const inImage = given.has('listeners') || advertisedHost !== undefined || advertisedPort !== undefined
@@ -71,7 +74,8 @@ export function checkZooKeeper(given: GivenSettings, report: ConfigReport): void
     )
   const edits =
     'For a cluster, give every broker an empty data directory, its own broker.id, and the same controller.quorum.voters (ID@HOST:PORT of each inter-broker listener), cluster.id (22 letters or digits) and cluster.secret (at least 16 characters)'
-  // The advice to remove this setting must also say to set the listeners explicitly, because they were derived from the setting.
+  // Collect the settings that were derived from this one, such as the listeners. The advice to remove this setting must say to
+  // set those explicitly.
   const kept = [...given.values()]
     .filter((each) => each !== setting && each.source === setting.source)
     .map(({ name, value }) => ` and set ${name}=${value}`)

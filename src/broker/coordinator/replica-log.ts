@@ -94,7 +94,7 @@ export class ReplicaLog implements CoordinatorLog {
     if (result.kind === 'rejected') return result
     const { baseOffset, lastOffset } = result
     const endOffset = lastOffset + 1
-    // Watch every outcome of the append. This is the only notification of a rollback on a full disk.
+    // Call `#changed` however the append ends. A rollback on a full disk is reported in no other way.
     this.partition.whenAcked(endOffset, ACKS_ALL, Infinity, this.#changed)
     return { kind: 'appended', baseOffset, endOffset }
   }

@@ -65,8 +65,8 @@ export class DiskWatchdog {
 
   get condition(): DiskCondition {
     const sorted = [...this.#samples].sort((a, b) => a - b)
-    // Fill in missing samples with the fastest one, capped below the slow threshold. A disk with few samples then neither counts
-    // as slow nor makes other brokers' disks look slow.
+    // While there are too few sync-time samples, fill in the missing ones with the fastest sample, capped below `SLOW_SYNC_MS`. A
+    // disk with few samples then neither counts as slow nor makes other brokers' disks look slow.
     const assumedMs = Math.min(sorted[0] ?? Math.max(0, this.#slowestMs), SLOW_SYNC_MS - 1)
     const syncMs = sorted[(SAMPLE_COUNT >> 1) - (SAMPLE_COUNT - sorted.length)] ?? assumedMs
     return { isStalled: this.#isStalled, syncMs: Math.min(Math.round(syncMs), 2 ** 31 - 1) }

@@ -43,7 +43,7 @@ export function answerForwarded(
     clientHost,
     isForwarded: true,
     transport: 'websocket',
-    subprotocol: 'kafka', // Affects only the broker addresses in a response.
+    subprotocol: 'kafka', // The subprotocol affects only the broker addresses in a response.
     connection: client,
     channel: from.connection,
   }

@@ -247,8 +247,8 @@ export class ForwardingClient {
     const isRestricted = services.authorizer.accessOf(context, api.name) !== null
     const link = this.#linkTo(target, kind, services.limits.userOf(context))
     const afterClose = api.afterClose?.(body) ?? null
-    // An offset commit counts as outliving its connection only if the connection is already closed: it would not have been
-    // started otherwise.
+    // Decide whether the request must finish even after the client disconnects. An offset commit must only if the connection is
+    // already closed: it was then started because a request to leave the group follows it.
     const outlives = afterClose !== null && (afterClose.kind !== 'commit' || this.#channel.isClosed)
     link.inFlight++
     link.inFlightBytes += frame.length + REQUEST_OVERHEAD_BYTES
@@ -290,8 +290,9 @@ export class ForwardingClient {
   #linkTo(nodeId: number, kind: ForwardKind, user: string | null): Link {
     const known = this.#link
     if (known !== null && known.nodeId === nodeId && known.kind === kind) return known
-    // After the client's connection has closed, a request can start while another is still in flight. Finish or abort the earlier
-    // request's channel before replacing it, or its lease would never be released.
+    // Finish or abort the requests on the previous forwarding channel before replacing that channel, or it would never be
+    // released. This case arises only after the client's connection has closed, when a request can start while another is in
+    // flight.
     if (known !== null && this.#channel.isClosed) this.#finishOrAbandon(known)
     const abortController = new AbortController()
     const lease = this.#ports.acquire(nodeId, kind, abortController.signal, user)
@@ -311,7 +312,7 @@ export class ForwardingClient {
         if (abortController.signal.aborted) granted.abandon()
         else link.granted = granted
       },
-      () => undefined, // the callers that await the lease get the error
+      () => undefined, // Ignore the rejection here: the callers that await `lease` get the error.
     )
     this.#link = link
     return link

@@ -10,7 +10,10 @@
 
 /** The smallest share. It is enough for a fetch at the end of a log, and 2,000 such shares take 128 MiB. */
 const SHARE_BYTES_MIN = 64 * 1024
-/** A fetch takes at most the remaining budget divided by this number, so that much is left for the next fetch. */
+/**
+ * One forwarded fetch may take at most the remaining response budget divided by this number, so that most of the budget stays
+ * free for later fetches.
+ */
 const SHARE_OF_REST = 8
 
 export class ForwardedFetchBudget {

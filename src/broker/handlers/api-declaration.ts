@@ -25,7 +25,10 @@ export interface ApiTraits<K extends ClientApiName, S = BrokerServices> {
   readonly audit: Audit<K>
   /** Default: `request-time`. */
   readonly quota?: ApiQuota
-  /** The request's frame is not charged to its user's share of memory. `queued.max.request.bytes` alone bounds such frames. */
+  /**
+   * If set, the request's frame is not charged to its user's share of the memory budget. Only `queued.max.request.bytes` limits
+   * such frames.
+   */
   readonly isFrameExemptFromShare?: true
   /**
    * The request's buffer is released when the response is sent, so that the pool can reuse the buffer. The handler must keep no view of
@@ -60,14 +63,17 @@ export function leavingHeartbeat(request: {
 
 export const READ_ONLY = { isReadOnly: true, audit: 'read-only' } as const
 
-/** @typeParam S - What the handler may use: the node, and for the API of a service also its parts. */
+/**
+ * The declaration of a client API: its handler, authorization rule and forwarding. @typeParam S - The services that the handler
+ * may use: those of the node, plus those of the service that declares the API.
+ */
 export interface ApiDeclaration<K extends ClientApiName, S = BrokerServices> extends ApiTraits<K, S> {
   /** Wraps `handle` for clients whose access is restricted. */
   readonly authorize: Rule<K, S>
   readonly handle: Handler<K, S>
   /**
-   * Consecutive requests of one connection with the same value, other than `none`, are in flight together. Their handlers
-   * must apply them in the order in which they start.
+   * The API's pipelining class. Consecutive requests of one connection in the same class, other than `none`, are handled
+   * concurrently. Their handlers must apply them in the order in which they start.
    */
   readonly pipelining: 'none' | 'record-writes' | 'group-writes' | 'key-requests'
   /** How a WebSocket client's request reaches the broker that must handle it. Null: any broker can handle it. */
@@ -104,7 +110,10 @@ export interface RetryOrder<K extends ClientApiName> {
   readonly createGuard: () => RetryGuard<K>
   /** Whether any part of the request has failed. */
   readonly hasFailed: (response: ResponseInputOf<K>) => boolean
-  /** The response to a request that the guard does not admit. It must make the client retry. */
+  /**
+   * Builds the response to a request that `RetryGuard.admits` has rejected because it would overtake a retry. The response must
+   * make the client retry.
+   */
   readonly reject: (
     services: BrokerServices,
     request: RequestOf<K>,
@@ -128,8 +137,9 @@ export interface ForwardingFailure {
 }
 
 /**
- * Runs the local handler, which succeeds if this broker has become responsible and otherwise redirects the client. That is
- * only correct for a request that was not sent or changes nothing, because a redirect means "not applied".
+ * A result of `errorResponse` that makes this broker run its own handler after forwarding has failed. The handler succeeds if
+ * this broker has become responsible, and otherwise redirects the client. Use it only for a request that was not sent or changes
+ * nothing, because a redirect means "not applied".
  */
 export const HANDLE_LOCALLY = Symbol('handle locally')
 

@@ -70,7 +70,8 @@ export function admitToMemory(
     context.connection.mute(clock, BACKOFF_MS)
     return bytes > limits.requests.largestShare ? requestTooLarge(api.name, limit) : busy(api, limit)
   }
-  // Pipelined requests must start in order, so only the requests after this one can be delayed.
+  // Mute the connection if the user has used over half of its memory share. This delays only later requests: a pipelined request
+  // cannot itself be delayed, because such requests must start in order.
   if (api.pipelining !== 'none' && usedBytes > shareBytes / 2) context.connection.mute(clock, BACKOFF_MS)
   return null
 }
@@ -119,7 +120,7 @@ export function chargeState(
   const charge = (): void => {
     for (const { kind, key } of items) limits.state.charge(user, kind, key)
   }
-  // Most handlers change the state at once and then wait, perhaps for minutes.
+  // Charge now and again at the end, because most handlers change the state at once and then wait, perhaps for minutes.
   charge()
   if (served instanceof Promise) served.then(charge, charge)
 }

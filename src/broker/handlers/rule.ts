@@ -101,7 +101,7 @@ export async function perItem<Item, Denied, Result>(
   return allowed.length === 0 && denied.length > 0 ? denied : [...(await handle(allowed)), ...denied]
 }
 
-/** A topic of a request as its result, with the same fields for each partition. */
+/** Builds the response entry for one topic of a request, in which every partition has the same result fields, such as an error code. */
 export function failPartitions<
   Topic extends { readonly partitions: readonly { readonly partitionIndex: number }[] },
   Fields extends object,

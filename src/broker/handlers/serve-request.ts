@@ -95,7 +95,10 @@ async function routeAfterReader<Call extends ClientCall, Response>(
   return reject(services, api, body, context, busy(api, limit))
 }
 
-/** Step 3. A client over TCP finds the right broker itself, so only the requests of WebSocket clients are forwarded. */
+/**
+ * Step 3 of serving a request: forwards it if necessary. A client over TCP finds the right broker itself, so only the requests of
+ * WebSocket clients are forwarded.
+ */
 function route<Call extends ClientCall, Response>(
   call: Call,
   forwarder: Forwarder<Call, Response> | null,
@@ -105,7 +108,10 @@ function route<Call extends ClientCall, Response>(
   return forwarder.handle(call)
 }
 
-/** Step 4. A quota can lower the size of a fetch response, so the later steps get a context of their own. */
+/**
+ * Step 4 of serving a request: starts metering for the client's quotas. The later steps get their own context, because a quota
+ * can lower the size limit of a fetch response.
+ */
 export function serveLocally(call: ClientCall): Served<ClientApiName> {
   const { services, api, body, context } = call
   if (services.image().quotas.size === 0) return authorize(call)
@@ -122,7 +128,10 @@ function authorize(call: ClientCall): Served<ClientApiName> {
   return api.authorize({ access, services, context }, body, (allowed) => handle(call, allowed, true))
 }
 
-/** Steps 6 to 8, for the part of the request that is authorized. */
+/**
+ * Steps 6 to 8 of serving a request: checks the limits on retained state, calls the handler and writes the audit log, for the
+ * authorized part of the request.
+ */
 function handle(
   call: ClientCall,
   allowed: RequestOf<ClientApiName>,

@@ -1,7 +1,7 @@
 /**
  * The plain HTTP routes on the broker's port: `/healthz` (the process works), `/readyz` (it serves every
- * partition it should), `/syncz` (it is also in every ISR, and its quorum vote needs no renewal), and `/metrics`. Services have
- * route tables of their own. Probes need no credentials; metrics and the reasons for not being ready name
+ * partition it should), `/syncz` (it is also in every ISR, and the quorum lists it with its current data directory), and
+ * `/metrics`. Services have route tables of their own. Probes need no credentials; metrics and the reasons for not being ready name
  * topics and groups, and need DESCRIBE on the cluster.
  */
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'

@@ -49,7 +49,7 @@ export interface MetricsSources {
   readonly hasDirectoryFailed: boolean
   readonly services: (findEnd: FindEnd) => readonly MetricFamily[]
   readonly findPartition: (topic: string, index: number) => Partition | null
-  /** Null omits the metrics that need I/O. */
+  /** The metric values that need I/O, collected for this scrape. If null, those metrics are omitted. */
   readonly sample: ScrapeSample | null
   readonly monitor: ProcessMonitor | undefined
   readonly budgets: readonly BudgetUse[]

@@ -34,8 +34,8 @@ const SESSION_PARTITIONS_PER_USER_MAX = 50_000
 /** On a small heap, the limit on the partitions in a user's fetch sessions is `memory.state.max.bytes` divided by this number. */
 const STATE_BYTES_PER_SESSION_PARTITION = 4096
 /**
- * The size of the budget for segments, as a fraction of `memory.state.max.bytes`. It is a separate budget, so that a large log
- * cannot cause a group to be rejected.
+ * The size of the memory budget for log segments, as a fraction of `memory.state.max.bytes`. It is separate from the budget for
+ * client state, so that a log with many segments cannot cause a consumer group to be rejected.
  */
 const SEGMENTS_FRACTION = 0.5
 const LOG_INTERVAL_MS = 1000
@@ -107,7 +107,8 @@ export class ClientLimits {
         ? Math.max(derivedBytes, state.limitBytes)
         : config.producerBytesMax,
       config.userMemoryPercent,
-      // By default, let unrestricted clients exceed the budget until the heap is at risk, because release 0.2.0 did not limit them.
+      // If the budget for producer state is not set explicitly, clients without ACL or token restrictions may exceed it until the
+      // heap is at risk. Release 0.2.0 did not limit them.
       config.producerBytesMax === DERIVED ? derivedBytes : 0,
     )
     this.fetchSessions = new FetchSessionShares(clock, sources.fetchSessions, {

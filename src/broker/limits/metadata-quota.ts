@@ -47,7 +47,10 @@ export interface MetadataSize {
   readonly replicaCounts: Map<number, number>
 }
 
-/** A user's metadata usage: the last count, plus the requests completed since then, plus the requests still pending. */
+/**
+ * A user's metadata usage: the amount last counted in the metadata, plus what its requests have added since then, plus what its
+ * pending requests would add.
+ */
 interface Account {
   /** The last count for each token scope, keyed by the scope as JSON. One user's tokens with different scopes cover different topics. */
   readonly countedByScope: Map<string, MetadataSize>
@@ -92,7 +95,10 @@ export class MetadataQuota {
     this.#budgetBytes = budgetBytes
   }
 
-  /** Calls `change` and returns its result, or returns the limit that forbids it. */
+  /**
+   * Calls `change` and returns its result if the user's metadata quota allows `growth`. Otherwise returns a description of the
+   * exceeded limit.
+   */
   admit<T>(
     principal: Principal,
     access: Access,

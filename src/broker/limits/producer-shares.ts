@@ -10,7 +10,10 @@ import { PRODUCER_BYTES } from '../../log/state/producer-budget.ts'
 import type { ProducerState } from '../../log/state/producer-state.ts'
 import { SharedBudget } from './shared-budget.ts'
 
-/** The interval at which the logs' producers are counted again. The shorter interval applies if a producer would be rejected. */
+/**
+ * The interval at which each user's producer IDs in the logs are recounted. The shorter interval applies when a new producer
+ * would otherwise be rejected.
+ */
 const COUNT_INTERVAL_MS = 10_000
 const COUNT_INTERVAL_MS_MIN = 1000
 

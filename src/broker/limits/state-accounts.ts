@@ -10,20 +10,26 @@ import type { Clock } from '../../env/index.ts'
 import type { Owner, SharedBudget } from './shared-budget.ts'
 
 /**
- * The used fractions of a user's share at which new items, and new parts of an item, are rejected. The remainder keeps existing
- * items working.
+ * Once a user has used these fractions of its memory share, new items (such as groups) and new parts of an item (such as members)
+ * are rejected. The remainder keeps existing items working.
  */
 const NEW_ITEMS_FRACTION = 0.8
 export const NEW_PARTS_FRACTION = 0.9
 /**
- * An owner that is over its share may keep writing its existing items until they have grown by this fraction. That can happen
- * because a share shrinks when other users grow.
+ * A user that is over its memory share may keep writing its existing items, such as groups, until they have grown by this
+ * fraction. A user can be over its share because a share shrinks when other users take more.
  */
 const OVERDRAFT_FRACTION = 0.05
-/** The interval at which all items are measured again. The shorter interval applies if a request would be rejected. */
+/**
+ * The interval at which all charged state, such as groups, is measured again. The shorter interval applies when a request would
+ * otherwise be rejected.
+ */
 const SWEEP_INTERVAL_MS = 10_000
 const SWEEP_INTERVAL_MS_MIN = 1000
-/** In a shard that is nearly full, a user who already holds this many bytes of one kind of state cannot add more. */
+/**
+ * In a coordinator shard that is nearly full, a user who already holds this many bytes of one kind of state, such as groups,
+ * cannot add more.
+ */
 const CROWDED_BYTES_MAX = 16 * 1024 * 1024
 
 export interface ChargedStateKind<Key> {
@@ -36,9 +42,8 @@ export interface ChargedStateKind<Key> {
   /** Whether the item's shard is close to a limit of its own. Clients can fill one shard through their choice of IDs. */
   isCrowded?(key: Key): boolean
   /**
-   * True if the items are partition logs. Two rules then differ: a user gets no overdraft beyond its share, because writes only
-   * ever grow a log; and no user is charged for the size that a log had when it was loaded from disk, because a log has many
-   * writers.
+   * True if the charged items are partition logs. A user may then never exceed its memory share, because writes only ever grow a
+   * log. Also, no user is charged for the size that a log had when it was loaded from disk, because a log has many writers.
    */
   readonly isLog?: boolean
 }
@@ -143,7 +148,8 @@ export class StateAccounts {
       if (usedBytes < shareBytes * (isNew ? NEW_ITEMS_FRACTION : addsPart ? NEW_PARTS_FRACTION : 1))
         return null
     } else if (!isNew && !addsPart && kind.isLog !== true) {
-      // Count the item's size too: after a restart, the owner is not yet charged for the loaded item that it is about to write.
+      // Base the allowed excess over the user's share on the item's size if that is larger than the user's charges. After a
+      // restart, the user is not yet charged for the loaded item that it is about to write.
       const heldBytes = Math.max(usedBytes, book.items.get(key)!.bytes)
       if (!this.#overdrafts.has(owner)) this.#overdrafts.set(owner, heldBytes * OVERDRAFT_FRACTION)
       if (this.#overdrafts.get(owner)! > 0) return null
@@ -163,7 +169,7 @@ export class StateAccounts {
       if (this.#budget.usedBy(owner) === 0) this.#overdrafts.delete(owner)
   }
 
-  /** Starts to track an item that exists without a request. Returns whether the item exists. */
+  /** Starts to track an item that no request has created here, such as a group loaded from a log. Returns whether the item exists. */
   #discover<Key>(book: KindAccounts, kind: ChargedStateKind<Key>, key: Key): boolean {
     if (book.items.has(key)) return true
     const bytes = kind.sizeOf(key)

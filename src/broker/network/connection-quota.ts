@@ -18,9 +18,9 @@ import { slotsPerUser } from '../authorization/restricted-user.ts'
 const PEER_RESERVE = 64
 const HEADROOM_FRACTION = 0.1
 /**
- * The minimum number of connections by which other clients may exceed a limit that visitors (scoped-token clients and event
- * streams) have filled. A new visitor takes one of these until its login is rejected, so a small limit needs more than
- * `HEADROOM_FRACTION`.
+ * The minimum number of connections by which ordinary clients may exceed a connection limit that scoped-token clients and event
+ * streams have filled. A further scoped-token client occupies one of these until its login is rejected, so `HEADROOM_FRACTION` of
+ * a small limit would be too few.
  */
 const HEADROOM_MIN = 16
 const SECOND_MS = 1000
@@ -99,8 +99,8 @@ export class ConnectionQuota {
   }
 
   /**
-   * Whether the HTTP connection of a visitor (a scoped-token client or an event stream) may stay open after its response. All
-   * such connections together may take half of the headroom that other clients have above the connection limit.
+   * Whether the HTTP connection of a scoped-token client or an event stream may stay open after its response. Ordinary clients
+   * have some extra connections above the connection limit, and such idle connections may take at most half of them.
    */
   keepVisitor(address: string, whenClosed: Promise<void>): boolean {
     if (this.#keptConnections.has(whenClosed)) return true

@@ -379,8 +379,8 @@ export class Listeners {
     }
     connection.pause()
     this.#early.set(connection, { spec, quota })
-    // A connection reports its close only once. A channel created from it afterwards would miss the event,
-    // and `close` would wait for that channel forever.
+    // Forget a connection that closes before `serve` is called. It reports its close only once, so a channel created from it
+    // later would miss the event, and `close` would wait for that channel forever.
     connection.onClose = () => this.#early.delete(connection)
   }
 

@@ -67,7 +67,7 @@ function describe({ limit, partition: { topic, log } }: Excess): Pick<RetentionN
   const cause =
     limit === 'bytes' ? `has ${humanCount(log.firstSegment.sizeBytes)} bytes` : 'also has newer records'
   const alter = `Use smaller segments: \`${millraceCommand('topic alter', topic, `--config segment.${limit}=${advised}`)}\`. `
-  // Do not suggest a trim for a tiered topic, where it would also delete the records in the bucket.
+  // Do not suggest `millrace topic trim` for a tiered topic, where it would also delete the records in the bucket.
   const trim = `, or at once with \`${millraceCommand('topic trim', topic, '--before latest')}\`, which deletes every record`
   return {
     message: `${topic} exceeds ${setting}: retention deletes whole segments, and the oldest ${cause}`,

@@ -1,5 +1,6 @@
 /**
- * Limits the disk space of the data that a broker keeps for an operator to inspect: set-aside files and stray logs. Control plane.
+ * Limits the disk space of the data that a broker keeps for an operator to inspect: files moved out of a log (set aside), and
+ * logs that belong to no partition here (stray logs). Control plane.
  *
  * Invariant: nothing is removed that may be the only copy of a record, unless a committed record has deleted its topic. Such data
  * can exceed the bound, and `millrace cluster health` names it.
@@ -16,9 +17,12 @@ import type { EpochEnd } from '../../replication/follower-state.ts'
 /** The space limit is the smaller of `BYTES_MAX` and `VOLUME_SHARE_MAX` of the volume. It is 0 while disk space is low. */
 const BYTES_MAX = 2 ** 30
 const VOLUME_SHARE_MAX = 0.1
-/** The most files and logs to keep. It equals the number of each kind that DescribeLogDirs lists. */
+/** The maximum number of set-aside files and stray logs that are kept for inspection. DescribeLogDirs lists up to this many of each kind. */
 export const KEPT_COUNT_MAX = 4096
-/** The number of in-sync replicas that make a kept copy redundant. One is not enough, because its disk may be the damaged one. */
+/**
+ * Data that was kept for inspection may be deleted once this many in-sync replicas hold its records. One is not enough, because
+ * that replica's disk may be damaged.
+ */
 const COPIES_MIN = 2
 
 export interface KeptDataSource {
@@ -58,11 +62,11 @@ export async function boundKeptData(source: KeptDataSource): Promise<void> {
 }
 
 /**
- * Whether the partition may have lost committed records of a log that ends in `leaderEpoch`. Earlier losses do not count: a log
- * that reached a later epoch had already been truncated to match the leader, and had set the lost records aside.
+ * Whether the partition may have lost committed records that are in a log whose last leader epoch is `leaderEpoch`. Losses in
+ * earlier epochs do not count, because the log was truncated to match the leader after each of them.
  *
- * @param featureLevel - The feature level when the log was last a replica. Level 3 does not distinguish a loss from an election
- * that compared the replicas' logs, and lower levels record neither.
+ * @param featureLevel - The `millrace.version` level when the log was last a replica. Level 3 records a loss in the same way as
+ * an election by log comparison, and lower levels record neither.
  */
 export function mayHaveLostSince(state: PartitionImage, leaderEpoch: number, featureLevel: number): boolean {
   if (featureLevel < VersionLevel.LOG_COMPARISON) return true
@@ -81,8 +85,8 @@ export function mayHaveLost(image: ClusterImage, log: PartitionLog, leaderEpoch:
 async function isRedundantFile(source: KeptDataSource, file: SetAsideRecords): Promise<boolean> {
   const { topic, partition, cause, startOffset, endOffset, isRestored } = file
   if (isRestored || (cause === 'torn' && startOffset === endOffset)) return true
-  // Check only that other replicas have the records that were set aside. This replica need not have them yet: a log that is being
-  // refetched may need the disk space of its old copy before it can catch up.
+  // Before deleting set-aside records, check only that other replicas have them. This replica need not have them yet: a log that
+  // is being refetched may need the disk space of its old copy before it can catch up.
   const log = topic === null || partition === null ? undefined : source.logs.get(topic, partition)
   if (log === undefined || startOffset === endOffset) return false
   const { topicId } = log

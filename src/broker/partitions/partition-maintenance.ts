@@ -135,7 +135,10 @@ export class PartitionMaintenance {
     })
   }
 
-  /** Reports once before the broker is unfenced, so that the elections that follow need not wait. Later attempts cover a failure. */
+  /**
+   * Reports failed replicas and log ends to the controller before the broker is unfenced, so that the elections that follow need
+   * not wait. If this fails, the periodic reports repeat it.
+   */
   async reportAtStartup(): Promise<void> {
     await this.#resign()
     await this.#reportLogs()

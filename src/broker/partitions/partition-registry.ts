@@ -249,7 +249,10 @@ export class PartitionRegistry {
     }
   }
 
-  /** Calls `watcher` when a replica takes its role later than the change that assigned it, because it waited for the disk. */
+  /**
+   * Calls `watcher` when a replica becomes leader or follower only some time after the metadata change that made it so, because
+   * it had to wait for the disk.
+   */
   watchLateRoles(watcher: (topic: string, index: number) => void): void {
     this.#lateWatchers.push(watcher)
   }
@@ -382,7 +385,10 @@ export class PartitionRegistry {
       served.partitions.push('NOT_LEADER_OR_FOLLOWER')
     const opening: number[] = []
     const moved: number[] = []
-    /** The moved partitions whose log was not matched against the leader's in the last leader epoch. */
+    /**
+     * The partitions that have moved off this broker, and whose local log the leader did not confirm as a prefix of its own in
+     * the last leader epoch.
+     */
     const unverified = new Set<number>()
     for (const index of indexes) {
       const partition = served.partitions[index]!
@@ -439,7 +445,10 @@ export class PartitionRegistry {
     return topic.partitions[index]!.replicas.includes(this.#options.nodeId) ? topic : null
   }
 
-  /** Opens logs in groups. Each group takes its roles in one event-loop turn, so that its partitions share fetch requests. */
+  /**
+   * Opens logs in groups. The replicas of a group become leaders or followers in the same event-loop turn, so that they share
+   * fetch requests.
+   */
   async #openReplicas(served: ServedTopic, indexes: readonly number[]): Promise<void> {
     for (let start = 0; start < indexes.length; start += OPENINGS_MAX) {
       const group = indexes.slice(start, start + OPENINGS_MAX)
@@ -492,9 +501,9 @@ export class PartitionRegistry {
   }
 
   /**
-   * Stops a partition in which a read found corruption, once its log may be replaced. The leader epoch in which the replica last
-   * fetched must have ended, because that leader could add it to the ISR based on its earlier fetches. The replica must not
-   * follow in the next epoch (docs/development/faults.md RP-10).
+   * Stops a replica in which a read found corruption, so that its log can be replaced. It waits until the leader epoch in which
+   * the replica last fetched has ended, because that leader could still add it to the ISR based on earlier fetches. The replica
+   * must not fetch in the next epoch (docs/development/faults.md RP-10).
    */
   #retireIfReplaceable(partition: Partition, state: PartitionImage): boolean {
     if (!isDamaged(partition) || state.leaderEpoch <= partition.followedEpoch) return false
@@ -596,7 +605,7 @@ export class PartitionRegistry {
     const config = resolveTopicConfig(
       topicLayers(topic, image, this.#options.nodeId, this.#options.staticEntries),
     )
-    // Disable retention for a mirrored copy, which follows its source's log start offset instead.
+    // Disable retention for a topic that a mirror copies from another cluster. It follows the source topic's log start offset instead.
     const mirror = image.mirrors.get(image.topicsByName.get(topic)?.id ?? '')
     return isCopy(mirror) ? { ...config, retentionMs: -1, retentionBytes: -1 } : config
   }

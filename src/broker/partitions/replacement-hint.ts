@@ -35,7 +35,10 @@ export interface ReplacementHints {
 /** The last hint on each client connection. `atMs` is on the monotonic clock. */
 const lastHints = new WeakMap<RequestContext['channel'], { readonly atMs: number; readonly index: number }>()
 
-/** The hints for a fetch that has waited and found nothing; null if it gets none. */
+/**
+ * Decides whether a fetch that has waited and found nothing should tell the consumer to look for another leader, because this
+ * leader may have been replaced. Null if it should not.
+ */
 export function takeReplacementHints(
   services: HintServices,
   context: Pick<RequestContext, 'channel' | 'isForwarded'>,
@@ -59,9 +62,9 @@ export function takeReplacementHints(
 }
 
 /**
- * Returns the replica to redirect the consumer to, or null if this hint is NOT_LEADER_OR_FOLLOWER. Redirects rotate among the
- * in-sync replicas that have stopped fetching. The leader can commit nothing without them, so the consumer misses nothing while
- * it tries one that is down.
+ * Returns the replica to which a possibly replaced leader redirects an idle consumer, or null to respond with
+ * NOT_LEADER_OR_FOLLOWER instead. Redirects rotate among the in-sync replicas that have stopped fetching. The leader can commit
+ * nothing without them, so the consumer misses nothing while it tries one that is down.
  */
 export function findHintedReplica(
   { config, replicaSessions }: HintServices,

@@ -118,9 +118,9 @@ export class ReplicaLogs {
 
   /**
    * Whether to serve a log that lacks its oldest segments without waiting for an operator. Below the feature level
-   * `LOG_COMPARISON`, the controller cannot compare the replicas' logs to choose a leader, so the last electable replica accepts
-   * the loss itself. From that level on, the loss is accepted only if the partition has a single replica and retention may have
-   * deleted the segments.
+   * `LOG_COMPARISON`, the answer is yes for the last electable replica, because the controller cannot compare logs to find a
+   * better leader. From that level on, it is yes only if the partition has a single replica and retention may have deleted the
+   * segments.
    */
   #acceptsMissingStart(topic: string, index: number): boolean {
     const { logs, nodeId } = this.#options

@@ -33,9 +33,9 @@ export function isCandidate(image: ClusterImage, partition: PartitionImage, brok
 }
 
 /**
- * Whether this replica, whose log is corrupt, must become leader with the records that it can still read. A log that cannot be
- * opened reports no log end, so only an unclean election chooses it. If unclean elections are automatic, it first yields to any
- * other available replica.
+ * Whether this replica, whose log is corrupt, must become leader with the records that it can still read. Only an unclean
+ * election chooses such a replica, because a log that cannot be opened reports no log end. If unclean elections are automatic,
+ * any other available replica gets the leadership first.
  */
 export function isLossAccepted(
   image: ClusterImage,

@@ -75,8 +75,8 @@ export class AppendChecks {
   }
 
   /**
-   * Checks that the topic performs every check that the producer requires, because a topic ignores the headers unless it has
-   * opted in. @returns An error message, or null.
+   * Checks that the topic has enabled every append check that the producer requires, such as an expected offset. A topic that has
+   * not would silently ignore the record headers that carry the conditions. @returns An error message, or null.
    */
   findMissing({ requiredChecks }: PartitionData, config: TopicConfig): string | null {
     const missing = requiredChecks & ~checksOf(config)
@@ -186,8 +186,8 @@ export class AppendChecks {
     const isAtEnd = expectedOffset === NO_CONDITION || expectedOffset === logEndOffset
     const conflicts = keys === null ? null : keyConditions.findConflicts(partition, keys)
     if (verdict === 'holder' && isAtEnd && conflicts === null && !hasStaleCount) return null
-    // Leave a duplicate or out-of-sequence batch to the log. The log does not append it, and its result takes precedence over a
-    // failed condition.
+    // Skip the conditions for a duplicate or out-of-sequence batch. The log will not append that batch, and the log's result
+    // takes precedence over a failed condition.
     if (partition.log.producers().check(header).kind !== 'new') return null
     if (verdict === 'holder' && isAtEnd)
       return conflicts === null ? staleCount(header, logEndOffset) : keyConflict(conflicts, logEndOffset)
@@ -199,7 +199,7 @@ export class AppendChecks {
       }
     if (verdict === 'stale' || (verdict === 'unknown' && preparation?.isLockKnown === true))
       return { error: 'INVALID_RECORD', message: staleTokenMessage(token) }
-    // Every client retries this error.
+    // Use NOT_ENOUGH_REPLICAS, because every client retries it.
     const message = 'Cannot check the fencing token: the key store is not available'
     return { error: 'NOT_ENOUGH_REPLICAS', message }
   }
@@ -249,8 +249,8 @@ export class AppendChecks {
 }
 
 /**
- * Returns the named records to check, or undefined if the producer did not request the check. A restore or another client writes
- * named records unchecked, and each replaces the job with its name.
+ * Returns the records whose job names must be checked for conflicts, or undefined if the producer did not request that check.
+ * Without the check, as in a restore or from another client, each record replaces the queued job with the same name.
  */
 function checkedNames(
   { requiredChecks }: PartitionData,

@@ -23,7 +23,10 @@ import type { KeyConflicts } from './key-conditions.ts'
 export interface ConditionFailure {
   readonly error: ErrorName
   readonly message: string
-  /** The failure reports the log end offset, and must pass `confirmConflict` first. */
+  /**
+   * True if the failure depends on the log end offset and reports it. The producer gets such a failure only after
+   * `confirmConflict` has confirmed it.
+   */
   readonly isConflict?: true
   /** Checks that the state outside the log on which the conflict is based is still current. The promise never rejects. */
   readonly confirm?: () => Promise<boolean>

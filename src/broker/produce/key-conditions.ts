@@ -1,10 +1,10 @@
 /**
  * Checks key conditions ("this key has no record since offset N") in the partitions that this broker leads.
  *
- * A leader persists nothing. Its in-memory table starts at the log end offset and assumes that every key has a record just below
- * that offset. So the check depends on nothing that a failover, compaction or tiering could lose. If a condition's offset is
- * slightly below the table's start, as after a failover, the leader reads the records in between. A table that has missed an
- * append or a rollback is reset.
+ * A leader persists nothing. Its in-memory table of each key's last offset starts at the log end offset and assumes that every
+ * key has a record just below that offset. So the check depends on nothing that a failover, compaction or tiering could lose. If
+ * a condition's offset is slightly below the table's start, as after a failover, the leader reads the records in between. A table
+ * that has missed an append or a rollback is reset.
  *
  * Invariant (docs/development/faults.md K8): a record with a key condition is appended only if no record with its key has an
  * offset from the condition's offset up to the record's own.
@@ -17,16 +17,16 @@ import type { Partition } from '../../replication/partition.ts'
 import { KeyOffsets } from './key-offsets.ts'
 import { findStoredKeys, type KeySource } from './stored-keys.ts'
 
-/** The maximum size of one partition's key offset table (`KeyOffsets`), which then holds 16,384 keys. */
+/** The maximum size of one partition's in-memory table of each key's last offset (`KeyOffsets`). At this size it holds 16,384 keys. */
 const TABLE_BYTES_MAX = 256 * 1024
 /**
- * The limit on the total size of all partitions' key offset tables, beyond which none grows. A new table's initial 2 KiB count as
- * part of its partition's fixed cost.
+ * The memory limit for all partitions' tables of each key's last offset. Once it is reached, no table grows. A new table's
+ * initial 2 KiB count as part of its partition's fixed cost.
  */
 const BROKER_BYTES_MAX = 32 * 1024 * 1024
 /**
- * How much of the older log may be read to extend a key offset table below its initial start offset, in offsets and in bytes
- * read. Later batches on the writer's connection wait for that read.
+ * A leader tracks each key's last offset only from some point in the log on. These limit, in offsets and in bytes, how much of
+ * the log before that point it reads to check a key condition. Later batches on the writer's connection wait for that read.
  */
 const EXTENSION_OFFSETS_MAX = 16_384
 const EXTENSION_BYTES_MAX = 16 * 1024 * 1024
@@ -35,10 +35,10 @@ interface Table {
   readonly offsets: KeyOffsets
   /** The leader's `dataBatchCount` when the table was last updated. A mismatch means that the table has missed a change of the log. */
   batchCount: number
-  /** The lowest offset to which the table can be extended. */
+  /** The lowest offset from which the leader may still read older records into this table of each key's last offset. */
   startOffsetMin: number
   readonly budget: KeySource['budget']
-  /** The extension in progress. Extensions run one at a time. */
+  /** The read of older records into the table that is in progress. Such reads run one at a time. */
   extending: Promise<void>
 }
 
@@ -88,8 +88,8 @@ export class KeyConditions {
       if (mayHaveChanged || since > log.logEndOffset) indexes.push(index)
       if (since === Infinity || (mayHaveChanged && offsets.has(hashes[index]!))) certain.push(index)
     }
-    // If any conflict is certain, report only the certain ones, because `isCertain` covers all listed records. The others are
-    // checked again when they are resent.
+    // If any key condition is known to fail, report only those records, because `isCertain` applies to all listed records. The
+    // conditions that merely may fail are checked again when the producer resends their records.
     if (certain.length > 0) return { indexes: certain, isCertain: true }
     return indexes.length === 0 ? null : { indexes, isCertain: false }
   }

@@ -39,7 +39,10 @@ export class KeyOffsets {
     return this.#evictionCount * 32 * BUCKET_BYTES > this.sizeBytes
   }
 
-  /** Whether adding the key would leave its bucket without an unused entry, and so raise the bound of other keys. */
+  /**
+   * Whether adding the key would take the last unused entry of its hash bucket. That would raise the offset that the table
+   * assumes for keys without an entry, and so cause false conflicts.
+   */
   wouldFill(hash: number): boolean {
     const bucket = this.#bucketOf(hash)
     let unusedCount = 0
@@ -55,7 +58,7 @@ export class KeyOffsets {
     return this.#entries[this.#find(hash) + 1]!
   }
 
-  /** Whether the key's bound is the offset of one of its records. */
+  /** Whether the key has its own entry, so that `boundOf` returns the offset of one of its records and not just an upper bound. */
   has(hash: number): boolean {
     return this.#entries[this.#find(hash)] === hash
   }
@@ -69,13 +72,17 @@ export class KeyOffsets {
 
   /** Lowers the table's start offset. The bounds are wrong until the caller has added every record from the new start to the old one. */
   extendTo(startOffset: number): void {
-    // Lower the entries that are below the old start. Only a bucket that has evicted no key still has such entries.
+    // Entries with an offset below the old start offset are unused placeholders, so move them down to the new start. A bucket
+    // that has evicted a key has no such entries.
     for (let at = 0; at < this.#entries.length; at += 2)
       if (this.#entries[at + 1]! < this.#startOffset) this.#put(at, UNUSED, startOffset - 1)
     this.#startOffset = startOffset
   }
 
-  /** Doubles the table. Both halves of a bucket keep its oldest offset, so every bound stays as it is. */
+  /**
+   * Doubles the number of hash buckets. Each bucket splits in two, and both halves keep its oldest offset, so `boundOf` returns
+   * the same for every key.
+   */
   grow(): void {
     const old = this.#entries
     this.#entries = new Float64Array(2 * old.length)

@@ -19,8 +19,8 @@ interface Appends {
 }
 
 /**
- * Each leader's latest appends that specified a partition count. A new leader needs no entry, because it reports no end offset
- * until its predecessors' records are committed (KIP-207).
+ * For each leader, the offsets of its latest appends whose producer specified the topic's partition count. A new leader needs no
+ * entry, because it reports no end offset until its predecessors' records are committed (KIP-207).
  */
 const appends = new WeakMap<LeaderState, Appends>()
 
@@ -38,7 +38,10 @@ export function noteCountedAppend(image: ClusterImage, partition: Partition): vo
   appends.set(leaderState, { partitionCount, endOffset: log.logEndOffset, earlierEndOffset })
 }
 
-/** Whether this leader now rejects counts below `partitionCount`, and all batches that it accepted with such counts are below `endOffset`. */
+/**
+ * Whether writers that assume fewer than `partitionCount` partitions can add nothing from `endOffset` on: this leader now rejects
+ * them, and all their accepted batches are below `endOffset`.
+ */
 export function isCountSettled(
   image: ClusterImage,
   partition: Partition,

@@ -65,7 +65,8 @@ export class PartitionVerifier {
 
   async #confirm(partitions: readonly Partition[]): Promise<void> {
     await this.#request(partitions)
-    // Verify again where the confirmation is outdated. Usually only the previous transaction's marker has arrived in the meantime.
+    // Ask the transaction coordinator again for partitions whose leader epoch or producer state changed during the first request.
+    // Usually the change is only the previous transaction's marker.
     const outdated = partitions.filter((partition) => this.#isOutdated(partition))
     if (outdated.length > 0) await this.#request(outdated)
   }

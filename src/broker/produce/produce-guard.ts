@@ -35,17 +35,20 @@ import {
 type Request = RequestOf<'Produce'>
 type Response = ResponseInputOf<'Produce'>
 
-/** The maximum number of entries for one connection, at about 300 bytes each. A connection that needs more is closed. */
+/**
+ * The maximum number of (partition, producer) pairs with failed batches that one connection tracks, at about 300 bytes each. A
+ * connection that needs more is closed.
+ */
 export const GUARDED_MAX = 1_000
 /**
- * The age in ms after which an entry is ignored, because the client has stopped retrying its batch. Clients
- * retry for two minutes by default.
+ * A failed batch stops blocking its producer's later batches after this many ms, because the client has stopped retrying it.
+ * Clients retry for two minutes by default.
  */
 const ENTRY_AGE_MS_MAX = 300_000
 
 /**
- * The number of most recent batches that an entry remembers. An idempotent producer has at most five in
- * flight (KIP-98), so earlier ones have been sent elsewhere.
+ * The number of failed or rejected batches remembered for one partition and producer. An idempotent producer has at most five in
+ * flight (KIP-98), so older ones must have been retried on another broker.
  */
 const SEQUENCES_MAX = 16
 

@@ -52,9 +52,9 @@ interface Fence {
 export class TokenFences {
   readonly #clock: Clock
   readonly #describeLock: (name: string) => Promise<Lock>
-  /** The fence of each partition in its current leader epoch. */
+  /** The last known state of each partition's fencing lock, for the current leader epoch. */
   readonly #fences = new WeakMap<LeaderState, Fence>()
-  /** The latest fence that any partition of a topic has learned. */
+  /** The newest state of a topic's fencing lock that any of its partitions has learned. */
   readonly #latest = new WeakMap<TopicConfig, Fence>()
 
   constructor(clock: Clock, describeLock: (name: string) => Promise<Lock>) {
@@ -81,7 +81,7 @@ export class TokenFences {
     })
   }
 
-  /** Checks a token against the known fence. Call it in the same event-loop turn as the append. */
+  /** Checks a token against the last known state of the topic's fencing lock. Call it in the same event-loop turn as the append. */
   judge({ leaderState }: Partition, config: TopicConfig, token: number): TokenVerdict {
     const fence = leaderState === null ? undefined : this.#fences.get(leaderState)
     if (fence?.lockName !== config.fencingLock) return 'unknown'

@@ -77,8 +77,8 @@ export class ValidationScheduler {
   #tryInline(job: RecordsJob): RecordsResult | null {
     const result = this.#validator.runWithin(job, SLICE_BYTES)
     const outputBytes = result?.kind === 'valid' ? result.uncompressedBytes / speedOf(job) : SLICE_BYTES
-    // Reset the count of validated bytes at the next event-loop turn. Work from earlier turns would otherwise cause a yield in
-    // the middle of a request, and each part would cost a sync and a replica fetch.
+    // Reset the count of validated bytes at the next event-loop turn. Bytes counted in earlier turns would otherwise make
+    // validation yield in the middle of a request, which splits its appends and costs an extra sync and replica fetch.
     if (this.#sliceBytes === 0) this.#ports.clock.nextTurn?.(this.#endSlice)
     this.#sliceBytes += SETUP_BYTES + job.batch.length + outputBytes
     return result
@@ -123,8 +123,8 @@ export function growthOf(job: RecordsJob, result: RecordsResult): number {
 }
 
 /**
- * How fast a batch is processed, relative to gzip or recompression. Faster codecs may validate more bytes before they yield the
- * event loop, because each yield splits a request's writes and so costs a sync.
+ * How fast a batch is validated, as a multiple of the speed for gzip or recompression. A faster codec may validate more bytes
+ * before it yields the event loop. Fewer yields are better, because each splits a request's appends and costs an extra sync.
  */
 function speedOf({ header, recompression }: RecordsJob): number {
   const codec = CODEC_NAMES[codecId(header.attributes)]

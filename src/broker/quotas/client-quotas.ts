@@ -155,7 +155,7 @@ export class ClientQuotas {
 
   /**
    * Limits the size of a fetch response. A client over its quota gets no records, even on a new connection. Any other client gets
-   * at most one burst of its rate.
+   * at most the bytes that its quota allows in one burst.
    */
   #limitFetch<Context extends MeteredRequest>(context: Context, rate: Rate): Context {
     const bytesMax = this.#charge(rate, 0) > 0 ? NO_RECORDS : this.#accounts.burstOf(rate)

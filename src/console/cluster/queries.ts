@@ -72,8 +72,8 @@ export function useUsage(
           .filter(({ leader }) => leader !== null)
           .map(({ partition }) => ({ topic: name, partition })),
       )
-      // Read the offsets before the lags. A replica that then reports no lag is known to have these offsets, even if its broker
-      // dies afterwards.
+      // Read the leaders' offsets before the replicas' lags. A replica that then reports no lag is known to have reached these
+      // offsets, even if its broker dies afterwards.
       const ranges = await admin.listOffsetRanges(led, READ)
       const timeMs = Date.now()
       const replicas = isHidden ? [] : await admin.describeReplicas(topics!, READ)
@@ -82,7 +82,10 @@ export function useUsage(
   })
 }
 
-/** Whether the user lacks DESCRIBE on the cluster, which sizes and lags need. Those calls report a denial as unknown values. */
+/**
+ * Whether the user lacks DESCRIBE on the cluster, which reading log sizes and replica lags requires. It is checked separately,
+ * because those reads report a denial only as unknown values.
+ */
 function useIsClusterHidden(): boolean {
   const { admin } = useSession()
   const { data } = useQuery({

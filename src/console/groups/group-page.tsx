@@ -96,7 +96,10 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
     const timestamp = waiting.data?.nextRecords.get(partitionKey(one))?.timestamp ?? -1
     return one.lag === 0 || timestamp < 0 ? null : timestamp
   }
-  /** The shift that skips the next record. It can exceed 1, because markers and compacted offsets may precede that record. */
+  /**
+   * The number of offsets by which to shift the group to skip its next record. It can exceed 1, because transaction markers and
+   * compacted offsets may precede that record.
+   */
   const skipOf = (one: GroupPartition): number => {
     const next = waiting.data?.nextRecords.get(partitionKey(one))
     return next?.committed === one.committed ? next.offset + 1 - next.committed : 1

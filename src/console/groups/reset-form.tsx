@@ -49,7 +49,8 @@ export function ResetForm({ group: { groupId, members }, partitions, only }: Pro
   const [argument, setArgument] = useInputState(only === undefined ? '' : String(only.shift))
   const ofTopic = partitions.filter((one) => topic === '' || one.topic === topic)
   const plan = useQuery({
-    // The member count is part of the key: members commit until they leave, so an earlier plan would be stale.
+    // Include the member count in the query key, so that the reset is planned again when members leave. They commit offsets until
+    // they do, which makes an earlier plan stale.
     queryKey: ['reset', groupId, topic, partition, kind, argument, members.length],
     queryFn: () =>
       planReset(

@@ -128,8 +128,8 @@ async function readTransactions(
     READ,
   )
 
-  // Check whether each partition has a readable record left. The offsets before a transaction may hold only markers and aborted records,
-  // which a group never commits past.
+  // Check whether the group has any readable record left in each partition with an open transaction. Its lag does not show that:
+  // the offsets before the transaction may hold only markers and aborted records, which a group never commits past.
   const affected = partitions.filter((one) =>
     open.some((producer) => partitionKey(producer) === partitionKey(one)),
   )

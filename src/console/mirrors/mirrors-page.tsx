@@ -19,8 +19,8 @@ import { Name, Stat, Status } from '../ui/text.tsx'
 
 interface Mirror extends MirrorStatus {
   /**
-   * Whether the status was stale when it was read. It is not updated later, so that a page that loses its connection does not
-   * blame the mirror.
+   * Whether the mirror's status was already out of date when the page read it. This is not recomputed later, so that a page that
+   * has lost its own connection does not show the mirror as inactive.
    */
   readonly isStale: boolean
 }

@@ -37,7 +37,8 @@ export async function findOutcomes(
   const known = records.filter(({ partition }) => stableOffsets.get(partition) !== null)
   const stable = known.filter(({ partition, offset }) => offset < stableOffsets.get(partition)!)
   const hidden = await findAbsent(client, stable, { isolation: 'read_committed', signal })
-  // Check the missing records again with `read_uncommitted`, because compaction or retention may have removed them.
+  // A record that a `read_committed` fetch does not return may be aborted, or may have been removed by compaction or retention.
+  // Fetch those records with `read_uncommitted` to find out which.
   const deleted = await findAbsent(client, hidden, { isolation: 'read_uncommitted', signal })
   const outcomes = new Map<string, Outcome>()
   for (const record of known) outcomes.set(placeKey(record), 'unstable')

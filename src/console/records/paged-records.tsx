@@ -25,7 +25,10 @@ const NOTHING_READ: PageProgress = { records: [], readCount: 0, share: 0 }
 interface Props {
   readonly selection: RecordSelection
   readonly start: Start
-  /** Whether a search for a key may skip partitions that cannot hold the key. If true, the selection covers all of the topic's partitions. */
+  /**
+   * Whether a search for a key may skip the partitions in which a known partitioner would not put that key. If true, the
+   * selection covers all of the topic's partitions.
+   */
   readonly mayNarrow: boolean
 }
 

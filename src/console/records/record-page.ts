@@ -20,7 +20,10 @@ export interface Position extends TopicPartition {
 }
 
 export interface PageProgress {
-  /** The matches so far. An earlier record of another partition may still displace one. */
+  /**
+   * The matching records so far. The page is ordered by time, so an older record from another partition may still push one of
+   * them off it.
+   */
   readonly records: readonly ConsumerRecord[]
   readonly readCount: number
   /** The fraction of the offsets that have been read, from 0 to 1. */

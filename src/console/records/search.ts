@@ -149,7 +149,7 @@ function hasField(json: string, path: string, text: string): boolean {
     if (typeof value !== 'number')
       return (typeof value !== 'object' || value === null) && String(value) === text
     if (text.trim() === '' || value !== Number(text)) return false
-    // Compare the exact digits, because different 64-bit IDs or long decimals can round to the same double.
+    // Compare numbers by their exact digits, because different 64-bit IDs or long decimals can round to the same double.
     const quoted = json.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : `"${token}"`))
     const digits = parseDecimal(text) === null ? value : text
     return valuesAt(parse(quoted), path)

@@ -31,8 +31,8 @@ const LAG_MAX = 100_000
 const READS_PER_MERGE = 20_000
 const BYTES_PER_MERGE = 16 * 1024 * 1024
 /**
- * A record that is already shown stays above newly arrived records if it is at most this much newer, because partitions are read
- * at different times.
+ * Partitions are read at different times, so a record may arrive after a newer one is already shown. The shown record stays above
+ * it in the list if its timestamp is at most this much newer.
  */
 const READ_SKEW_MS = 60_000
 

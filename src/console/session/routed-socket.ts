@@ -12,7 +12,7 @@ import type { WebSocketConstructor, WebSocketLike } from '../../browser.ts'
 const FIRST_ATTEMPT_MS = 3000
 
 export function routedSocket(ownUrl: string, isAdvertised: boolean): WebSocketConstructor {
-  /** The advertised addresses whose last successful connection went through the page's own address. */
+  /** The advertised broker addresses for which the last successful connection was made to the page's own address instead. */
   const forwarded = new Set<string>()
 
   return class RoutedSocket implements WebSocketLike {

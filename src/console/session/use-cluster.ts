@@ -3,7 +3,7 @@ import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import type { ClusterDescription } from '../../browser.ts'
 import { READ, useSession } from './session.ts'
 
-/** Also serves as the heartbeat of the connection. */
+/** Polls the cluster's description. The page also uses this query's success to tell whether it is connected. */
 export function useCluster(): UseQueryResult<ClusterDescription> {
   const { admin } = useSession()
   return useQuery({

@@ -46,7 +46,7 @@ export interface Section {
   readonly path: string
   readonly label: string
   readonly icon: LucideIcon
-  /** Pressed after `g`. */
+  /** The shortcut key that opens the section when it is pressed after `g`. */
   readonly key: string
   /** @param name - The second segment of the address, or ''. */
   readonly page: (name: string, tab: string) => ReactNode

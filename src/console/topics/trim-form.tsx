@@ -107,7 +107,10 @@ export function TrimForm({ topic }: { readonly topic: TopicDescription }): React
   )
 }
 
-/** Plans a trim with the planner for offset resets, by treating each start offset as a committed offset. */
+/**
+ * Plans the deletion of a topic's oldest records. It reuses the planner for a group's offset reset, by treating each partition's
+ * start offset as a committed offset.
+ */
 async function planTrim(
   admin: Admin,
   { name, partitions }: TopicDescription,

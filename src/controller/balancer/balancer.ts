@@ -202,15 +202,15 @@ export class Balancer {
   }
 
   async #continue(run: BalanceRun, isDue: boolean): Promise<void> {
-    // Leave the run's excluded brokers out of the goal, because the brokers' configs already record the exclusions.
+    // Leave the excluded brokers out of the balancer's goal, because each broker's config already records whether it is excluded.
     const goal = { ...run, excludedBrokers: [] }
     try {
       if (isDue && run.moves.length > 0) await this.#checkTargets(run.moves)
       const isExhausted = this.#waiting?.length === 0 && run.moves.length === 0
       if (isExhausted || (isDue && this.#waiting === null)) {
         this.#waiting = null
-        // Once all planned moves are done, plan by replica counts only. Sizes keep changing under load, so a run might otherwise
-        // never end.
+        // Once all planned moves are done, plan again by replica counts only, ignoring partition sizes. Sizes keep changing under
+        // load, so balancing by size might never end.
         const { moves } = await this.#plan(goal, isExhausted ? 'counts' : 'disks')
         this.#adopt(moves)
         if (moves.length + run.moves.length === 0) {
@@ -230,7 +230,7 @@ export class Balancer {
     await this.#write((context) => {
       const step = advanceRun(context, activeRun(context.image) ?? run, planned ?? [])
       waiting = step.waiting
-      // Without a plan the remaining moves are unknown, so keep the run's totals unchanged.
+      // If there is no plan, the number of remaining moves is unknown, so keep the totals that the balancer run has already recorded.
       return step.records.map((record) =>
         record.kind === 'balanceRun' && planned === null
           ? { ...record, totalCount: run.totalCount, totalBytes: run.totalBytes }

@@ -37,7 +37,7 @@ export function formatSalt(entropy: ArrayLike<number>): Uint8Array {
 }
 
 export interface ScramKeys {
-  /** Sufficient to log in, so a broker never stores it. */
+  /** The client key is sufficient to log in, so a broker never stores it. */
   readonly clientKey: Uint8Array
   readonly storedKey: Uint8Array
   readonly serverKey: Uint8Array

@@ -37,7 +37,8 @@ export async function planQueue(
 ): Promise<Step[]> {
   const { name, topic, settings, path } = declared
   const { replicationFactor, configs } = topicPlan.declared
-  // The topic's step has already set these configs. They are passed again so that no default of `createQueue` replaces a declared value.
+  // The earlier step that creates or changes the queue's topic has already set these configs. They are passed again so that no
+  // default of `createQueue` replaces a declared value.
   const topicConfigs = Object.fromEntries(
     Array.from(configs).flatMap(([key, { value }]) => (value === null ? [] : [[key, value]])),
   )

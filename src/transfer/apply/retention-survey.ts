@@ -97,8 +97,9 @@ export class RetentionSurvey {
 }
 
 /**
- * Decides whether a change shortens retention. The change is safe if at least two machines report that it does not. If the change
- * removes the config, it is nevertheless unsafe when the default is shorter on two machines.
+ * Decides from the brokers' reports whether a config change shortens retention. It does not if at least two machines agree on
+ * that. The exception is a change that removes the config, which does shorten retention if the default is shorter on two
+ * machines.
  */
 function judge(reports: readonly Report[], key: string, value: string | null): ConfigStep {
   const steps = reports.map(({ machine, entries }) => {

@@ -257,7 +257,8 @@ async function planChanges(
     changed.length === 0
       ? []
       : [{ differences, run: () => admin.alterConfigs([{ type: 'topic', name, set }]) }]
-  // Partitions can be added only while deduplication is off. So add them after a change that turns it off, and before any other change.
+  // Partitions can be added only while deduplication is off. So add them after the config change if that change turns
+  // deduplication off, and otherwise before it.
   const endsWindow = WINDOW in set && Number(set[WINDOW]) === 0
   const growth = await planPartitions(client, declared, found, endsWindow)
   if (endsWindow) pushAll(steps, growth)
@@ -288,7 +289,8 @@ async function checkReplicationFactor(
 ): Promise<void> {
   const { name, path, replicationFactor = found.replicationFactor } = declared
   if (replicationFactor === found.replicationFactor) return
-  // Accept the difference during a reassignment, when a partition lists both its old and its new replicas.
+  // Accept a replica count that differs from the declared one during a reassignment, when a partition lists both its old and its
+  // new replicas.
   const moves = await located(
     declared,
     client.admin().listPartitionReassignments([{ topic: name, partition: 0 }]),

@@ -71,7 +71,8 @@ export async function choosePoint(
       (await selectTopics(client, options.topic, limits)).map(({ name }) => name),
     positions: (limits: AdminOptions) => read('consumer', limits),
   }
-  // Read the queue positions before the cut. Queues take no part in transactions, so this need not happen while the cut blocks commits.
+  // Read the queues' positions before taking the cut (the backup's consistent end offsets), which blocks transaction commits
+  // while it is taken. Queues take no part in transactions, so their positions need not be read during that time.
   const queues = await read('share', call)
   const cut = await backups.takeCut(sources, call).catch((error: unknown) => {
     if (codeOf(error) !== 'OFFSET_NOT_AVAILABLE') throw error
@@ -106,8 +107,8 @@ export async function snapshotCluster(
   const rangesByTopic = groupBy(point.ranges, ({ topic }) => topic)
   const names = options.topic === undefined ? [...rangesByTopic.keys()].sort() : [...new Set(options.topic)]
   const omissions = findOmissions(point, new Set(names))
-  // Fail this attempt if the backup would be incomplete. At this point only a queue's state can be missing. The queue's partition
-  // has a leader again, so another attempt may succeed.
+  // Start the backup over if it would be incomplete. Only a queue's state can be missing at this point, and its partition has a
+  // leader again by now, so another attempt may succeed.
   if (omissions.length > 0 && options.allowPartial !== true) throw new CutLost(omissions[0])
   for (const omission of omissions) await reporter.note(`The backup is partial: ${omission}`)
   const positions = point.positions.flatMap(({ groups }) => groups)
@@ -165,7 +166,7 @@ export async function checkSameTopics(
   )
 }
 
-/** Returns a topic that has become compacted since the cut, or null. */
+/** Returns a topic that has become compacted since the backup's end offsets were chosen, or null. */
 export async function findNewlyCompacted(
   client: Client,
   { topics }: ClusterSnapshot,

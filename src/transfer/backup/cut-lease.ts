@@ -1,4 +1,4 @@
-/** Renews the pins that stop compaction from removing records of a backup's cut while the compacted partitions are copied. */
+/** Renews the pins that keep the brokers from compacting away records that a backup must save, while the compacted partitions are copied. */
 import { pause } from '../../client/abortable-waits.ts'
 import type { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Cut } from '../../client/backup/take-cut.ts'
@@ -6,11 +6,11 @@ import type { Cancel, Clock } from '../../env/clock.ts'
 
 /** The renewal interval: a sixth of the lease duration. */
 const RENEWAL_MS = 10_000
-/** The number of attempts to confirm the pins, so that a slow leader does not fail the backup. */
+/** The number of attempts to confirm that compaction stayed paused for the backup, so that a slow leader does not fail it. */
 const CHECKS_MAX = 3
 const CHECK_PAUSE_MS = 500
 
-/** Thrown if compaction may have removed a record that belongs to the cut. The backup must start over with a new cut. */
+/** Thrown if compaction may have removed a record that the backup must save. The backup must start over with new end offsets. */
 export class CutLost extends Error {}
 
 export class CutLease {
@@ -24,14 +24,17 @@ export class CutLease {
     this.#cut = cut?.ranges.some(({ isPinned }) => isPinned) === true ? cut : null
     this.#clock = clock
     const renew = (): void => {
-      // Ignore a failed renewal. A lost pin cannot be regained, so `confirm` will report it.
+      // Ignore a failed renewal. If the pause of compaction has lapsed, it cannot be resumed, so `confirm` will report it.
       if (this.#cut !== null) backups.renewCut(this.#cut).catch(() => undefined)
       this.#cancelRenewal = clock.after(RENEWAL_MS, renew)
     }
     this.#cancelRenewal = clock.after(RENEWAL_MS, renew)
   }
 
-  /** Checks that every pin is still held. Call it after reading the pinned ranges. @throws {CutLost} */
+  /**
+   * Checks that compaction has stayed paused in every compacted partition of the backup. Call it after reading those partitions.
+   * @throws {CutLost}
+   */
   async confirm(signal: AbortSignal): Promise<void> {
     const cut = this.#cut
     if (cut === null) return

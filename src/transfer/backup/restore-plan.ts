@@ -375,7 +375,7 @@ async function endsLikeBackup(
   const startOffset = Math.max(range.startOffset, expected?.offset ?? 0)
   const options = { signal, timeoutMs: READ_TIMEOUT_MS }
   const [end] = await client.admin().listOffsets([{ topic, partition, at: 'latest' }], options)
-  // Read every record of the tail, committed or not.
+  // Read every record at the end of the partition, committed or not.
   const tail = {
     ...range,
     topicId: '',
@@ -391,7 +391,8 @@ async function endsLikeBackup(
     if (found.length > 1) return false
   }
   if (expected === undefined || expected.offset < startOffset) return found.length === 0
-  // Accept the record with or without the header that `markStaleReference` adds, because release 0.4.0 restored dead letters without it.
+  // Accept a restored dead letter with or without the header that marks its reference to the original record as stale
+  // (`markStaleReference`), because release 0.4.0 did not add that header.
   const marked = { ...expected, headers: markStaleReference(expected, reader.manifest.topics) }
   return (
     found.length === 1 &&

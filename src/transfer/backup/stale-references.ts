@@ -1,6 +1,7 @@
 /**
  * Marks dead letters from before 0.5.0, which refer to their original record by offset alone (newer ones also have a checksum).
- * If a restore renumbers the original's partition, the mark stops a redrive from sending whichever record now has that offset.
+ * If a restore gives the original's partition new offsets, an added header stops a redrive from sending whichever record now has
+ * the old offset.
  */
 import { decodeUtf8 } from '../../bytes/utf8.ts'
 import type { RecordHeader } from '../../records/batch-builder.ts'

@@ -22,7 +22,10 @@ export interface VerifiedTopic {
   readonly partitionBytesMax: number
   /** Infinity if no record has a timestamp. */
   readonly oldestTimestampMs: number
-  /** Records whose timestamp the producer cannot send. */
+  /**
+   * The number of records whose timestamp the producer cannot send. It is counted only if the restore sends records through the
+   * producer, and not if it writes the saved batches unchanged.
+   */
   readonly invalidTimestampCount: number
 }
 

@@ -112,8 +112,9 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
 }
 
 /**
- * Whether a change to an ACL must not be mirrored, because topics were switched to the target. The ACLs of a switched topic are
- * no longer mirrored. For other ACLs that the topic's applications may need, only new grants are mirrored.
+ * Whether a change to an ACL must not be mirrored, because applications already use some topics at the target (they were
+ * switched). No change to a switched topic's ACLs is mirrored. Of the changes to other ACLs that its applications may need, only
+ * new grants are.
  */
 function isUpToTarget({ from, to }: Change<Acl>, switched: Switched): boolean | Promise<boolean> {
   const acl = (to ?? from)!
@@ -168,8 +169,8 @@ async function screen(
   const { superUsers, isOpenWithoutAcls } = await readAuthorizer(round.target, {
     signal: round.signal,
   }).catch(openIfDenied)
-  // Withhold changes that depend on a DENY entry that is not copied. Report them as notes, like that entry, because an error would
-  // block the switch of the other topics.
+  // Do not copy changes that would grant access which an uncopied DENY entry of the source forbids. Report them as notes, like
+  // that entry, because an error would block switching the other topics to the target.
   const limited = withhold(
     changes,
     left.flatMap(({ to }) => (to?.permission === 'DENY' ? to : [])),
@@ -197,7 +198,7 @@ async function screen(
     else if (
       to === null
         ? takesAway && !isGranted(acl, acl.operation)
-        : // The first ACL on a resource ends its open access for all users.
+        : // If resources without ACLs are open to all, the first ACL on one ends that access for the mirror too.
           takesAway || (isOpenWithoutAcls && USED_TYPES.includes(acl.resourceType) && !isGranted(acl, 'ALL'))
     ) {
       refusals.set(id, locksOut(acl, self))

@@ -10,11 +10,17 @@ import type { FollowedKind, FollowOptions } from './state-kind.ts'
 
 export interface StateOptions extends FollowOptions {
   readonly skip: readonly string[]
-  /** The tokens of the findings that an operator has accepted: a new source, or a mass removal. */
+  /**
+   * The tokens that the operator passed to `--accept`. Each comes from a finding, and allows the mirror to copy from a different
+   * source cluster or to remove many items at once.
+   */
   readonly accept?: readonly string[] | undefined
 }
 
-/** The limit on queued rounds: one regular round over all state, and one round for a consistent cut. */
+/**
+ * The most passes over the mirrored state that may be queued: one regular pass, and one that copies the schemas which a
+ * consistent mirror needs before it shows new records.
+ */
 const ROUNDS_MAX = 2
 
 /** What `--skip` accepts. */
@@ -64,8 +70,8 @@ function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCo
       const once = (): Promise<MirrorFinding[]> =>
         follower.run(round, (items) => compare(round, items, accept), false).catch(explain)
       const findings = await once()
-      // Compare again after a conflict. The active mirror instance may have replaced a value between the reads of the target and
-      // the ledger.
+      // If the comparison finds a conflict, repeat it once. The running mirror may have replaced a value between the read of the
+      // target and the read of the ledger (the record of copied values), which looks like a conflict.
       return findings.some(({ code }) => code === 'state-conflict') ? once() : findings
     },
     beforeOpening: async (round: OpeningRound) => follower.beforeOpening?.(round),

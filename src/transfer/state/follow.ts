@@ -41,15 +41,18 @@ export interface Items<Item> {
   /** True if an empty `source` is known to result from deletions, not from data loss. */
   readonly isEmptyTrusted?: boolean
   /**
-   * True if the items are stored outside the source cluster. The cluster's founding ID (a random ID from its first start) then
-   * cannot show whether they were lost.
+   * True if the items are stored outside the source cluster, as in an external schema registry. The source's founding ID (a
+   * random ID from its first start) then cannot show whether missing items were deleted or lost.
    */
   readonly isOutsideSource?: boolean
   isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
   /** Describes the item in a finding, such as `user "alice"`. */
   subjectOf(item: Item): string
   digestOf(item: Item): string
-  /** Groups several items into one unit, so that they count as a single removal. */
+  /**
+   * Returns a key shared by items that belong together, such as one user's credentials. The guard against mass removals counts
+   * them as one item.
+   */
   unitOf?(item: Item): string
   /** Whether the target's item is up to date. Only needed if the digest does not cover an item's whole state. */
   isCurrent?(from: Item, to: Item | null): boolean
@@ -79,8 +82,8 @@ const CHANGES_AT_ONCE = 32
 const FINDINGS_MAX = 100
 
 /**
- * @param inherited - The sections for which this process has already looked for the ledger (the record of copied items) of a
- * mirror in the opposite direction.
+ * Copies one kind of items, such as ACLs, from the source to the target. @param inherited - The kinds for which this process has
+ * already looked for the records of a mirror that ran in the opposite direction.
  */
 export async function follow<Item>(
   round: Round,
@@ -125,7 +128,8 @@ export async function follow<Item>(
   const failures = changes.length === 0 ? new Map<string, MirrorFinding>() : await items.apply(changes)
   for (const { id, to } of changes.filter((change) => !failures.has(change.id)))
     if (to !== null) ledger.set(id, digestsOf(to))
-    // Forget the removed item, unless its kind only marks items as deleted. Such an item still belongs to the mirror.
+    // Remove the deleted item from the ledger (the record of what the mirror has copied). If items of this kind are only
+    // soft-deleted, keep the entry, because the item still exists on the target as the mirror's copy.
     else if (items.isCurrent === undefined) ledger.delete(id)
   await ledger.save()
   const findings = new Set([...(hold === null ? [] : [hold]), ...refusals.values(), ...failures.values()])
@@ -151,7 +155,8 @@ export async function compare<Item>(
   const leftIds = new Set(left.map(({ id }) => id))
   const screened = await (followed.length === 0 ? null : items.screen?.(followed, isCopied, left))?.catch(
     (error: unknown) => {
-      // Skip the screening for a read-only user. Items that the mirror omits on purpose are then reported as differences.
+      // If the user may only read, skip the check of which changes the mirror would refuse to copy. Items that the mirror omits
+      // on purpose are then reported as differences.
       if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return null
       throw error
     },
@@ -212,9 +217,9 @@ async function readEvidence<Item>(
   const isSuccessor = inherits && (await ledger.inherit(current))
   const hasFounding = round.isSourceMillrace && items.isOutsideSource !== true
   const founding = hasFounding ? await readFounding(round.source, round.signal) : null
-  // Determine which source cluster the ledger's items came from. A source that has since mirrored the target is accepted in place
-  // of the recorded source. If the recorded source was a different cluster, the new source's copy may be incomplete, so its
-  // identity counts as unknown.
+  // Determine the source cluster that the copied items came from, by its founding ID (a random ID from its first start). If the
+  // current source has meanwhile mirrored the target, it replaces the recorded source. But if the recorded source was a different
+  // cluster, the current source's copy may be incomplete, so the origin counts as unknown.
   const isFirstOrSame = (ledger.source ?? founding) === founding
   const known = !isSuccessor || founding === null ? ledger.source : isFirstOrSame ? founding : undefined
   return { section: items.section, founding, accepted, known }

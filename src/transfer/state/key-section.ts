@@ -89,14 +89,14 @@ export const keySection: BackupRules<SavedKeys> = {
   async isUsed(client, saved, { isResumed, sourceClusterId }, options) {
     if (!(await hasKeyStore(client, options))) return false
     const { revision, entries } = await client.keys().list('', callOptions(options))
-    // Count the writes since an interrupted restore raised the revision. Each restored key adds one, and so does a later deletion
-    // of a key.
+    // An interrupted restore has raised the key store's revision by `REVISION_MARGIN`. Count the writes since then, to see
+    // whether that restore explains them: each restored key adds one, and so does a later deletion of a key.
     const writeCount = revision - saved.revision - REVISION_MARGIN
     if (isResumed && writeCount >= 0 && writeCount <= Math.max(entries.length, saved.keys.length))
       return false
     if (entries.some((entry) => isPermanent(entry) && parseScheduleKey(entry.key) === null)) return true
-    // An empty store counts as used if it continues another store or is the store that was saved, because it may have deleted the
-    // saved keys.
+    // An empty key store still counts as used if its revision shows that it continues another store, or if it is the store that
+    // the backup was taken from. It may have deleted the saved keys on purpose.
     if (revision >= REVISION_MARGIN) return true
     if (revision === 0 || revision < saved.revision) return false
     if (saved.founding !== undefined) return saved.founding === (await readFounding(client, options.signal))

@@ -30,7 +30,10 @@ type Entry = KeyEntry<Buffer>
 const REVISIONS: Series = { section: 'keys', step: REVISION_MARGIN, max: 2 ** 52 }
 /** The number of concurrent calls, which the broker can commit together. */
 const CALLS_AT_ONCE = 64
-/** The average number of bytes per round that may be read from an unchanged store. */
+/**
+ * Limits how often a key store that seems unchanged is read again in full: on average, at most this many bytes for each round of
+ * the mirror.
+ */
 const BYTES_PER_ROUND = 64 * 1024
 const ENTRY_BYTES = 50
 
@@ -51,7 +54,7 @@ export const keyKind: FollowedKind<Entry> = {
         .compareAndSet([{ key, revision }], [{ key, delete: true }], { signal })
       return result.succeeded || result.current === null
     },
-    // A switch affects only the keys of schedules, because no other key belongs to a topic.
+    // Switching a topic to the target stops the mirroring only of its schedules' keys, because no other key belongs to a topic.
     isUpToTarget(change, switched) {
       const schedule = parseScheduleKey(change.id)
       if (schedule === null || !switched.hasTopic(schedule.topic)) return false
@@ -125,7 +128,8 @@ async function pass(
     revision === null ? [] : round.source.keys().listLocks('', { signal }),
   ])
   const source = byId(originals.filter(isPermanent), ({ key }) => key)
-  // Hide key names in a copy's findings. A comparison may show them, because it reports only to its caller, who has read the keys.
+  // When copying, leave key names out of the findings, which other users can read. When only comparing, show them, because the
+  // findings go only to the caller, who has read the keys.
   const subjectOf = (entry: Entry): string =>
     isCopy
       ? `the key of revision ${entry.revision} on the ${source.get(entry.key) === entry ? 'source' : 'target'}`
@@ -139,8 +143,8 @@ async function pass(
     ),
     subjectOf,
     findWinner,
-    // Trust an empty store only if it has seen writes. A store that lost its contents starts again at revision 0, or at a
-    // multiple of `REVISION_MARGIN`.
+    // Copy deletions from an empty source key store only if its revision shows that it has had writes. A store that lost its
+    // contents starts again at revision 0, or at a multiple of `REVISION_MARGIN`.
     isEmptyTrusted: revision !== null && revision % REVISION_MARGIN > 0,
     async confirmGone(keys) {
       if (revision === null) return []

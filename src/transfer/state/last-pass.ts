@@ -2,11 +2,14 @@
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 
 /**
- * The maximum number of consecutive skips: five minutes at one round per ten seconds. The next comparison finds changes that the
- * indicator missed.
+ * The most consecutive mirror rounds that may skip a full comparison of source and target: five minutes at one round per ten
+ * seconds. The next comparison finds any change that the cheap change check missed.
  */
 const SKIPS_MAX = 30
-/** The smaller limit on skips after an error finding, so that an operator soon sees the effect of a fix. */
+/**
+ * The most rounds that may skip the full comparison after it has reported an error. It is low, so that an operator soon sees the
+ * effect of a fix.
+ */
 const SKIPS_AFTER_ERROR_MAX = 2
 
 export class LastPass {

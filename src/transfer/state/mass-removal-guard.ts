@@ -13,7 +13,10 @@ const DOUBTED = 'doubted'
 
 export interface SourceEvidence {
   readonly section: string
-  /** The source's founding ID as the mirror's ledger recorded it, or `doubted`. */
+  /**
+   * The source cluster's founding ID (a random ID from its first start) as the mirror last recorded it, or `doubted` while the
+   * mirror is holding back a mass removal.
+   */
   readonly known: string | undefined
   /**
    * The source's founding ID (a random ID from its first start). It is read after the source's items, so the items cannot come
@@ -27,7 +30,7 @@ export interface Removals {
   readonly ids: readonly string[]
   /** The token that an operator passes to `--accept` to allow exactly these removals. */
   readonly token: string
-  /** The number of removals. Here and in `copiedCount`, a user with two credentials counts once. */
+  /** The number of items that would be removed from the target. Here and in `copiedCount`, a user with two credentials counts once. */
   readonly count: number
   readonly copiedCount: number
   readonly isSourceEmpty: boolean
@@ -52,7 +55,10 @@ export function findOtherSource({
   }
 }
 
-/** @returns `hold`, a finding that blocks removals and overwrites (or null), and the next value of the ledger's `source`. */
+/**
+ * Decides whether items that are missing on the source may be removed from the target. @returns `hold`, a finding that blocks
+ * removals and overwrites (or null), and the source identity that the mirror must record next.
+ */
 export function judgeRemovals(
   { section, known, founding, accepted }: SourceEvidence,
   { token, count, copiedCount, isSourceEmpty }: Removals,

@@ -20,14 +20,17 @@ import { codeOf } from '../transfer-error.ts'
 import { ensureSalt, findSalt } from './ledger-salt.ts'
 import type { Round } from './round.ts'
 
-/** The number of hex digits that select a ledger key. 256 keys of at most 256 KiB hold about a million items. */
+/**
+ * The record of copied items is spread over keys of the key store by this many leading hex digits of each item's digest. 256 keys
+ * of at most 256 KiB hold about a million items.
+ */
 const BUCKET_DIGITS = 2
 const BUCKET_BYTES_MAX = 256 * 1024
 const DIGEST_DIGITS = 20
 const INHERITED = 'inherited'
 const SOURCE = 'source'
 const PUTS_AT_ONCE = 32
-/** The sections whose digests are salted, because their items contain the names of keys. */
+/** The kinds of state whose digests are hashed with a secret salt, because their items contain the names of key-store keys. */
 const SALTED_SECTIONS = ['keys', 'acls']
 const SALTED = /^[0-9a-f]{20}s$/
 
@@ -98,12 +101,12 @@ export class MirrorLedger {
   }
 
   /**
-   * Merges the reverse mirror's ledger, which lists what the source once copied from the target. A former primary that returns can then
-   * receive the changes that it missed. Each version of that ledger is merged once, so an item that an operator re-adds to the
-   * target is kept.
+   * Merges in the ledger (the record of copied items) of the mirror that ran in the opposite direction. Items that the source
+   * once copied from the target then count as copies here, so a former primary that becomes a mirror receives the changes that it
+   * missed. Each version of that ledger is merged only once, so an item that an operator re-adds to the target is kept.
    *
-   * @param current - The IDs and digests of the target's items. The reverse ledger has a different salt, so it can only be probed
-   * for known items.
+   * @param current - The IDs and digests of the target's items. The other ledger's digests use a different salt, so it can only
+   * be checked for known items.
    * @returns Whether the source has copied from the target since the last call.
    */
   async inherit(current: () => Iterable<readonly [string, string]>): Promise<boolean> {
@@ -114,7 +117,8 @@ export class MirrorLedger {
       .keys()
       .list(prefixOf(clusterId, this.#section), { signal })
       .catch((error: unknown) => {
-        // Continue without the reverse ledger if it may not be read. Differences are then reported as conflicts.
+        // Continue if the user may not read the records of the mirror in the opposite direction. Items that differ are then
+        // reported as conflicts.
         if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return { entries: [] }
         throw error
       })
@@ -183,7 +187,8 @@ export class MirrorLedger {
     const names = [...new Set([...buckets.keys(), ...this.#stored.keys()])].filter(
       (one) => one !== INHERITED && one !== SOURCE,
     )
-    // Salting moves entries to different keys. Add them to the new keys first, so that a crash loses no entry.
+    // Converting to salted digests moves entries to different keys of the key store. Add them to the new keys before removing
+    // them from the old ones, so that a crash loses no entry.
     for (const [name, entries] of this.#isConverting ? buckets : []) {
       const stored = parseEntries([{ key: name, value: Buffer.from(this.#stored.get(name) ?? '') }])
       const text = JSON.stringify({ ...Object.fromEntries(stored), ...entries })

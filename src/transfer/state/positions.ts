@@ -70,7 +70,7 @@ export function parseDelivery(value: unknown, at: string): QueueDelivery {
   return delivery
 }
 
-/** Parses marks from the base64 of their packed form. The text may exceed the protocol's limit for strings. */
+/** Parses a queue's cancelled jobs (`marks`) from the base64 of their packed form. The text may exceed the protocol's limit for strings. */
 function parseMarks(value: unknown, at: string): Uint8Array {
   const isText = typeof value === 'string' && value.length <= MARKS_LENGTH_MAX
   const bytes = Buffer.from(isText ? value : '', 'base64')

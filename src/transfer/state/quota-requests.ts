@@ -85,7 +85,10 @@ export function parseQuota(value: unknown, at: string): Quota {
   }
 }
 
-/** Serializes the limits for a digest. For a quota without `LATER_RATES`, the text equals what release 0.3.0 hashed into its ledgers. */
+/**
+ * Serializes a quota's limits for its digest. For a quota without `LATER_RATES`, the text equals what release 0.3.0 hashed, so
+ * the digests that its mirrors stored still match.
+ */
 export function limitsOf(quota: Quota): string {
   const later = entriesOf(LATER_RATES).flatMap(([field]) =>
     typeof quota[field] === 'number' ? `${field}=${quota[field]}` : [],

@@ -106,7 +106,8 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
         quota.ip === undefined &&
         (quota.user ?? user) === user &&
         (quota.clientId ?? clientId) === clientId
-      // Exempt the mirror before any change that applies to it. Removals count too, because they can expose a stricter default quota.
+      // Give the mirror's own user an unlimited quota before copying any change that would apply to it. That includes removals,
+      // because they can expose a stricter default quota.
       if (changes.some(({ from, to }) => applies(to ?? from)) && !items.target.has(idOf({ user, clientId })))
         await writeQuota(round.target, { user, clientId, ...UNLIMITED }, { signal })
       return items.apply(changes)

@@ -12,8 +12,8 @@ export interface Round {
   /** Reads the topics that this mirror has switched to the target. Default: none. */
   readonly listSwitched?: () => Promise<readonly string[]>
   /**
-   * The topics of the consistent cut that this round serves, if any. Their readers wait for the round, so it copies only what their
-   * records need, and fails if it cannot.
+   * Set if this round runs just before a consistent mirror makes new records of these topics visible. Their consumers wait for
+   * the round, so it copies only what those records need, and fails if it cannot.
    */
   readonly cutTopics?: ReadonlySet<string>
 }
@@ -33,7 +33,8 @@ export interface KindCopier {
   /** Writes nothing. @returns The differences. */
   compare(round: Round): Promise<MirrorFinding[]>
   /**
-   * Called before a switch or a failover opens topics. Afterwards the target issues no number that the source may have issued.
+   * Called before a switch or a failover makes the target's topics writable. It ensures that the target issues no number, such as
+   * a lock token or schema ID, that the source may have issued.
    *
    * @param round - Its `source` is null in a failover. The source may then have issued numbers since the last copy.
    */

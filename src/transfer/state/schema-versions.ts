@@ -29,7 +29,7 @@ export interface RegistryPair {
   readonly unread: ReadonlySet<string>
   /** The target's contents. */
   readonly copy: SchemaExport
-  /** The suffix for the names of the ledger sections. */
+  /** The suffix for the names under which the mirror records what it has copied from this registry. It tells external registries apart. */
   readonly suffix: string
 }
 

@@ -30,7 +30,10 @@ import {
 import type { FollowedKind, Follower, FollowOptions } from './state-kind.ts'
 
 const IDS: Series = { section: 'schemas', step: 100_000, max: 2 ** 31 - 1 }
-/** The average number of requests per round for an unchanged registry that has no topic to watch for changes. */
+/**
+ * Limits how often an external registry that seems unchanged is compared in full: on average, at most this many requests for each
+ * round of the mirror. Such a registry has no topic that would show changes.
+ */
 const REQUESTS_PER_ROUND = 50
 const REQUESTS_PER_SUBJECT = 4
 /** The timeout for creating the registry. It is short, because the copying of other state waits meanwhile. */
@@ -91,7 +94,8 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
       if (round.cutTopics !== undefined && failure !== undefined) throw failure
       highestId = contents.highestId
       if (isCopy) await storeContinuation(round, IDS, highestId)
-      // Keep separate ledger sections for each external registry, because what was copied from one registry proves nothing about another.
+      // Record the copied schemas separately for each external registry, because what was copied from one registry proves nothing
+      // about another.
       const suffix =
         remote === null ? '' : `@${digestOf(remote.url.replace(/\/\/[^/]*@/, '//').replace(/\/+$/, ''))}`
       const from = { round, registry, contents, unread: new Set(unread.keys()), suffix }
@@ -125,8 +129,8 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
 }
 
 /**
- * Fails a cut's round if a subject that its topics may need is incomplete. A subject that is not named after a topic may be
- * needed by any topic.
+ * Throws if a subject that a consistent mirror's new records may need was not copied completely, so that those records stay
+ * hidden. A subject that is not named after a topic may be needed by any topic.
  */
 function checkCut({ cutTopics }: Round, incomplete: readonly string[]): void {
   if (cutTopics === undefined) return

@@ -27,8 +27,8 @@ export interface StateKind<Item = unknown, Saved = unknown> {
   write(client: Client, items: readonly Item[], options: AdminOptions, replaced?: Item): Promise<unknown>
   readonly backup: BackupRules<Saved> | 'with its group'
   /**
-   * `'with the records'` is for positions. They are valid only up to the copied records, so the code that mirrors records writes
-   * and removes them.
+   * How a mirror copies this kind of state. `'with the records'` is for the offsets of groups and queues. They are valid only up
+   * to the copied records, so the code that mirrors records writes and removes them.
    */
   readonly mirror: MirrorRules<Item> | 'with the records'
 }
@@ -49,7 +49,7 @@ export interface FollowOptions extends CopyOptions {
 
 /** How a mirror copies changes and removals of this kind. It overwrites or removes only items that its ledger lists. */
 export interface MirrorRules<Item> {
-  /** Completes "Grant the mirror's user …". */
+  /** The permissions that the mirror needs for this kind of state, in words that complete the advice "Grant the mirror's user …". */
   readonly permissions: string
   /** @returns False if the item changed concurrently and was kept, as for `write`. */
   remove(client: Client, item: Item, options: AdminOptions): Promise<unknown>
@@ -80,7 +80,8 @@ export interface BackupRules<Saved = unknown> {
   /** A security section is restored last and only with `--security`, because it could lock out or throttle the restore itself. */
   readonly isSecurity?: boolean
   /**
-   * Called after the cut is fixed, so the result covers every saved record.
+   * Reads this kind of state for a backup. It is called after the backup's end offsets are fixed, so the result covers every
+   * saved record.
    *
    * @returns Null if the cluster has nothing of this kind, or does not support it.
    */

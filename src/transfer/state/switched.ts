@@ -32,8 +32,8 @@ export class Switched {
   }
 
   /**
-   * Whether a change to the subject is left to the target because of a switch. A subject that is not named after a topic may be used
-   * by any topic, so its removals are left to the target.
+   * Whether a change to the schema subject must not be mirrored, because its topic was switched to the target. A subject that is
+   * not named after a topic may be used by any topic, so after any switch its removals are not mirrored.
    */
   decidesOnSubject(subject: string, isRemoval: boolean): boolean {
     const topic = findTopicOfSubject(subject.replace(/^:[^:]*:/, ''))

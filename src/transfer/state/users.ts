@@ -108,8 +108,8 @@ async function followUsers(
         const credential = (change.to ?? change.from)!
         const [name, subject] = [credential.name, subjectOf(credential)]
         if (name === user) refusals.set(change.id, concernsMirror(subject))
-        // Skip a protected user, unless its password was copied before. That password must stay in sync, or a revoked one would
-        // remain valid.
+        // Do not copy the password of a user to whom the target's settings grant rights or a login, unless it was copied before.
+        // Such a copy must stay in sync, or a password revoked at the source would remain valid.
         else if (protectedNames.has(name) && (!stored.has(name) || foreign.has(name)))
           refusals.set(
             change.id,
@@ -217,7 +217,7 @@ async function exportCredentials(client: Client, options: AdminOptions): Promise
 
 interface Comparison {
   readonly missing: SavedCredential[]
-  /** The names that the target's settings protect. */
+  /** The users whose passwords are not restored, because the target's settings grant them rights or a login. */
   readonly withheld: string[]
   /** The names of the users that exist with different credentials. */
   readonly differing: string[]

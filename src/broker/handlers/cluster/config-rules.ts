@@ -88,9 +88,9 @@ function denyDeadLetterTopic(
 }
 
 /**
- * Adds an entry to the change that records which user set a group's dead-letter topic. The partition leader checks that user's
- * READ permission before it copies each record. READ cannot be checked here, because the group may read other topics later. A
- * user whom ACLs or a token's scope restrict cannot supply the entry itself.
+ * Adds a config entry that records which user set a group's dead-letter topic. Before the partition leader copies a record there,
+ * it checks that this user may READ the record's topic. That cannot be checked here, because the group may read other topics
+ * later. A user restricted by ACLs or a token's scope cannot supply this entry.
  */
 function withSetter<C extends Change>({ context, services }: Call, change: C): C {
   if (change.resourceType !== GROUP_RESOURCE) return change

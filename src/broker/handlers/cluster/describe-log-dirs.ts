@@ -24,8 +24,8 @@ import { READ_ONLY, type ApiDeclaration } from '../api-declaration.ts'
 /** The lag of a replica that has had no response from its leader yet (Kafka's INVALID_OFFSET_LAG). */
 const UNKNOWN_LAG = -1
 /**
- * How long to wait for a trim's segment deletions before measuring sizes. A follower reports its new log start offset before it
- * has deleted the segments below it.
+ * How long to wait, before measuring sizes, for the segments below a new log start offset to be deleted. A follower reports its
+ * new log start offset before it has deleted those segments.
  */
 const TRIM_WAIT_MS = 2000
 
@@ -62,7 +62,8 @@ export async function handleDescribeLogDirs(
     return {
       results: [{ errorCode: errorCode('KAFKA_STORAGE_ERROR'), logDir: services.logs.directory, topics: [] }],
     }
-  // The requested partitions by topic, each with the offset of the trim to describe, if any.
+  // The requested partitions by topic. A partition may come with an offset, for which the response previews the effect of a
+  // DeleteRecords.
   const wanted =
     request.topics &&
     new Map(

@@ -64,7 +64,7 @@ export function withKeystoreCheck<R extends Request>(alter: Alter<R>): Alter<R> 
     return certificates.changes.run(async () => {
       const problem = await findProblem(certificates, storedKeystores(image(), config.nodeId), own)
       const response = await finish(problem)
-      // As in Kafka, setting the same location again loads a replaced file.
+      // Reload the keystore even if its location is unchanged. As in Kafka, setting the same location again loads a replaced file.
       if (problem === null && !request.validateOnly) await certificates.reload(image())
       return response
     })
@@ -84,7 +84,8 @@ async function findProblem(
     else after.set(change.name, change.value ?? '')
   }
   const keys = changes.map(({ name }) => name)
-  // If the current configs are already unusable, allow any deletion, so that they can be removed in any order.
+  // If the current dynamic keystore configs are already unusable, allow any of them to be deleted, so that they can be removed in
+  // any order.
   if (!setsKeystore(resource) && (await certificates.findProblem(before, keys)) !== null) return null
   return certificates.findProblem(after, keys)
 }

@@ -16,14 +16,11 @@
 import { SmallSet } from '../../../base/small-set.ts'
 import type { Partition } from '../../../replication/partition.ts'
 
-/**
- * Every partition is visited at this interval, in case an input of the response changes without calling a
- * watcher.
- */
+/** At this interval a fetch checks every partition of its session, even those with no reported change, in case a change was not reported. */
 const FULL_VISIT_MS = 10_000
 
 export interface Watching {
-  /** The partition that this entry watches while it is resting. Null while the entry is changed. */
+  /** The partition that this entry watches for changes while fetches skip the entry. Null while fetches must read the entry. */
   watched: Partition | null
   watcher: (() => void) | null
 }
@@ -49,10 +46,10 @@ export class ChangedPartitions<Entry extends Watching> {
   }
 
   /**
-   * Makes the next fetch visit every partition of the session if `scope` differs from the previous call's, or if the periodic
-   * full visit is due.
+   * Makes the next fetch check every partition of the session if `scope` differs from the previous call's, or if `FULL_VISIT_MS`
+   * has passed.
    *
-   * @param scope - All inputs of a response other than the partition and its request.
+   * @param scope - The values, such as the metadata image, that affect the response for all partitions.
    */
   setScope(scope: readonly unknown[], nowMs: number): void {
     const isSame = scope.every((value, index) => value === this.#scope[index])
@@ -94,7 +91,7 @@ export class ChangedPartitions<Entry extends Watching> {
     this.#changed.delete(entry)
   }
 
-  /** Calls `waiter` whenever a resting entry becomes changed. */
+  /** Calls `waiter` whenever a partition changes that fetches have been skipping. */
   watch(waiter: () => void): void {
     this.#waiters.add(waiter)
   }
@@ -110,7 +107,7 @@ export class ChangedPartitions<Entry extends Watching> {
   }
 }
 
-/** @returns Whether the entry was resting. */
+/** Stops watching the entry's partition. @returns Whether the entry was watching it, that is, whether fetches were skipping the entry. */
 function unwatch(entry: Watching): boolean {
   if (entry.watched === null) return false
   entry.watched.unwatch(entry.watcher!)

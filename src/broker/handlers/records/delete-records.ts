@@ -114,7 +114,8 @@ async function deleteBefore(
   try {
     const untrimmed = partition.remoteLog && (await services.remote.deleteRecordsBefore(partition, offset))
     if (untrimmed !== null) return reply(wanted.partitionIndex, untrimmed)
-    // Check leadership again, because it may have moved during the commit. The next leader gets the offset from the metadata.
+    // Check leadership again, because it may have moved while the controller committed the new log start offset. The next leader
+    // reads that offset from the metadata.
     if (!partition.isLeader) return reply(wanted.partitionIndex, 'NOT_LEADER_OR_FOLLOWER')
     const failure = await partition.deleteRecordsBefore(offset, deadlineMs)
     if (failure !== null) return reply(wanted.partitionIndex, failure)

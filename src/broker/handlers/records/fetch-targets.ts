@@ -43,8 +43,8 @@ export function resolve(
   const mayChoose = context.apiVersion >= RACKS_SINCE_VERSION && !context.isForwarded
   const rack = mayChoose && rackId !== '' ? rackId : null
   const needsLeader = rack === null && !(mayChoose && services.config.followerServesWithoutRack)
-  // If all brokers share one WebSocket address, the client cannot choose a broker either. A redirect could
-  // bring it back to this broker forever.
+  // Do not redirect a WebSocket client to a closer replica if all brokers share one WebSocket address. The client cannot choose a
+  // broker, and could come back to this one forever.
   const mayBeSent = context.transport !== 'websocket' || services.config.webSocketAddress === null
   const access = context.isInternal === true ? null : services.authorizer.accessOf(context, 'Fetch')
   return wanted.map((each): Target => {

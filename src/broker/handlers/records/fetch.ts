@@ -65,13 +65,16 @@ const STORAGE_ERROR_SINCE_VERSION = 6
 const LEADERS_SINCE_VERSION = 12
 const ENDPOINTS_SINCE_VERSION = 16
 /**
- * The first version that gets replacement hints, by which an isolated leader tells idle consumers to look for another leader. It
- * excludes kafkajs, which stops at version 11 and rejoins its group after a hint. Without a quorum the rejoin fails, and the
- * kafkajs consumer crashes.
+ * The first Fetch version in which a leader without a controller session tells idle consumers to look for another leader. This
+ * excludes kafkajs, which stops at version 11: it reacts by rejoining its group, and crashes if the rejoin fails for lack of a
+ * quorum.
  */
 const REPLACEMENT_HINTS_SINCE_VERSION = 12
 
-/** A wait of at least this many ms ends at a multiple of `COMMON_END_MS`. That shortens it by a tenth at most. */
+/**
+ * A fetch that waits at least this many ms has its deadline rounded down to a multiple of `COMMON_END_MS`, so that idle fetches
+ * end together. That shortens the wait by a tenth at most.
+ */
 const LONG_WAIT_MS = 500
 const COMMON_END_MS = 50
 
@@ -141,7 +144,8 @@ async function handleFetch(
   const lease = context.exchange?.leaseFrom(services.readBuffers)
   const mayWait = (): boolean => clock.monotonicMs() < deadlineMs && !context.connection.isEnding
   const conclude = (targets: readonly Target[], results: ReadResults): Response | null => {
-    // All reads have completed at this point and only `results` refers to the leased buffers, so they can be released before waiting.
+    // Decide whether the fetch keeps waiting for records from tiered storage. All reads have completed here, and only `results`
+    // refers to the leased buffers, so the buffers can be released before a wait.
     const awaitsBucket =
       remote.isWaiting &&
       results.bytes === 0 &&

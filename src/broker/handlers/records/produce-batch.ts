@@ -117,8 +117,8 @@ function checkBatch(call: ProduceCall, partition: Partition, data: PartitionData
   if (rejection !== null) return withLogStart(partition, rejection)
   if (isTransactional(header.attributes) && !services.transactions.isEnabled)
     return { error: 'INVALID_TXN_STATE', message: transactionsDisabled(services) }
-  // Internal writes skip the check of key placement, because the broker itself chooses the partition of a
-  // dead letter.
+  // Skip the check that each record is in the partition of its key if the broker itself is the writer, because the broker chooses
+  // the partition of a dead letter.
   const placement =
     context.isInternal === true ? undefined : services.appendChecks.keyPlacement.of(partition, config)
   return recordsJob(batch, header, config, services.retention.clock.wallTimeMs(), placement)
@@ -221,10 +221,10 @@ function storedBytesOf({ batch }: RecordsJob, { recompressed }: ValidRecords): n
 }
 
 /**
- * A conflict with an append condition, such as a wrong expected offset, may only be reported once the records that cause it are
- * committed and this broker is known to lead.
+ * Delays the report of a failed append condition, such as a wrong expected offset, until the conflicting records are committed
+ * and this broker is confirmed as the leader.
  *
- * @returns The wait for that confirmation. Null if the failure is not a conflict.
+ * @returns The promise of that confirmation. Null if the failure is not caused by conflicting records.
  */
 function confirmFailure(
   { services, pending }: ProduceCall,

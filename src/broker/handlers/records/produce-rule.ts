@@ -29,7 +29,10 @@ export const authorizeProduce: Rule<'Produce'> = (call, request, next) => {
   return served instanceof Promise ? served.then(merge) : merge(served)
 }
 
-/** A transactional batch needs an authorized transactional ID (docs/development/faults.md X5). The handler rejects a second batch. */
+/**
+ * A transactional batch needs an authorized transactional ID (docs/development/faults.md X5). Only a partition's first batch is
+ * checked, because the handler rejects a partition with several.
+ */
 function mayUseTransaction({ access }: Call, { transactionalId, topicData }: RequestOf<'Produce'>): boolean {
   if (transactionalId !== null) return access.check('WRITE', 'TRANSACTIONAL_ID', transactionalId)
   return !topicData.some(({ partitionData }) =>

@@ -57,7 +57,7 @@ export async function handleMetadata(
 ): Promise<Response> {
   const asksForAll = asksForAllTopics(request, context)
   const wanted = asksForAll ? [] : namedOnce(request.topics ?? [], keyOf)
-  // Listing all topics stays synchronous, so that request quotas measure it.
+  // Do not await anything for a request for all topics, because request quotas measure only the synchronous part of a handler.
   const failures = asksForAll
     ? new Map<string, number>()
     : await createMissing(services, wanted, request, context)
@@ -89,8 +89,8 @@ export function clusterFields(
   })
   const controllerId = advertisedControllerId(services)
   if (services.isHeard()) return { brokers, clusterId, controllerId }
-  // A broker without a controller session cannot forward admin requests, so it names another broker as the controller if it knows
-  // no quorum leader.
+  // If this broker knows no quorum leader, advertise another broker as the controller: without a controller session, this broker
+  // cannot forward admin requests.
   const other =
     services.controller.leaderId === null ? brokers.find(({ nodeId }) => nodeId !== config.nodeId) : undefined
   return { brokers, clusterId, controllerId: other?.nodeId ?? controllerId, cutOffNodeId: config.nodeId }

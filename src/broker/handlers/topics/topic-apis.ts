@@ -13,7 +13,7 @@ export const topicApis = {
     retryError: 'LEADER_NOT_AVAILABLE',
     isReadOnly: true,
     audit: 'audited by its handler',
-    // Clients replace their list of brokers with that of any Metadata response.
+    // Include the brokers even in a rejection, because clients replace their list of brokers with that of any Metadata response.
     rejectionFields: clusterFields,
   }),
   DescribeTopicPartitions: anyBroker(topicRules.DescribeTopicPartitions, handleDescribeTopicPartitions, {
