@@ -11,8 +11,7 @@ const LOOKUP_MS = 2000
 
 /**
  * Logs a warning if a dead-letter topic is compacted.
- * @param policy - The `cleanup.policy` that the topic is about to get.
- * Default: its current policy.
+ * @param policy - The `cleanup.policy` that the topic is about to get. Default: its current policy.
  */
 export async function warnIfCompacted(cluster: Cluster, topic: string, policy?: string): Promise<void> {
   if (!(policy ?? (await readPolicy(cluster, topic))).includes('compact')) return

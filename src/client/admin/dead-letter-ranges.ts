@@ -41,8 +41,7 @@ export function redriveGroupOf(groupId: string): string {
 
 /**
  * Finds the offset ranges of a dead-letter topic that the queue has not handled yet.
- * @returns The ranges that are not empty, by
- * partition.
+ * @returns The ranges that are not empty, by partition.
  */
 export async function pendingRanges(
   requests: AdminRequests,

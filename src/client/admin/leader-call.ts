@@ -8,8 +8,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 
 /**
  * Sends a request to a partition's leader.
- * @param send - Sends the request. It is called again after a retriable error, until the
- * timeout.
+ * @param send - Sends the request. It is called again after a retriable error, until the timeout.
  */
 export async function callLeader<T>(
   requests: AdminRequests,

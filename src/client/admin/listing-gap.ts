@@ -16,8 +16,7 @@ const DESCRIBE_TIMEOUT_MS = 5000
 
 /**
  * Finds what a listing of groups or transactions lacks because a coordinator partition has no leader.
- * @param views - The brokers'
- * responses to the listing.
+ * @param views - The brokers' responses to the listing.
  */
 export async function findListingGap(
   requests: AdminRequests,

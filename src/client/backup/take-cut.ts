@@ -153,8 +153,7 @@ async function step(
 
 /**
  * Runs `read` within the time for which the brokers hold back commits.
- * @returns Null if `read` takes too long, in which case it
- * is aborted.
+ * @returns Null if `read` takes too long, in which case it is aborted.
  */
 async function withinHold<T>(
   requests: AdminRequests,

@@ -140,8 +140,7 @@ export class LeaseKeeper {
 
   /**
    * Starts renewing a lease that was just granted.
-   * @param sentAtMs - A monotonic time no later than when the request that granted
-   * the lease was sent.
+   * @param sentAtMs - A monotonic time no later than when the request that granted the lease was sent.
    * @param name - The name of the lease's lock or service.
    */
   async keep(id: number, ttlMs: number, sentAtMs: number, name: string | null = null): Promise<KeptLease> {

@@ -119,8 +119,7 @@ async function acquire(session: KeySession, name: string, options: LockOptions):
 
 /**
  * Waits until this client's queued key (its claim) holds the lock.
- * @returns False if the key's lease has ended or the deadline
- * has passed.
+ * @returns False if the key's lease has ended or the deadline has passed.
  */
 async function awaitTurn(
   { link, poller }: KeySession,

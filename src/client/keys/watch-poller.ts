@@ -183,8 +183,7 @@ export class WatchPoller {
 
   /**
    * Applies the response to a WatchKeys poll.
-   * @returns Whether a watch's error was deferred, because the response to an earlier
-   * poll may still advance its revision.
+   * @returns Whether a watch's error was deferred, because the response to an earlier poll may still advance its revision.
    */
   #apply(poll: Poll, response: Response): boolean {
     const { sequence, session, afterRevision } = poll

@@ -11,8 +11,7 @@ import { NO_CONDITION } from '../../records/append-conditions.ts'
 
 /**
  * Splits a batch into two parts.
- * @param batch - Sealed, of at least two records, and rejected in its last attempt. Its waiters
- * move to the parts.
+ * @param batch - Sealed, of at least two records, and rejected in its last attempt. Its waiters move to the parts.
  * @param isInHead - Selects the records of the first part. Unless they are a prefix of the batch, the parts need new sequence numbers.
  */
 export function splitBatch(

@@ -30,8 +30,7 @@ export class BuilderPool {
 
   /**
    * Returns a builder to the pool.
-   * @param batch - The batch that the builder sealed, if its memory can be reused. With null, only
-   * the builder's own memory is kept.
+   * @param batch - The batch that the builder sealed, if its memory can be reused. With null, only the builder's own memory is kept.
    */
   give(builder: BatchBuilder, batch: Uint8Array | null): void {
     if (batch !== null) builder.recycle(batch)

@@ -45,8 +45,7 @@ export function addKeyRouter(cluster: Cluster, router: KeyRouter): () => void {
 
 /**
  * Finds the partition that one of the client's `Table`s chose for a key.
- * @returns Null if the client has no table of the topic,
- * or none chose the given partition.
+ * @returns Null if the client has no table of the topic, or none chose the given partition.
  */
 export function findKeyRoute(
   cluster: Cluster,

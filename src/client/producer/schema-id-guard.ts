@@ -140,8 +140,7 @@ export class SchemaIdGuard {
 
   /**
    * Starts guarding a serializer's schema ID.
-   * @param generation - The `Cluster.generation` (count of cluster switches) in which
-   * the ID was issued.
+   * @param generation - The `Cluster.generation` (count of cluster switches) in which the ID was issued.
    */
   add(holder: SchemaIdHolder, generation: number): void {
     // Keep the ID that was recorded earlier. If the cluster was wiped and restarted without the client noticing yet, unsent

@@ -35,8 +35,7 @@ export class ReadOffsets {
 
   /**
    * Waits until the table has read a partition up to `nextOffset`.
-   * @param timeoutMs - The longest time without progress, so that
-   * a large topic needs no larger timeout.
+   * @param timeoutMs - The longest time without progress, so that a large topic needs no larger timeout.
    */
   wait(
     partition: number,

@@ -231,8 +231,7 @@ export class Acquisition {
 
 /**
  * Adds a batch's new records to the delivery window (the records tracked for delivery), as far as it has capacity.
- * @param nowMs -
- * Wall clock.
+ * @param nowMs - Wall clock.
  */
 export function admitBatch(
   window: DeliveryWindow,

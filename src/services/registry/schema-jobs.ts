@@ -21,8 +21,7 @@ export class SchemaJobs {
 
   /**
    * Returns a function that runs the parsing and comparison jobs of one request.
-   * @param deadlineMs - No job starts after this
-   * time, on the monotonic clock.
+   * @param deadlineMs - No job starts after this time, on the monotonic clock.
    * @param onSpent - Gets the duration of each job, in ms.
    */
   runner(deadlineMs: number, onSpent: (ms: number) => void): RunJob {

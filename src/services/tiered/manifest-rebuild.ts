@@ -28,8 +28,7 @@ export interface Rebuilt {
 
 /**
  * Finds the entries of a new manifest from the objects in the bucket and the local disk.
- * @param known - The entries of the
- * current manifest, or null if it is lost.
+ * @param known - The entries of the current manifest, or null if it is lost.
  * @returns Null if the current manifest can be kept.
  * @throws {ObjectStoreError}
  */

@@ -142,8 +142,7 @@ export interface ComparisonPlan extends Omit<CompareJob, 'kind' | 'source'> {
 
 /**
  * Selects the stored versions against which a new schema's compatibility is checked.
- * @param only - The single version to compare
- * with; null for the versions that the subject's compatibility level requires.
+ * @param only - The single version to compare with; null for the versions that the subject's compatibility level requires.
  */
 export function planComparison(
   state: RegistryState,

@@ -16,8 +16,7 @@ const MAP_FIELD = /\bmap\b/
 
 /**
  * Finds how a subject's next version must number its nested Protobuf messages: by text or by descriptor.
- * @returns Null if either
- * numbering will do.
+ * @returns Null if either numbering will do.
  */
 export async function findNumbering(
   state: RegistryState,

@@ -139,8 +139,7 @@ export class Sweeper {
 
   /**
    * Removes the topics that were already restored from the last restore point of the bucket's earlier owner.
-   * @returns Null if no
-   * topic remains.
+   * @returns Null if no topic remains.
    */
   async #trimEarlier(
     listed: ListedPoint,

@@ -45,8 +45,7 @@ export class CommitHolds {
 
   /**
    * Starts to delay commits in these topics for a consistent cut (a hold).
-   * @param tenant - The user whose limit on holds applies,
-   * or empty for no such limit.
+   * @param tenant - The user whose limit on holds applies, or empty for no such limit.
    * @returns Null, or why the hold is rejected.
    */
   add(cutId: string, topics: HeldTopics, tenant = ''): string | null {
@@ -79,8 +78,7 @@ export class CommitHolds {
 
   /**
    * Checks whether a consistent cut delays this transaction's commit.
-   * @returns Null if the transaction may commit now. Otherwise
-   * ask again when the promise resolves.
+   * @returns Null if the transaction may commit now. Otherwise ask again when the promise resolves.
    */
   delay(transaction: Transaction): Promise<void> | null {
     for (const { topics } of this.#holds.values())

@@ -255,8 +255,7 @@ export class TransactionShard {
 
   /**
    * Stops delaying commits for a consistent cut.
-   * @returns Null if commits were held without interruption and no other coordinator
-   * has taken over; otherwise the cause.
+   * @returns Null if commits were held without interruption and no other coordinator has taken over; otherwise the cause.
    */
   async releaseCommits(cutId: string): Promise<string | null> {
     if (!Object.values(this.#holds).some((holds) => holds.release(cutId)))

@@ -247,8 +247,7 @@ export class RecordRanges {
 
   /**
    * Returns the ranges and the cancelled offsets in their stored form, for a snapshot or a new leader.
-   * @param mayPack - Whether
-   * `millrace.version` 6 is finalized.
+   * @param mayPack - Whether `millrace.version` 6 is finalized.
    */
   toStored(mayPack: boolean): { ranges: RecordRange[]; marks: Uint8Array } {
     return mayPack && this.#marks.count > CANCELLED_RECORDS_MAX
