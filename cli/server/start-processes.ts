@@ -1,4 +1,4 @@
-/** `millrace start --processes N`: N brokers that start, stop and count as one machine. `process-plan.ts` derives their settings. */
+/** `millrace start --processes N`: starts and stops N brokers on one machine together. `process-plan.ts` derives their settings. */
 import { availableParallelism } from 'node:os'
 import type { BrokerConfig } from '../../src/index.ts'
 import type { Context } from '../context.ts'

@@ -65,7 +65,7 @@ export interface Connection {
    */
   deferLargeMessages?(isDeferring: boolean): void
 
-  /** Replaces bounds that the connection was opened with, from the next message on. */
+  /** Changes the connection's bounds from the next message on. `messageBytesMax` cannot exceed the value that it was opened with. */
   setBounds(bounds: ConnectionBounds): void
 
   /** Closes the connection after the queued messages are sent, or at once if `reason` names a fault of the peer. */

@@ -72,10 +72,10 @@ export class LogTruncation {
    * - Queued batches continue offsets that will not exist, so they fail too. No later batch can join them: appends are
    *   suspended from this turn until the truncation is done.
    *
-   * Followers may have batches above `fromOffset`: they fetch up to the log end offset, and have inherited batches from the
-   * previous leader. Consumers do not, because those batches were never durable here. A follower would not notice different
-   * batches at the same offsets in the same epoch (R4). So if any batch was exposed, the epoch is fenced: the leader needs
-   * a new one, whose start offset makes the followers truncate.
+   * Followers may have batches above `fromOffset`, because they fetch batches before those are written here. They may also have
+   * received them from the previous leader. Consumers have none, because those batches were never durable here. A follower would
+   * not notice different batches at the same offsets in the same epoch (R4). So if any batch was exposed, the epoch is fenced:
+   * the leader needs a new one, whose start offset makes the followers truncate.
    *
    * Races: a truncation that waits for the writer to drain continues with the written records; this rollback then removes
    * nothing but is still reported. A checkpoint in progress sees that the segment list's `generation` counter has changed, and aborts.

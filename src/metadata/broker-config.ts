@@ -24,7 +24,7 @@ import { balancerConfigShape, excludedConfig, runtimeConfigShape } from './confi
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 import { topicConfigs } from './topic-config.ts'
 
-/** Settings that the controller reads. */
+/** Settings that concern the whole cluster. The controller reads most of them. */
 export const clusterConfigShape = {
   numPartitions: intConfig({
     name: 'num.partitions',

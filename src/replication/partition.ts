@@ -77,7 +77,7 @@ export class Partition {
   /** The broker's rate limiter for each role, if the topic lists this replica as throttled. */
   leaderThrottle: RateLimiter | null = null
   followerThrottle: RateLimiter | null = null
-  /** Set while the balancer copies the partition to this broker. */
+  /** Limits the rate at which the balancer copies the partition to this broker. Null during that copy too if the ISR is below its minimum. */
   moveThrottle: MoveThrottle | null = null
   /** @internal */
   readonly commitPoints: CommitPointSource

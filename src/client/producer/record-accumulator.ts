@@ -411,7 +411,7 @@ export class RecordAccumulator<K, V> {
       else if (mayForget && slot.partitionCount === 0) hasForgotten = this.#slots.delete(slot.name)
     }
     this.#sender.learned(hasForgotten)
-    // Admit the records that were waiting for buffer space while their topic was temporarily missing.
+    // A record that waits for buffer space cannot enter the buffer while its topic is missing. The topic may be back now.
     this.#admit()
   }
 

@@ -57,7 +57,7 @@ export function openHttpFrontEnd(
   )
   server.keepAliveTimeout = httpIdleMs
   server.maxHeadersCount = HEADERS_MAX + 1 // Node silently drops headers above its limit, so allow one more to detect that there are too many.
-  // A malformed or oversized request gets only Node's own short response.
+  // A malformed or oversized request gets a status without a body.
   server.on('clientError', (error, socket) => {
     const status =
       'code' in error && error.code === 'HPE_HEADER_OVERFLOW'

@@ -1,6 +1,6 @@
 /**
- * A file system on which a broker's essential writes survive a full disk: each is retried after the reserve file has
- * released space for it. Segments, indexes and the journal pass through untouched, except during recovery. Control plane.
+ * A file system that lets a broker write its checkpoints and other small files when the disk is full: a failed write is retried
+ * after the reserve file has released space. Segments, indexes and the journal get no such retry, except during recovery.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { type File, FileError, type FileSystem } from '../../env/index.ts'

@@ -11,7 +11,7 @@ export const AlterConfigsRequest = message(
   {
     resources: array(
       struct({
-        resourceType: int8(), // 2 topic, 4 broker
+        resourceType: int8(), // As in DescribeConfigs
         resourceName: string(),
         configs: array(
           struct({

@@ -23,7 +23,7 @@ export const DescribeConfigsRequest = message(
   {
     resources: array(
       struct({
-        resourceType: int8(), // 2 topic, 4 broker, 8 broker logger
+        resourceType: int8(), // 2 topic, 4 broker, 8 broker logger, 16 client metrics, 32 group
         resourceName: string(),
         configurationKeys: array(string(), { nullable: '0+' }), // null or empty: all
       }),

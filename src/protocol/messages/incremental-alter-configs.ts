@@ -11,7 +11,7 @@ export const IncrementalAlterConfigsRequest = message(
   {
     resources: array(
       struct({
-        resourceType: int8(), // 2 topic, 4 broker, 8 broker logger
+        resourceType: int8(), // 2 topic, 4 broker, 8 broker logger, 16 client metrics, 32 group
         resourceName: string(),
         configs: array(
           struct({

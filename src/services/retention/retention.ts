@@ -134,9 +134,10 @@ export class Retention implements RetentionPort {
   }
 
   /**
-   * Whether this node's own value for a setting differs from that of every other node. A value from the settings file counts as
-   * outvoted only after another quorum voter has reported, so a sole voter is never outvoted. Nor is the run-time config of a
-   * sole dedicated controller.
+   * Whether this node is outvoted on a setting, which means that its value differs from that of every other node.
+   *
+   * A value from the settings file is outvoted only after another quorum voter has reported its settings. A value that was set at
+   * run time is never outvoted on the cluster's only node, or on its only dedicated controller.
    */
   isOutvoted({ name, layer, image }: OwnSetting): boolean {
     const { nodeId, quorumVoters, isDedicatedController } = this.#node.config

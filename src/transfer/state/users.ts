@@ -217,7 +217,10 @@ async function exportCredentials(client: Client, options: AdminOptions): Promise
 
 interface Comparison {
   readonly missing: SavedCredential[]
-  /** The users whose passwords are not restored, because the target's settings grant them rights or a login. */
+  /**
+   * The users that the target's settings name, for example in `super.users`. Their passwords are not restored, because a
+   * password from the source would then get the rights that the target gives to that name.
+   */
   readonly withheld: string[]
   /** The names of the users that exist with different credentials. */
   readonly differing: string[]

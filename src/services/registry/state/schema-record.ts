@@ -38,7 +38,10 @@ export interface StoredSchema extends ParsedSchema, Owned {
   readonly isExact?: true | undefined
   /** Why the schema's text could not be parsed when it was imported. */
   readonly unchecked?: string | undefined
-  /** How Protobuf messages are numbered; see `SchemaSource`. Present only if the two numberings differ for this schema. */
+  /**
+   * Set if Protobuf messages are numbered by their order in the schema's text, and that differs from their order in its
+   * descriptor. See `SchemaSource`.
+   */
   readonly messageIndexes?: 'text' | undefined
   /**
    * Set if the schema was imported with `messageIndexes: 'text'`, although numbering its Protobuf messages by text or by
