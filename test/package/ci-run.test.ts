@@ -7,13 +7,14 @@ import { findTable } from '../support/markdown.ts'
 import { REPOSITORY } from '../support/repository.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
-async function runCi(shard, npm = 'exit 0', withNode = 'shift; exec "$@"') {
+async function runCi(shard, npm = 'exit 0', withNode = 'shift; exec "$@"', kafkaSuite = '') {
   const root = temporaryDirectory('ci-run')
   cpSync(join(REPOSITORY, '.ci'), join(root, '.ci'), { recursive: true })
-  for (const name of ['bin', 'scripts', 'node_modules/vitest'])
+  for (const name of ['bin', 'scripts', 'node_modules/vitest', 'test/compat/kafka-suite'])
     mkdirSync(join(root, name), { recursive: true })
   writeFileSync(join(root, 'node_modules/vitest/vitest.mjs'), '')
   writeFileSync(join(root, 'scripts/with-node.sh'), withNode)
+  writeFileSync(join(root, 'test/compat/kafka-suite/run.sh'), kafkaSuite)
   const stubs = { npm, 'apt-get': 'exit 1', sudo: 'exit 1', python3: 'exit 1' }
   for (const [name, script] of Object.entries(stubs))
     writeFileSync(join(root, 'bin', name), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
@@ -42,6 +43,16 @@ describe.skipIf(process.platform !== 'linux')('a shard of .ci/run', () => {
       const npm = 'case $3 in sim | chaos) exit 1 ;; esac'
       expect(await runShard(shard, npm)).toEqual([1, `0 passed, ${count} failed`])
     })
+  })
+
+  it.each([
+    ['passed', [0, '2 passed, 0 failed']],
+    ['failed', [1, '1 passed, 1 failed']],
+  ])("counts a test of Kafka's suite that %s, although its report names no file", async (status, verdict) => {
+    const assertionResults = [{ status: 'passed' }, { status, fullName: 'a test', failureMessages: [] }]
+    const suite = `echo '${JSON.stringify({ testResults: [{ assertionResults }] })}' >"$COMPAT_JSON"`
+
+    expect(await runShard('kafka-1', undefined, undefined, suite)).toEqual(verdict)
   })
 
   it('counts a stale mutant as a failure of the commit, and names it in the summary', async () => {
