@@ -11,5 +11,5 @@ afterAll(async () => {
   // A serde that was called without a client would otherwise have its warnings logged by a client of the next file.
   logGetterWarnings({ warn: () => undefined })
   await killRunning()
-  removeTemporaryDirectories()
+  await removeTemporaryDirectories()
 }, CLEANUP_MS_MAX)

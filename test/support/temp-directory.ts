@@ -1,5 +1,6 @@
 /** Temporary directories that are gone when the test file has ended (end-of-file.ts). */
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, sep } from 'node:path'
 
@@ -15,8 +16,13 @@ export function temporaryDirectory(name: string): string {
 
 const directories: string[] = []
 
-export function removeTemporaryDirectories(): void {
-  // Windows keeps the files of a process that has just ended for a moment.
-  for (const directory of directories.splice(0))
-    rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
+export async function removeTemporaryDirectories(): Promise<void> {
+  for (const directory of directories.splice(0)) {
+    try {
+      rmSync(directory, { recursive: true, force: true })
+    } catch {
+      // Windows keeps a file until its last handle is closed. A stream of this process closes only while the event loop runs.
+      await rm(directory, { recursive: true, force: true, maxRetries: 5 })
+    }
+  }
 }
