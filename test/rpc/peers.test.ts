@@ -29,6 +29,9 @@ const worlds: Record<string, () => World> = {
   simulation: () => simWorld(new Simulation({ seed: process.env['SEED'] ?? 11 })),
 }
 
+/** For tests that wait for the timeout. It also limits the steps that must succeed first, which are slow on a busy machine. */
+const HANDSHAKE_MS = 2000
+
 let cluster: PeerCluster
 
 /** Runs a story in a new world. */
@@ -318,13 +321,13 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
   })
 
   tell('X18: a handshake that is not over in time is told so and cut', async () => {
-    const two = await cluster.start(2, { limits: { handshakeMs: 60 } })
+    const two = await cluster.start(2, { limits: { handshakeMs: HANDSHAKE_MS } })
     const [silent, halfway] = [await Stranger.to(world, two), await Stranger.to(world, two)]
     const hello = dialler(2).start()
     if (hello.kind === 'send') halfway.say(hello.frame)
     expect((await halfway.next()).kind).toBe('PeerChallenge')
     for (const stranger of [silent, halfway]) {
-      expect(await stranger.refusal()).toBe('the handshake timed out after 60 ms')
+      expect(await stranger.refusal()).toBe(`the handshake timed out after ${HANDSHAKE_MS} ms`)
     }
     expect(two.logged('warn', /PEER_HANDSHAKE_TIMED_OUT/)).toBe(true)
   })
@@ -339,7 +342,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
   })
 
   tell('a dialler is told, too, when the other end does not go on', async () => {
-    const one = await cluster.start(1, { limits: { handshakeMs: 60 } })
+    const one = await cluster.start(1, { limits: { handshakeMs: HANDSHAKE_MS } })
     const mute = await world.ports('mute').network.listen(
       {
         ...{ host: world.host('mute'), port: world.port, protocols: ['websocket'], origins: [] },
