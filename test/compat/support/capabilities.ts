@@ -289,12 +289,13 @@ export function testClient(client: CompatClient): void {
     /** What two members own once they have half each and it stays so: a client may ask for one more round. */
     async function settled(first: Driver, second: Driver): Promise<readonly number[]> {
       const endMs = performance.now() + WAIT_MS
+      // No member reaches this count, so both poll all the time. librdkafka may acknowledge a revocation only in a later poll.
+      const look = { count: PARTITIONS + 1, ms: SETTLED_MS }
       for (let before = ''; ;) {
-        const half = { count: PARTITIONS / 2, ms: WAIT_MS }
-        const owned = await Promise.all([first.do('owned', half), second.do('owned', half)])
-        if (JSON.stringify(owned) === before || performance.now() > endMs) return owned.flat()
+        const owned = await Promise.all([first.do('owned', look), second.do('owned', look)])
+        const isShared = owned.every(({ length }) => length === PARTITIONS / 2)
+        if ((isShared && JSON.stringify(owned) === before) || performance.now() > endMs) return owned.flat()
         before = JSON.stringify(owned)
-        await pause(SETTLED_MS)
       }
     }
 
