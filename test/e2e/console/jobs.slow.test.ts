@@ -187,6 +187,9 @@ skipUnless(program)('jobs in the console', () => {
   it('reports no count for a search that has failed', async () => {
     await admin.createQueue('notes', { partitions: 1 })
     const page = await open('queues/notes')
+    // A hidden page does not poll. A poll after the deletion would replace the whole page, and its search, with "Not found".
+    await page.addInitScript("Object.defineProperty(document, 'visibilityState', { value: 'hidden' })")
+    await page.reload()
     await page.getByText('No unfinished jobs').waitFor()
     await admin.deleteGroups(['notes'])
     await page.getByLabel('Find a job').fill('nothing')
