@@ -19,11 +19,7 @@ const PUBLIC_FOLDERS = [
 ].map((name) => `test/${name}`)
 
 /** Internal modules that those tests import and that have moved since: the old text and the new. */
-const MOVED: Record<string, string> = {
-  'src/transfer/state/ledger.ts': 'src/transfer/state/mirror-ledger.ts',
-  "{ Lease, partitionKey } from '../../../src/client/queue/lease.ts'":
-    "{ RecordLease as Lease, partitionKey } from '../../../src/client/queue/record-lease.ts'",
-}
+const MOVED: Record<string, string> = {}
 
 /** Tests of the last release that fail now. A change that users can notice is also listed in the upgrade notes or the changelog. */
 const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = []

@@ -31,6 +31,7 @@ export const RELEASES = {
   5: '841124e6',
   6: '3eda55bd',
   7: 'a749782e',
+  8: '2a48cd74',
 }
 export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]

@@ -87,6 +87,7 @@ describeOn('kubernetes', 'The API server', () => {
     [RELEASES[5], '--reuse-values', { heapMiB: 2048 }],
     [RELEASES[6], '--reuse-values', { heapMiB: 2048 }],
     [RELEASES[7], '--reuse-values', { heapMiB: 2048 }],
+    [RELEASES[8], '--reuse-values', { heapMiB: 2048 }],
   ])('admits the pods of chart %s after an upgrade with %s', async (commit, how, given) => {
     const release = await Release.prepare(`earlier-${serial++}`)
     onTestFinished(() => release.remove())
