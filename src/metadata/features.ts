@@ -100,7 +100,7 @@ export const VersionLevel = {
   KEY_PLACEMENT: 6,
   /** When mirrors and restores store a zstd batch, its frame header declares a window at least as large as the content. */
   COPIED_ZSTD_WINDOWS: 7,
-  /** Names of jobs, and the group configs for priorities, outcomes and the jitter of retries. */
+  /** Names of jobs, the group configs for priorities, outcomes and the jitter of retries, and long progress of redrives. */
   NAMED_JOBS: 8,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]

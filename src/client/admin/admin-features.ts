@@ -46,6 +46,15 @@ export async function describeFeatures(
   }))
 }
 
+/** The finalized `millrace.version`. Null for a broker that has no such feature, such as Kafka. */
+export async function findFeatureLevel(
+  requests: AdminRequests,
+  options: AdminOptions,
+): Promise<number | null> {
+  const features = await describeFeatures(requests, options)
+  return features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? null
+}
+
 async function askVersions(
   requests: AdminRequests,
   attempted: string,

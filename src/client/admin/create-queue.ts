@@ -8,7 +8,7 @@ import { warnIfCompacted, warnOfDropping } from '../dead-letter-warnings.ts'
 import { groupConfigsOf, settingsOf, type QueueSettings } from '../queue-settings.ts'
 import { failuresOf } from './admin-answers.ts'
 import { describeConfigs } from './admin-configs.ts'
-import { describeFeatures } from './admin-features.ts'
+import { findFeatureLevel } from './admin-features.ts'
 import { describeShareGroup, forEachGroup } from './admin-groups.ts'
 import type { CreatedQueue, NewQueue } from './admin-queue-types.ts'
 import { ADMIN_OPTIONS, changeEmptyGroup, describePartitions } from './admin-queues.ts'
@@ -335,10 +335,9 @@ async function explainRefusal(
   [neededLevel, release]: readonly [number, string],
 ): Promise<never> {
   if (!(error instanceof ClientError) || !UNSUPPORTED.has(error.code)) throw error
-  const features = await describeFeatures(requests, options)
-  const level = features.find(({ name }) => name === 'millrace.version')?.finalizedLevel
-  if (level !== undefined && level >= neededLevel) throw error
-  const needsUpgrade = level !== undefined || isMillrace(await (await requests.cluster.anyLink()).connect())
+  const level = await findFeatureLevel(requests, options)
+  if (level !== null && level >= neededLevel) throw error
+  const needsUpgrade = level !== null || isMillrace(await (await requests.cluster.anyLink()).connect())
   const cause = needsUpgrade
     ? `it needs feature level ${neededLevel}. Upgrade every node to Millrace ${release}, then run millrace cluster upgrade`
     : "the broker is Apache Kafka or another product, which lacks Millrace's queue settings for delays, retry backoff, deduplication and retention. If it has share groups (Kafka 4.2 or later), create the topic with createTopics and use client.queue() without them"

@@ -281,21 +281,19 @@ export class OffsetStore {
     partition: CommitTopic['partitions'][number],
     /** The number of records already accepted from the same request. */
     recordCount: number,
-    { byId, metadataBytesMax, isTransactional }: CommitOptions,
+    { image, byId, metadataBytesMax, isTransactional }: CommitOptions,
   ): ErrorName | null {
     if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
-    // A redrive group (which tracks the dead letters that were sent back to their queue) is exempt from the metadata limit. Its
-    // metadata lists the dead letters that were handled out of order, which can be thousands.
-    const lengthMax = isRedriveGroup(groupId) ? Infinity : metadataBytesMax
+    const stored = this.#groups.get(groupId)?.get(topic.name)?.get(partition.partitionIndex)
+    const lengthMax = isRedriveGroup(groupId)
+      ? Math.max(metadataBytesMax, redriveLengthMax(image, stored))
+      : metadataBytesMax
     if (metadata !== null && isTooLarge(metadata, lengthMax)) return 'OFFSET_METADATA_TOO_LARGE'
     if (isTransactional === true && this.#pending.bytes + recordCount * OFFSET_BYTES > this.#bytesMax)
       return 'INVALID_COMMIT_OFFSET_SIZE'
     const isFull = this.bytes + recordCount * OFFSET_BYTES > this.#bytesMax
-    if (isFull && !this.#groups.get(groupId)?.get(topic.name)?.has(partition.partitionIndex)) {
-      return 'INVALID_COMMIT_OFFSET_SIZE'
-    }
-    return null
+    return isFull && stored === undefined ? 'INVALID_COMMIT_OFFSET_SIZE' : null
   }
 
   #fetchAll(groupId: string, image: ClusterImage): FetchedTopic[] {
@@ -344,6 +342,15 @@ export function rejectCommit(
 
 function isRedriveGroup(groupId: string): boolean {
   return groupId.endsWith(REDRIVE_GROUP_SUFFIX)
+}
+
+/**
+ * The metadata of a redrive group lists the dead letters that were handled out of order, which can be thousands. It is exempt from
+ * the metadata limit only from level 8 on, because 0.6.0 could neither continue nor restore it. Below that level, a longer list that
+ * 0.7.0 has stored may be kept or shortened, so that its queue can still be redriven.
+ */
+function redriveLengthMax(image: ClusterImage, stored: CommittedOffset | undefined): number {
+  return isVersionFinalized(image, VersionLevel.NAMED_JOBS) ? Infinity : (stored?.metadata.length ?? 0)
 }
 
 /** Despite the setting's name, Kafka compares `offset.metadata.max.bytes` with the length in UTF-16 units. */
