@@ -61,9 +61,18 @@ export interface Connection {
    * While set, reading stops at the start of any message longer than `SHORT_MESSAGE_BYTES`, so that it takes none of the
    * listener's shared memory. A message that has already requested memory is still completed. Absent if the adapter has no shared
    * memory limit.
+   *
+   * @param admits - Exempts a message if it returns true. It is called when the message begins, and again at each call of this method.
    * @internal
    */
-  deferLargeMessages?(isDeferring: boolean): void
+  deferLargeMessages?(isDeferring: boolean, admits?: () => boolean): void
+
+  /**
+   * Finds out, without reading, whether the peer has closed its socket. The connection then closes; otherwise `onPresent` is called.
+   * The next message that is sent must be shorter than 16 MiB. Absent if unread messages cannot hide a close.
+   * @internal
+   */
+  probe?(onPresent: () => void): void
 
   /** Changes the connection's bounds from the next message on. `messageBytesMax` cannot exceed the value that it was opened with. */
   setBounds(bounds: ConnectionBounds): void

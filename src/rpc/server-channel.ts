@@ -13,9 +13,9 @@
  * - Reading pauses while `inFlightMax` requests lack a response, while the shared request budget is exhausted, or while
  *   more than `sendHighWaterBytes` of responses are unsent (docs/development/faults.md X19, X20). Further requests from
  *   a chunk that was already received wait here, unstarted.
- * - A muted connection keeps no large write waiting in the shared budgets, where it would stall other clients until the mute
- *   ends. New large writes stay unread in the socket. Writes that were already being received are started, and lengthen the
- *   client's delay.
+ * - A muted connection starts no request. It is still read, because its close arrives behind its requests, and a write that the
+ *   client has abandoned must not start later. These held requests count against `heldBudget` instead of the shared budgets, where
+ *   they would stall other clients until the mute ends. If there is no capacity for them, see `#isPeerConfirmed`.
  */
 import { BufferLease, type BufferPool } from '../base/buffer-pool.ts'
 import { Deque } from '../base/deque.ts'
@@ -41,6 +41,16 @@ const PIPELINED_SLICE_MS = 4
 const BULK_SMALL_WRITES = 16
 /** The time slice for SASL logins, in ms. Logins in progress must finish faster than TLS handshakes admit new ones. */
 const LOGIN_SLICE_MS = 2
+/** The `heldBudget` of a broker. Once it is full, requests stay in their sockets; no client is rejected or delayed for it. */
+export const HELD_BYTES_MAX = 32 * 1024 * 1024
+/** One connection's part of `heldBudget`. Most producers have at most five requests of 1 MiB in flight. */
+const CONNECTION_HELD_BYTES_MAX = 8 * 1024 * 1024
+/** The same for requests that start when their connection closes, and so exceed the quota: as much as one usual request. */
+const UNAWAITED_HELD_BYTES_MAX = 1024 * 1024
+/** The memory of a held request besides its frame, so that `heldBudget` also bounds their number. */
+const HELD_OVERHEAD_BYTES = 512
+/** The shortest mute after which the peer is probed, in ms. Between shorter ones, the responses serve as probes. */
+const PROBED_MUTE_MS_MIN = 250
 const SASL_AUTHENTICATE = apis.SaslAuthenticate.key
 
 /** One request and, later, its response. */
@@ -54,8 +64,8 @@ export class Exchange {
   response: readonly Uint8Array[] | null | undefined = undefined
   /** The lease on the response's buffers. It is released once the connection no longer refers to the response. See `Connection.whenSent`. */
   lease: BufferLease | null = null
-  /** What its frame counts against: the shared budgets, the channel's `WaitingAccount`, or an account of the channel's owner. */
-  chargedTo: 'budgets' | 'account' | 'owner' | null = null
+  /** What its frame counts against: the shared budgets, `heldBudget`, the channel's `WaitingAccount`, or an account of the channel's owner. */
+  chargedTo: 'budgets' | 'held' | 'account' | 'owner' | null = null
 
   constructor(channel: ServerChannel, frame: Uint8Array, overlap: OverlapKind | null) {
     this.channel = channel
@@ -101,6 +111,8 @@ export interface ServerChannelOptions {
    * polls are left out, because they could keep it full indefinitely.
    */
   readonly writeBudget?: ByteBudget
+  /** The budget for the requests that wait for a mute to end, shared by all connections. Absent: none is read ahead. @internal */
+  readonly heldBudget?: ByteBudget
   /** The budget for unsent responses on connections above their high-water mark, shared by all connections. */
   readonly responseBudget: ByteBudget
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
@@ -122,8 +134,10 @@ export class ServerChannel {
   #inFlightMax: number
   #requestBytes = 0
   #writeBytes = 0
-  /** The part of `#writeBytes` that is in `#waiting`. */
-  #waitingWriteBytes = 0
+  /** This connection's share of `heldBudget`, and the number of requests in `#waiting` that make it up. */
+  #heldBytes = 0
+  #heldCount = 0
+  #heldBytesMax = CONNECTION_HELD_BYTES_MAX
   /** This connection's share of `responseBudget`; 0 unless it is congested. */
   #congestedBytes = 0
   #account: WaitingAccount | null = null
@@ -140,10 +154,21 @@ export class ServerChannel {
   /** Set by `close`. */
   #isRejected = false
   #muted: { readonly untilMs: number; readonly cancel: Cancel } | null = null
+  /** Whether the last request to arrive used up the capacity to hold. Reading pauses only then, so never within a large message. */
+  #isHoldFull = false
   #wasMuted = false
+  /** `unknown`: reading has stopped during a mute, so the peer may have closed unnoticed. */
+  #peer: 'present' | 'unknown' | 'probed' = 'present'
+  /** Whether reading has stopped since the mute began. */
+  #hasStopped = false
   #isDeferring = false
   readonly #endWatchers = new SmallSet<() => void>()
   readonly #resume = (): void => this.#startWaiting()
+  readonly #admitsLarge = (): boolean => {
+    const mayHold = this.#mayHold
+    if (!mayHold && this.#muted !== null) this.#hasStopped = true
+    return mayHold
+  }
 
   constructor(connection: Connection, options: ServerChannelOptions) {
     this.connection = connection
@@ -230,25 +255,70 @@ export class ServerChannel {
     this.#muted?.cancel()
     const cancel = clock.after(durationMs, () => {
       this.#muted = null
+      if (this.#hasStopped && durationMs >= PROBED_MUTE_MS_MIN) this.#peer = 'unknown'
+      this.#hasStopped = false
       this.#startWaiting()
     })
     this.#muted = { untilMs, cancel }
     this.#wasMuted = true
-    if (this.#waitingWriteBytes > 0) this.#startWaiting()
+    if (this.#waiting.count > this.#heldCount) this.#holdWaiting()
     this.#regulate()
   }
 
-  get #isMuted(): boolean {
-    return this.#muted !== null
+  /** Whether a request that arrives now is held. */
+  get #isHolding(): boolean {
+    return this.#muted !== null || this.#heldCount > 0 || this.#peer === 'probed'
+  }
+
+  get #mayHold(): boolean {
+    return this.#heldBytes < this.#heldBytesMax && this.#options.heldBudget?.isExhausted === false
+  }
+
+  #hold(exchange: Exchange): void {
+    const bytes = exchange.frame.length + HELD_OVERHEAD_BYTES
+    exchange.chargedTo = 'held'
+    this.#heldCount++
+    this.#heldBytes += bytes
+    this.#options.heldBudget?.take(bytes)
+    if (this.#heldBytes < UNAWAITED_HELD_BYTES_MAX) return
+    this.#heldBytesMax = this.#isAwaitedWrite(exchange) ? CONNECTION_HELD_BYTES_MAX : UNAWAITED_HELD_BYTES_MAX
+  }
+
+  /** Moves the requests that arrived before the mute out of the shared budgets. They may fill `heldBudget` to twice its limit. */
+  #holdWaiting(): void {
+    const { heldBudget } = this.#options
+    for (const exchange of this.#waiting) {
+      if (heldBudget === undefined || heldBudget.usedBytes >= 2 * heldBudget.limitBytes) return
+      if (exchange.chargedTo !== 'budgets') continue
+      this.#hold(exchange)
+      this.#release(exchange.frame.length, exchange.writeBytes)
+    }
+  }
+
+  /** Whether the request is a pipelined one that is dropped if its connection closes during a mute. */
+  #isAwaitedWrite({ frame, overlap }: Exchange): boolean {
+    return overlap !== null && this.#options.outlivesConnection?.([frame])[0] !== true
   }
 
   /**
-   * Whether a large Produce request that has already been received is started although the connection is muted. That is allowed
-   * only if the connection can stop reading further large messages (`deferLargeMessages`). If it cannot, leaving the request
-   * waiting is the only way to slow the client down.
+   * Whether `next` may start after a mute during which reading stopped. The client may have given up long ago, with its close still
+   * behind unread requests. A write therefore first waits for a probe, which closes such a connection. A write with acks=0 does
+   * not: the probe would make the client's host discard the records that it has yet to deliver.
    */
-  get #startsDespiteMute(): boolean {
-    return this.#waitingWriteBytes > 0 && this.connection.deferLargeMessages !== undefined
+  #isPeerConfirmed(next: Exchange): boolean {
+    if (this.#peer === 'probed') return false
+    if (next.overlap === null) return true
+    if (this.connection.probe === undefined || !this.#isAwaitedWrite(next)) {
+      this.#peer = 'present'
+      return true
+    }
+    if (this.#started.count > 0) return false
+    this.#peer = 'probed'
+    this.connection.probe(() => {
+      this.#peer = 'present'
+      this.#startWaiting()
+    })
+    return false
   }
 
   /** Closes because the peer misbehaved. */
@@ -268,10 +338,10 @@ export class ServerChannel {
   #receive(frame: Uint8Array): void {
     if (this.#isDraining) return
     const exchange = new Exchange(this, frame, this.#options.overlapOf(frame))
-    if (this.#account === null) {
-      this.#take(exchange)
-      this.#waitingWriteBytes += exchange.writeBytes
-    }
+    if (this.#isHolding) {
+      this.#hold(exchange)
+      this.#isHoldFull = !this.#mayHold
+    } else if (this.#account === null) this.#take(exchange)
     this.#waiting.push(exchange)
     if (!this.#isStarting) this.#startWaiting()
     if (exchange.chargedTo === null && !this.#isClosed) this.#park(exchange)
@@ -297,15 +367,20 @@ export class ServerChannel {
   }
 
   /**
-   * Stops charging a request to its user's `WaitingAccount` when the request starts (see `restrict`). Only a pipelined request is
-   * then charged to the shared budgets, because it cannot wait for long.
+   * Stops charging a request to `heldBudget` or its user's `WaitingAccount` when the request starts. On a restricted connection (see
+   * `restrict`), only a pipelined request is then charged to the shared budgets, because it cannot wait for long.
    */
   #unpark(exchange: Exchange): void {
     if (exchange.chargedTo === 'account') {
       this.#accountBytes -= exchange.frame.length
       this.#account!.release(exchange.frame.length)
+    } else if (exchange.chargedTo === 'held') {
+      const bytes = exchange.frame.length + HELD_OVERHEAD_BYTES
+      this.#heldCount--
+      this.#heldBytes -= bytes
+      this.#options.heldBudget?.release(bytes)
     }
-    if (exchange.overlap === null) exchange.chargedTo = 'owner'
+    if (exchange.overlap === null && this.#account !== null) exchange.chargedTo = 'owner'
     else this.#take(exchange)
   }
 
@@ -314,15 +389,17 @@ export class ServerChannel {
     this.#isStarting = true
     try {
       for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
-        if (this.#isCongested() || (this.#isMuted && !this.#startsDespiteMute)) break
+        if (this.#isCongested() || this.#muted !== null) break
         // Checking the first started request is enough, because all requests in progress have the same overlap kind.
         const first = this.#started.peek()
         if (first !== undefined && (next.overlap === null || next.overlap !== first.overlap)) break
+        // Held requests were read regardless of the limits on requests in progress, so those limits apply now.
+        if (next.chargedTo === 'held' && first !== undefined && this.#isAtLimit) break
+        if (this.#peer !== 'present' && !this.#isPeerConfirmed(next)) break
         if (!this.#takeTurn(next)) break
         this.#waiting.shift()
         this.#started.push(next)
-        if (next.chargedTo === 'budgets') this.#waitingWriteBytes -= next.writeBytes
-        else this.#unpark(next)
+        if (next.chargedTo !== 'budgets') this.#unpark(next)
         this.#options.onRequest(next)
       }
     } finally {
@@ -330,6 +407,10 @@ export class ServerChannel {
       this.#isStarting = false
     }
     this.#regulate()
+  }
+
+  get #isAtLimit(): boolean {
+    return this.#started.count >= this.#inFlightMax || this.#options.requestBudget.isExhausted
   }
 
   /** @returns False if the request must wait; it is then started later. */
@@ -381,15 +462,15 @@ export class ServerChannel {
   }
 
   /**
-   * When the connection closes, starts the pipelined requests that were only waiting for a mute to end or for their turn. A
-   * producer with acks=0 may close as soon as it has sent.
+   * When the connection closes, starts the requests that were only waiting for their turn. Those that a mute has delayed are left to
+   * `#startAfterDisconnect`, because starting them all would exceed the quota.
    */
   #startHeldBack(): void {
     const overlap = (this.#started.peek() ?? this.#waiting.peek())?.overlap ?? null
     // Also start a non-pipelined request that was only waiting for its share of event-loop time, because it would have started on
     // arrival on a less busy broker. A read-only request can be dropped.
     const first = this.#waiting.peek()
-    const isOwed = this.#muted === null && this.#account === null && first !== undefined
+    const isOwed = this.#account === null && first !== undefined
     if (overlap === null && isOwed && this.#options.isReadOnly?.(first.frame) !== true)
       this.#options.onRequest(this.#waiting.shift()!)
     if (overlap === null) return
@@ -423,15 +504,13 @@ export class ServerChannel {
     this.#congestedBytes = bytes
   }
 
-  /**
-   * Stops reading large messages while the connection is muted for a quota. If the client was muted before, reading also stops
-   * while one of its Produce requests waits to start, because that request may mute it again.
-   */
+  /** Without capacity to hold it, a large request stays in the socket, where it takes none of the memory for arriving requests. */
   #regulateLargeMessages(): void {
-    const isDeferring = this.#isMuted || (this.#wasMuted && this.#waitingWriteBytes > 0)
-    if (isDeferring === this.#isDeferring) return
+    // A request that waits for its turn may mute the connection again.
+    const isDeferring = this.#isHolding || (this.#wasMuted && this.#waiting.count > 0)
+    if (!isDeferring && !this.#isDeferring) return
     this.#isDeferring = isDeferring
-    this.connection.deferLargeMessages?.(isDeferring)
+    this.connection.deferLargeMessages?.(isDeferring, this.#admitsLarge)
   }
 
   #regulate(): void {
@@ -439,9 +518,10 @@ export class ServerChannel {
     const { requestBudget } = this.#options
     const overBudget = requestBudget.isExhausted && this.#requestBytes > 0
     if (overBudget) requestBudget.whenAvailable(this.#resume)
-    // An idle muted connection is still read, so that its end is noticed.
-    const isHeldBack = (this.#isMuted && this.#waiting.count > 0) || this.#accountBytes > SHORT_MESSAGE_BYTES
-    if (isHeldBack || overBudget || this.inFlight >= this.#inFlightMax || this.#isCongested()) this.#pause()
+    if (this.#isHoldFull) this.#isHoldFull = this.#heldCount > 0 && !this.#mayHold
+    const isHeldBack = this.#isHoldFull || this.#accountBytes > SHORT_MESSAGE_BYTES
+    const isFull = this.inFlight - this.#heldCount >= this.#inFlightMax
+    if (isHeldBack || overBudget || isFull || this.#isCongested()) this.#pause()
     else if (this.#isPaused) {
       this.#isPaused = false
       this.connection.resume()
@@ -455,6 +535,7 @@ export class ServerChannel {
   }
 
   #pause(): void {
+    if (this.#muted !== null) this.#hasStopped = true
     if (this.#isPaused) return
     this.#isPaused = true
     this.connection.pause()
@@ -470,13 +551,14 @@ export class ServerChannel {
   #closed(reason: string): void {
     this.#isClosed = true
     this.#muted?.cancel()
-    const isDelayed = this.#muted !== null || this.#turn === 'awaited'
+    const isDelayed = this.#turn === 'awaited' && !this.#isHolding
     if (isDelayed && !this.#isDraining && !this.#isRejected) this.#startHeldBack()
     this.#startAfterDisconnect()
     this.#options.requestBudget.forget(this.#resume)
     this.#release(this.#requestBytes, 0)
     this.#account?.release(this.#accountBytes)
     this.#accountBytes = 0
+    this.#options.heldBudget?.release(this.#heldBytes)
     this.#options.responseBudget.release(this.#congestedBytes)
     this.#congestedBytes = 0
     this.#started.clear()

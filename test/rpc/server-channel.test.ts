@@ -29,34 +29,62 @@ function open(options: Partial<ServerChannelOptions> = {}) {
 }
 
 describe('ServerChannel', () => {
-  it('leaves no large write in the shared budgets while it is muted, and defers further ones', () => {
-    const writeBudget = new ByteBudget(1e6)
-    const { connection, channel, receive, names, answer } = open({
-      writeBudget,
-      requestBudget: new ByteBudget(1e6),
-    })
-    const [deferrals, timers] = [[], []]
-    connection.deferLargeMessages = (isDeferring) => deferrals.push(isDeferring)
+  function openMuted(heldBytesMax) {
+    const budgets = { writeBudget: new ByteBudget(1e6), requestBudget: new ByteBudget(1e6) }
+    const heldBudget = new ByteBudget(heldBytesMax)
+    const outlivesConnection = (frames) => frames.map((frame) => frame[0] === 199)
+    const opened = open({ ...budgets, heldBudget, outlivesConnection })
+    const timers = []
+    const clock = { monotonicMs: () => 0, after: (_, task) => (timers.push(task), () => undefined) }
+    const mute = () => opened.channel.mute(clock, 1000)
+    const receiveLarge = (name) => opened.connection.onMessage(new Uint8Array(50_000).fill(name))
+    const sharedBytes = () => budgets.writeBudget.usedBytes + budgets.requestBudget.usedBytes
+    return { ...opened, heldBudget, mute, unmute: () => timers.pop()(), receiveLarge, sharedBytes }
+  }
 
-    channel.mute({ monotonicMs: () => 0, after: (_, task) => (timers.push(task), () => undefined) }, 1000)
-    receive(100)
-    expect(names()).toEqual([])
-    connection.onMessage(new Uint8Array(100_000).fill(101))
-    answer(0)
-    answer(1)
-    receive(102)
-    expect([names(), writeBudget.usedBytes, deferrals]).toEqual([[100, 101], 0, [true]])
-
-    timers[0]()
-    expect([names(), deferrals]).toEqual([
-      [100, 101, 102],
-      [true, false],
-    ])
-
+  it('holds the requests of a muted connection outside the shared budgets, and then starts them within its limit', () => {
+    const { connection, receive, receiveLarge, names, answer, mute, unmute, sharedBytes, heldBudget } =
+      openMuted(1e6)
     receive(1)
-    connection.onMessage(new Uint8Array(100_000).fill(103))
-    expect(deferrals, 'it is not read ahead of a write that may mute it again').toEqual([true, false, true])
+    receiveLarge(100)
+    mute()
+    answer(0)
+    for (const name of [101, 102, 103]) receiveLarge(name)
+    expect([names(), sharedBytes(), connection.isPaused]).toEqual([[1], 0, false])
+    unmute()
+    expect(names()).toEqual([1, 100, 101, 102])
+    answer(1)
+    expect([names().at(-1), heldBudget.usedBytes]).toEqual([103, 0])
   })
+
+  it('drops the held requests of a closed connection, except those that outlive it', async () => {
+    const { connection, receive, names, mute, heldBudget } = openMuted(1e6)
+    mute()
+    receive(100, 199, 101)
+    connection.onClose('closed by the peer')
+    expect([names(), heldBudget.usedBytes]).toEqual([[199], 0])
+  })
+
+  it.each([
+    [100, []],
+    [199, [199]],
+  ])(
+    'stops reading when it can hold no more, and then probes the peer before an awaited write (%i)',
+    (name, unprobed) => {
+      const { connection, receiveLarge, names, mute, unmute } = openMuted(10_000)
+      let [admits, onPresent] = []
+      connection.deferLargeMessages = (_, given) => (admits = given)
+      connection.probe = (given) => (onPresent = given)
+      mute()
+      expect(admits()).toBe(true)
+      receiveLarge(name)
+      expect([admits(), connection.isPaused]).toEqual([false, true])
+      unmute()
+      expect(names()).toEqual(unprobed)
+      onPresent?.()
+      expect([names(), connection.isPaused]).toEqual([[name], false])
+    },
+  )
 
   it('starts a request only when the one before it was answered', () => {
     const { receive, names, answer } = open()

@@ -21,7 +21,7 @@ import type { BrokerImage } from '../../metadata/cluster-image.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
 import { EMPTY_SECURITY, type SecurityImage } from '../../metadata/security-image.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
-import { ServerChannel, type Exchange, type OverlapKind } from '../../rpc/server-channel.ts'
+import { HELD_BYTES_MAX, ServerChannel, type Exchange, type OverlapKind } from '../../rpc/server-channel.ts'
 import { AuditLog } from '../../security/audit.ts'
 import { ANONYMOUS, principalText, type Principal } from '../../security/principal.ts'
 import { Authenticator, type AuthenticatorPorts } from '../authentication/authenticator.ts'
@@ -108,6 +108,7 @@ export class Listeners {
   readonly #gates = new Set<SaslGate>()
   readonly #audit: AuditLog
   readonly #turns: Turns
+  readonly #heldBudget = new ByteBudget(HELD_BYTES_MAX)
   #revocations = EMPTY_SECURITY.tokenRevocations
   /** The authenticator of each SASL listener, by listener name. */
   readonly #authenticators = new Map<string, Authenticator>()
@@ -445,6 +446,7 @@ export class Listeners {
       sendHighWaterBytes: config.sendHighWaterBytes,
       requestBudget: this.requestBudget,
       writeBudget: this.writeBudget,
+      heldBudget: this.#heldBudget,
       responseBudget: this.responseBudget,
       overlapOf: this.#options.overlapOf,
       outlivesConnection: this.#options.outlivesConnection,

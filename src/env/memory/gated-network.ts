@@ -21,10 +21,14 @@ class GatedConnection implements Connection {
   onMessage: (message: Uint8Array) => void = () => undefined
   onDrain: () => void = () => undefined
   onClose: (reason: string) => void = () => undefined
+  readonly deferLargeMessages?: NonNullable<Connection['deferLargeMessages']>
+  readonly probe?: NonNullable<Connection['probe']>
   readonly #inner: Connection
 
   constructor(inner: Connection, gate: Gate) {
     this.#inner = inner
+    if (inner.deferLargeMessages !== undefined) this.deferLargeMessages = inner.deferLargeMessages.bind(inner)
+    if (inner.probe !== undefined) this.probe = (onPresent) => inner.probe?.(() => gate.pass(onPresent))
     inner.onMessage = (message) => gate.pass(() => this.onMessage(message), true)
     inner.onDrain = () => gate.pass(() => this.onDrain())
     inner.onClose = (reason) => gate.pass(() => this.onClose(reason))

@@ -80,6 +80,8 @@ const BYTES_BETWEEN_RESTS = 256 * 1024
 const CLOSE_TIMEOUT_MS = 5_000
 /** The longest time that a peer has to respond to a ping, unless `idleMs` is shorter. */
 const PONG_MS_MAX = 15_000
+/** How long `probe` waits for a reset: longer than most round trips. */
+const PROBE_MS = 200
 
 export abstract class SocketConnection implements Connection, Watched, Receiver {
   readonly id = nextConnectionId()
@@ -107,6 +109,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   #isWaiting = false
   /** See `deferLargeMessages`. `stopped`: a large message has begun, and is not read. */
   #deferral: 'none' | 'set' | 'stopped' = 'none'
+  #admitsLarge: (() => boolean) | undefined
   /** The memory budget for partly received messages that the current message counts against, or null. */
   #unfinished: UnfinishedMessages | null = null
   #bytesSinceRest = 0
@@ -216,16 +219,30 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.#endSilence()
   }
 
-  deferLargeMessages(isDeferring: boolean): void {
-    if (isDeferring) {
-      if (this.#deferral === 'none') this.#deferral = 'set'
-      return
-    }
+  deferLargeMessages(isDeferring: boolean, admits?: () => boolean): void {
+    this.#admitsLarge = admits
     const wasStopped = this.#deferral === 'stopped'
-    this.#deferral = 'none'
+    if (wasStopped && isDeferring && admits?.() !== true) return
+    this.#deferral = isDeferring ? 'set' : 'none'
     if (!wasStopped || this.state !== 'open') return
     this.#account(this.#input!.parser)
     this.#endSilence()
+  }
+
+  /** A host responds to bytes for a closed socket with a reset, which fails the next write, even an empty one. */
+  probe(onPresent: () => void): void {
+    if (this.state !== 'open') return
+    this.sendProbe()
+    this.clock.after(PROBE_MS, () => {
+      if (this.state !== 'open') return
+      this.socket.write(new Uint8Array(0), (error) => {
+        try {
+          if (!error && this.state === 'open') onPresent()
+        } catch (caught) {
+          this.#fail(caught)
+        }
+      })
+    })
   }
 
   /** Whether the owner has stopped the reading, by pausing or by deferring a large message. */
@@ -368,7 +385,12 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
 
   #account({ bufferedBytes, announcedBytes }: MessageParser): void {
     const isNewAndLarge = this.#unfinished === null && announcedBytes > SHORT_MESSAGE_BYTES
-    if (isNewAndLarge && this.#deferral !== 'none' && this.state === 'open') {
+    if (
+      isNewAndLarge &&
+      this.#deferral !== 'none' &&
+      this.state === 'open' &&
+      this.#admitsLarge?.() !== true
+    ) {
       this.#deferral = 'stopped'
       this.stopReading()
       return
@@ -442,6 +464,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   protected abstract ping(): boolean
   /** Sends an unsolicited pong as a keep-alive, if the transport has pongs. */
   protected abstract pong(): void
+  /** Sends bytes that do not change the messages that the peer receives. */
+  protected abstract sendProbe(): void
   /** Closes the connection gracefully. Everything sent has already been passed to the socket. */
   protected abstract sayGoodbye(): void
   /** Closes the connection at once. */

@@ -40,7 +40,7 @@ export class SocketWriter {
   readonly #clock: Clock
   readonly #highWaterBytes: number
   readonly #onDrain: () => void
-  readonly #writeHeader: WriteHeader
+  #writeHeader: WriteHeader
   readonly #isSlicing: boolean
   #gathered: Uint8Array[] = []
   /**
@@ -105,6 +105,20 @@ export class SocketWriter {
     }
     if (this.bufferedBytes > this.#highWaterBytes) this.#isOverHighWater = true
     this.#gatheredCount++
+  }
+
+  /** Sends the first byte of the next frame's header now. If that byte turns out not to be 0, the socket is destroyed. */
+  beginNextHeader(): void {
+    this.flush()
+    this.#socket.write(new Uint8Array(1))
+    const writeHeader = this.#writeHeader
+    this.#writeHeader = (target, position, messageBytes) => {
+      this.#writeHeader = writeHeader
+      const end = writeHeader(target, position, messageBytes)
+      if (target[position] !== 0) this.#socket.destroy()
+      target.copyWithin(position, position + 1, end)
+      return end - 1
+    }
   }
 
   flush(): void {

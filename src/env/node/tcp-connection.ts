@@ -56,6 +56,11 @@ export class TcpConnection extends SocketConnection {
     // The Kafka protocol has no keep-alive message.
   }
 
+  /** The Kafka protocol has no empty message, but the length of every message below 16 MiB begins with the same byte. */
+  protected sendProbe(): void {
+    this.writer.beginNextHeader()
+  }
+
   protected sayGoodbye(): void {
     this.socket.end()
   }

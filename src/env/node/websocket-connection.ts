@@ -171,6 +171,10 @@ export class WebSocketConnection extends SocketConnection {
     if (this.bufferedBytes === 0) this.#webSocket.pong()
   }
 
+  protected sendProbe(): void {
+    this.pong()
+  }
+
   protected sayGoodbye(): void {
     this.#webSocket.close(CLOSE_NORMAL)
   }
