@@ -157,6 +157,7 @@ export class RecordCursor {
     start: number,
     end: number,
     Bytes: BytesView = Uint8Array,
+    count = recordCountAt(batch, 0),
   ) {
     this.#Bytes = Bytes
     this.#usesAppendTime = isLogAppendTime(attributesAt(batch, 0))
@@ -167,7 +168,7 @@ export class RecordCursor {
     this.#lastOffsetDelta = lastOffsetDeltaAt(batch, 0)
     // The deltas count from `baseTimestamp` even if that field holds a delete horizon.
     this.#baseTimestamp = this.#usesAppendTime ? maxTimestampAt(batch, 0) : baseTimestampAt(batch, 0)
-    this.#remaining = recordCountAt(batch, 0)
+    this.#remaining = count
     if (this.#remaining * RECORD_BYTES_MIN > end - start) {
       throw new RecordError(
         'RECORDS_BATCH_MALFORMED',
@@ -194,6 +195,29 @@ export class RecordCursor {
   /** @internal Copies the bytes of the unread records to `target`. */
   copyUnread(target: Uint8Array): void {
     target.set(new Uint8Array(this.#buffer, this.#byteOffset + this.#cursor.position, this.unreadBytes))
+  }
+
+  /**
+   * @internal Returns a cursor over a copy of the next records: as many as fit `bytesMax`, and at least one. Returns this cursor if
+   * their lengths are malformed, which `next` then reports.
+   */
+  copyNext(batch: Uint8Array, bytesMax: number): RecordCursor {
+    const { bytes, position: start, end } = this.#cursor
+    const scan = new VarintCursor(bytes, start, end)
+    let [count, copyEnd] = [0, start]
+    for (; count < this.#remaining; count++) {
+      if (end - scan.position < RECORD_BYTES_MIN) return this
+      const length = scan.varint()
+      scan.position += length
+      if (length < RECORD_BYTES_MIN - 1 || scan.position > end) return this
+      if (count > 0 && scan.position - start > bytesMax) break
+      copyEnd = scan.position
+    }
+    if (count === this.#remaining && copyEnd !== end) return this
+    const copy = new Uint8Array(bytes.subarray(start, copyEnd))
+    const cursor = new RecordCursor(batch, copy, 0, copy.length, this.#Bytes, count)
+    cursor.#offsetDelta = this.#offsetDelta
+    return cursor
   }
 
   /** Moves to the next record; returns false after the last one. @throws {RecordError} `RECORDS_RECORD_MALFORMED`. */

@@ -36,7 +36,8 @@ import {
   type TopicIdAssignment,
 } from './consumer-options.ts'
 import type { BadRecord } from './fetched-chunk.ts'
-import { BACKLOG_RECORDS, Fetcher } from './fetcher.ts'
+import { Fetcher } from './fetcher.ts'
+import { InflationLimit, mustInflate, waitingInflatedBytes } from './inflation-limit.ts'
 import { batchLoop, recordLoop, TURN_MS, type LoopSource } from './consumer-loops.ts'
 import { LATEST } from '../offset-lookup.ts'
 import { PositionResolver } from './position-resolver.ts'
@@ -171,6 +172,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #alarm: Alarm
   readonly #slice: TimeSlice
   readonly #batchLimit: BatchLimit
+  readonly #inflationLimit: InflationLimit
   readonly #activity: Activity
   #unwatch: () => void = () => undefined
   readonly #closing = new AbortController()
@@ -225,6 +227,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#slice = member?.slice ?? new TimeSlice(cluster.ports.clock)
     this.#batchLimit = new BatchLimit(cluster.ports.clock)
     this.#config = consumerConfig(options)
+    this.#inflationLimit = new InflationLimit(this.#config)
     const { topics = [] } = options
     this.#topics = new TopicMatcher(cluster, selectTopics(topics), this.#closing.signal, () =>
       this.#resolver.start(),
@@ -510,20 +513,21 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     if (owner !== null && owner.leftover !== null && !owner.isStopped && nowMs < this.#turnEndMs)
       return this.#read(owner)
     const count = this.#partitions.length
-    let inflatedShare: number | undefined
-    for (let step = 0; step < count; step++) {
-      const partition = this.#partitions[(this.#nextPartitionIndex + step) % count]!
+    // A partition that had to wait for memory goes first, as step -1.
+    const admitted = this.#inflationLimit.takeFirst(this.#partitions, nowMs)
+    let inflatedBytes: number | undefined
+    for (let step = admitted === null ? 0 : -1; step < count; step++) {
+      const partition =
+        step < 0 ? admitted!.partition : this.#partitions[(this.#nextPartitionIndex + step) % count]!
       if (partition.isStopped || this.#isDeferred(partition, nowMs)) continue
-      if (partition.leftover === null && partition.currentChunk()?.mustInflate === true) {
-        // Limit the memory of decompressed batches. A partition with a backlog may decompress a batch only while less than half
-        // of the limit is used. The other half is reserved for partitions that are nearly caught up.
-        inflatedShare ??= this.#inflatedShare()
-        const hasBacklog = partition.highWatermark - partition.position > BACKLOG_RECORDS
-        if (inflatedShare >= (hasBacklog ? 0.5 : 1)) continue
+      if (step >= 0 && mustInflate(partition)) {
+        inflatedBytes ??= waitingInflatedBytes(this.#partitions)
+        if (!this.#inflationLimit.admits(partition, inflatedBytes)) continue
       }
       let found: DecodedRecords<K, V> | Promise<unknown> | null
       try {
-        found = this.#read(partition)
+        found = this.#read(partition, step < 0 ? admitted!.bytesMax : Infinity)
+        if (step < 0) this.#inflationLimit.onRead(nowMs, this.#cluster.ports.clock.monotonicMs())
       } catch (error) {
         if (error === partition.error && this.#dropIfDeleted(partition.topic, error)) return this.#find()
         // Before throwing the error, let the partition's earlier records that are still being processed finish. The next read of
@@ -545,23 +549,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     }
     // Search again if skipping an unreadable record has freed memory. Other partitions may have been passed over above for lack
     // of memory to decompress a batch.
-    return inflatedShare !== undefined && this.#inflatedShare() < inflatedShare ? this.#find() : null
-  }
-
-  /**
-   * The decompressed bytes that wait for their partition's next turn, as a share of the memory limit. Without a limit on
-   * them, each of a thousand partitions could hold a decompressed batch. Only records that can be delivered now count,
-   * so that a partition which must wait for memory never leaves the loop idle.
-   */
-  #inflatedShare(): number {
-    let bytes = 0
-    for (const one of this.#partitions) {
-      const chunk = one.chunks.peek()
-      const isReadable = one.leftover !== null || (chunk?.awaited === null && chunk.badRecord === null)
-      if (isReadable && !one.isStopped && !one.deferral.isActive) bytes += one.inflatedBytes
-    }
-    const { prefetchBytesMax, partitionBytesMax } = this.#config
-    return bytes / Math.max(prefetchBytesMax, 2 * partitionBytesMax)
+    const hasFreed = inflatedBytes !== undefined && waitingInflatedBytes(this.#partitions) < inflatedBytes
+    return hasFreed ? this.#find() : null
   }
 
   #isDeferred({ deferral }: AssignedPartition, nowMs: number): boolean {
@@ -576,7 +565,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
    * Decodes the next records of one partition, or returns null if the partition has none. A returned promise means that
    * a codec is loading or that the loop must yield: await the promise, and call `#read` again.
    */
-  #read(partition: AssignedPartition): DecodedRecords<K, V> | Promise<unknown> | null {
+  #read(
+    partition: AssignedPartition,
+    inflatedBytesMax = Infinity,
+  ): DecodedRecords<K, V> | Promise<unknown> | null {
     const { leftover } = partition
     partition.leftover = null
     if (leftover !== null) {
@@ -599,7 +591,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const missing = chunk.findMissingCodec(this.#codecs)
       if (missing !== null) return this.#load(missing, partition)
       if (partition.taken !== null) chunk.detach()
-      const records = chunk.read(this.#config, this.#codecs)
+      const records = chunk.read(this.#config, this.#codecs, Infinity, inflatedBytesMax)
       partition.partInflatedBytes = chunk.partInflated.size
       this.#wakeUpFor(chunk)
       if (chunk.isRead) {

@@ -106,6 +106,8 @@ export class FetchedChunk {
   #batch: RecordCursor | null = null
   /** The decompressed size of the open batch; 0 if it is not compressed, or if no batch is open. */
   #batchInflatedBytes = 0
+  /** Whether `#batch` holds only some of the batch's records. The batch is then opened again for the others. */
+  #isBatchCut = false
   #partInflated = { size: 0 }
   #failure: ClientError | null = null
   #badRecord: BadRecord | null = null
@@ -264,6 +266,7 @@ export class FetchedChunk {
    * skipped.
    *
    * @param requestedCount - The maximum number of records to return, at least 1.
+   * @param keptBytesMax - The most decompressed bytes to keep, but at least one record. A batch that exceeds this is cut.
    * @throws {ClientError} `CLIENT_CORRUPT_BATCH`. The records before the corrupt batch are returned first. Later calls
    *   throw, and `nextOffset` stays at the corruption.
    */
@@ -271,6 +274,7 @@ export class FetchedChunk {
     options: ChunkOptions<K, V>,
     codecs: CodecSet,
     requestedCount = Infinity,
+    keptBytesMax = Infinity,
   ): ConsumerRecord<K, V>[] {
     const recordsMax = Math.min(requestedCount, RECORDS_PER_PART)
     if (this.#settling !== null) return this.#takeSettled(recordsMax) as ConsumerRecord<K, V>[]
@@ -279,7 +283,7 @@ export class FetchedChunk {
     const startPosition = this.#position
     // If this read continues a decompressed batch, stop at the end of that batch. The partition then holds no decompressed bytes,
     // and other partitions can use the memory.
-    const inflatedBytesMax = this.#batchInflatedBytes > 0 ? 0 : BYTES_PER_PART
+    let inflatedBytesMax = this.#batchInflatedBytes > 0 ? 0 : Math.min(BYTES_PER_PART, keptBytesMax)
     this.#partInflated = { size: this.#batchInflatedBytes }
     try {
       while (this.#position < this.#end && records.length + this.#settlingCount < recordsMax) {
@@ -292,7 +296,8 @@ export class FetchedChunk {
         if (this.#batch === null) {
           if (this.#partInflated.size >= inflatedBytesMax || this.findMissingCodec(codecs) !== null) break
           if (records.length > 0 && this.#wouldSplitInflated(recordsMax - records.length)) break
-          this.#openBatch(codecs, options.checksCrc)
+          this.#openBatch(codecs, options.checksCrc, keptBytesMax - this.#partInflated.size)
+          if (this.#isBatchCut) inflatedBytesMax = 0
         }
         if (this.#batch !== null) this.#readBatch(this.#batch, options, records, recordsMax)
       }
@@ -313,26 +318,30 @@ export class FetchedChunk {
   }
 
   /** Opens the next batch for reading, or skips it if it is a control batch or was aborted. */
-  #openBatch(codecs: CodecSet, checksCrc: boolean): void {
+  #openBatch(codecs: CodecSet, checksCrc: boolean, keptBytesMax: number): void {
     const size = batchSizeAt(this.bytes, this.#position)
     const batch = this.bytes.subarray(this.#position, this.#position + size)
-    if (this.#isSkipped(batch)) this.#endBatch()
-    else {
-      this.#batch = readRecords(batch, codecs, { checksCrc, Bytes: runtime.Bytes })
-      if (codecId(attributesAt(batch, 0)) !== UNCOMPRESSED) {
-        runtime.preventTransfer?.(this.#batch.buffer)
-        this.#batchInflatedBytes = this.#batch.unreadBytes
-        this.#partInflated.size += this.#batchInflatedBytes
-      }
-      if (baseOffsetAt(batch, 0) < this.#nextOffset) this.#batch.skipTo(this.#nextOffset)
-    }
+    if (this.#isSkipped(batch)) return this.#endBatch()
+    const whole = readRecords(batch, codecs, { checksCrc, Bytes: runtime.Bytes })
+    const wholeBytes = whole.unreadBytes
+    if (baseOffsetAt(batch, 0) < this.#nextOffset) whole.skipTo(this.#nextOffset)
+    this.#batch = whole
+    if (codecId(attributesAt(batch, 0)) === UNCOMPRESSED) return
+    if (wholeBytes > keptBytesMax) this.#batch = whole.copyNext(batch, keptBytesMax)
+    runtime.preventTransfer?.(this.#batch.buffer)
+    this.#isBatchCut = this.#batch.remaining < whole.remaining
+    this.#batchInflatedBytes = this.#batch === whole ? wholeBytes : this.#batch.unreadBytes
+    this.#partInflated.size += this.#batchInflatedBytes
   }
 
   #endBatch(): void {
-    this.#nextOffset = Math.max(this.#nextOffset, lastOffsetAt(this.bytes, this.#position) + 1)
-    this.#position += batchSizeAt(this.bytes, this.#position)
+    if (!this.#isBatchCut) {
+      this.#nextOffset = Math.max(this.#nextOffset, lastOffsetAt(this.bytes, this.#position) + 1)
+      this.#position += batchSizeAt(this.bytes, this.#position)
+    }
     this.#batch = null
     this.#batchInflatedBytes = 0
+    this.#isBatchCut = false
   }
 
   #readBatch<K, V>(

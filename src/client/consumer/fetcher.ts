@@ -212,7 +212,11 @@ export class Fetcher {
     let brokersWithFullBuffers: Set<number> | undefined
     const aheadBytesMax = PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax
     let budgetBytes = this.#config.prefetchBytesMax
-    for (const { heldBytes } of this.#partitions) budgetBytes -= heldBytes
+    let inflatedBytes = 0
+    for (const partition of this.#partitions) {
+      budgetBytes -= partition.heldBytes
+      inflatedBytes += partition.inflatedBytes
+    }
     for (const { maxBytes, next } of this.#inFlight.values()) budgetBytes -= maxBytes + (next?.maxBytes ?? 0)
     if (budgetBytes <= 0 && this.#isStarved()) budgetBytes = this.#config.partitionBytesMax
     this.#fullSinceMs = budgetBytes > 0 ? Infinity : Math.min(this.#fullSinceMs, nowMs)
@@ -224,7 +228,7 @@ export class Fetcher {
       if (!canBeFetched(partition)) continue
       if (
         partition.bufferedBytes >= aheadBytesMax ||
-        (isOverdrawn && !this.#mayOverdraw(partition, -budgetBytes))
+        (isOverdrawn && !this.#mayOverdraw(partition, -budgetBytes - inflatedBytes))
       ) {
         brokersWithFullBuffers ??= new Set()
         brokersWithFullBuffers.add(sourceOf(this.#cluster, partition, nowMs))
@@ -350,6 +354,7 @@ export class Fetcher {
    *   a partition with more than `BACKLOG_RECORDS` unfetched records.
    *
    * @param overdraftBytes - The bytes that the whole consumer has buffered or requested beyond `prefetchBytesMax`.
+   *   Decompressed bytes do not count: they have their own limit, and would leave no overdraft for partitions with a backlog.
    */
   #mayOverdraw(
     { heldBytes, highWatermark, fetchOffset }: AssignedPartition,

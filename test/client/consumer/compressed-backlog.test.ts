@@ -56,6 +56,73 @@ it('keeps the batches of many partitions within the limit, and still delivers al
 })
 
 it.each([
+  { partitionCount: 48, stepMs: 20, recordCount: 1_000, size: 1_000 },
+  { partitionCount: 200, stepMs: 100, recordCount: 3_000, size: 100 },
+  { partitionCount: 24, stepMs: 100, recordCount: 4, size: 250_000 },
+])(
+  'gives each of $partitionCount partitions a turn in every round of a slow loop, within the limit',
+  async ({ partitionCount, stepMs, recordCount, size }) => {
+    const codec = await loadCodec('lz4')
+    const [batch] = new ScriptedLog().append(Array(recordCount).fill('a'.repeat(size)), { codec }).batches
+    const logs = Array.from({ length: partitionCount }, () => new ScriptedLog())
+    for (const log of logs) for (let count = 0; count < 2; count++) log.appendBatch(batch.slice())
+    const broker = new ScriptedBroker(
+      logRules(logs, () => undefined),
+      partitionCount,
+    )
+    await broker.listen()
+    const client = broker.client()
+    const { clock } = broker.simulation.env('client')
+    const roundMs = partitionCount * 100
+    const counts = Array(partitionCount).fill(0)
+    const servedAtMs = Array(partitionCount).fill(clock.monotonicMs())
+    const endMs = clock.monotonicMs() + 4 * roundMs
+    let [bytesMax, waitMsMax] = [0, 0]
+    const reading = async () => {
+      for await (const { partition, offset, value } of client.consumer({
+        topics: ['t'],
+        from: 0,
+        prefetchBytesMax: 8 * MIB,
+      })) {
+        expect([offset, value.length]).toEqual([counts[partition]++, size])
+        const nowMs = clock.monotonicMs()
+        waitMsMax = Math.max(waitMsMax, nowMs - Math.min(...servedAtMs))
+        servedAtMs[partition] = nowMs
+        bytesMax = Math.max(bytesMax, client.stats().consumer.bufferedBytes)
+        if (nowMs > endMs) return
+        await new Promise((resolve) => clock.after(stepMs, resolve))
+      }
+    }
+    await broker.settled(reading())
+    expect(waitMsMax).toBeLessThan(2.1 * roundMs)
+    expect(bytesMax).toBeLessThan(2 * 8 * MIB)
+  },
+)
+
+it.each([1, 500, 3_000, 20_000])(
+  'returns each record once if only %i bytes may be kept',
+  async (bytesMax) => {
+    const codecs = new CodecSet()
+    await codecs.load('lz4')
+    const codec = await loadCodec('lz4')
+    const values = Array.from({ length: 300 }, (_, index) => String(index).padEnd(index % 90))
+    const log = new ScriptedLog()
+    for (let at = 0; at < 300; at += 100) log.append(values.slice(at, at + 100), { codec })
+    const chunk = new FetchedChunk('t', 0, Buffer.concat(log.batches), 7, log.endOffset, null)
+    const options = { deserializeKey: (key) => key, deserializeValue: (value) => value, checksCrc: true }
+    const found = []
+    while (!chunk.isRead) {
+      const records = chunk.read(options, codecs, Infinity, bytesMax)
+      const keptBytes = [...new Set(records.map(({ value }) => value.buffer))].map((one) => one.byteLength)
+      if (bytesMax < 4_000) expect(keptBytes.reduce((a, b) => a + b)).toBeLessThan(bytesMax + 100)
+      for (const { value } of records) found.push(Buffer.from(value).toString())
+      expect(chunk.nextOffset).toBe(7 + found.length)
+    }
+    expect(found).toEqual(values.slice(7))
+  },
+)
+
+it.each([
   { batchCount: 20, recordCount: 300, parts: [1_800, 1_800, 1_800, 600] },
   { batchCount: 2, recordCount: 2_500, parts: [2_000, 500, 2_000, 500] },
 ])(
