@@ -6,6 +6,7 @@
  * it fail in order.
  */
 import { isBytes } from '../../bytes/is-bytes.ts'
+import { isSameBytes } from '../../bytes/is-same-bytes.ts'
 import { findAsyncTwin, isPending } from '../async-serde.ts'
 import { isDate } from '../check-options.ts'
 import { toError } from '../client-error.ts'
@@ -13,6 +14,20 @@ import type { Payload, Serializer } from '../serde.ts'
 import { serializerError } from './delivery-errors.ts'
 import { headerPairs } from './header-pairs.ts'
 import type { ProducerConfig, SendableRecord } from './producer-options.ts'
+
+/**
+ * The shortest text from a serializer that waits as bytes, which lie outside the heap and its limit. A shorter text takes less heap
+ * than the record's own objects and a byte array.
+ */
+const OFF_HEAP_LENGTH_MIN = 256
+
+const encoder = new TextEncoder()
+
+/** Returns the form in which a serializer's result waits. */
+type Keep = (result: Payload) => Payload
+
+/** For each producer's serializers, the last value that had to wait: the serializer's text, if any, and the waiting form. */
+const lastValues = new WeakMap<object, { text: string | null; kept: Payload }>()
 
 type Serializers<K, V> = Pick<ProducerConfig<K, V>, 'serializeKey' | 'serializeValue'>
 
@@ -82,8 +97,10 @@ export class CapturedRecord<K, V> {
   serialize(serializers: Serializers<K, V>): void {
     if (this.#isSerialized) return
     this.#isSerialized = true
-    this.#serializePart('key', serializers.serializeKey, this.key)
-    this.#serializePart('value', serializers.serializeValue, this.value)
+    this.#serializePart('key', serializers.serializeKey, this.key, toWaiting)
+    this.#serializePart('value', serializers.serializeValue, this.value, (result) =>
+      sharedValue(serializers, result),
+    )
     this.key = this.value = null as never
   }
 
@@ -100,13 +117,13 @@ export class CapturedRecord<K, V> {
     this.value = value
   }
 
-  #serializePart<T>(part: 'key' | 'value', serialize: Serializer<T>, given: T): void {
+  #serializePart<T>(part: 'key' | 'value', serialize: Serializer<T>, given: T, keep: Keep): void {
     if (given === undefined || given === null || this.#failure !== null) return
     try {
       const twin = findAsyncTwin(serialize)
       const result = (twin ?? serialize)(given)
-      if (twin !== null && isPending(result)) this.#await(part, result)
-      else this.#store(part, (result === given ? result : copied(result)) as Payload)
+      if (twin !== null && isPending(result)) this.#await(part, result.then(keep))
+      else this.#store(part, result === given ? (result as Payload) : keep(result as Payload))
     } catch (thrown) {
       this.fail(serializerError(part, this.topic, thrown))
     }
@@ -124,6 +141,24 @@ export class CapturedRecord<K, V> {
     if (part === 'key') this.#keyPayload = payload
     else this.#valuePayload = payload
   }
+}
+
+function toWaiting(result: Payload): Payload {
+  if (typeof result !== 'string') return copied(result)
+  return result.length < OFF_HEAP_LENGTH_MIN ? result : encoder.encode(result)
+}
+
+/** As `toWaiting`, but equal values in a row share their memory, as when one document goes to many keys. */
+function sharedValue(serializers: object, result: Payload): Payload {
+  let last = lastValues.get(serializers)
+  if (last === undefined) lastValues.set(serializers, (last = { text: null, kept: null }))
+  const isText = typeof result === 'string'
+  const isSame = isText
+    ? result === last.text
+    : isBytes(result) && isBytes(last.kept) && isSameBytes(result, last.kept)
+  if (isSame) return last.kept
+  last.text = isText ? result : null
+  return (last.kept = toWaiting(result))
 }
 
 /** Copies a byte array and keeps its class. It uses the `slice` of `Uint8Array`, because the `slice` of a `Buffer` does not copy. */
