@@ -4,9 +4,11 @@
  * only after a garbage collection, and `AbortSignal.any` never removes its reference. So on Node the signal is replaced
  * from time to time.
  *
- * Invariant: `abort` also reaches a replaced signal that the application still holds.
+ * On Node, a handler's signal is `AbortSignal.any` of a private source. Node keeps such a signal alive while it has a listener, and
+ * ties each signal that is combined from it to the source. A source without a live follower can therefore be forgotten.
+ *
+ * Invariant: `abort` reaches every listener of a replaced signal, and every signal that was combined from one.
  */
-import { IterableWeakMap } from '../../env/iterable-weak-map.ts'
 import { runtime } from '../runtime.ts'
 
 /**
@@ -26,17 +28,26 @@ const USE_MS_MIN = 50
 const LISTENERS_MAX = 1500
 /** The additional listeners allowed for each further handler that shares a signal. It equals Node's default limit. */
 const LISTENERS_PER_HANDLER = 10
-/** The most abort signals that are kept alive after their replacement because they still have listeners. The oldest are kept. */
-const LISTENED_MAX = 100
+/** The fewest replaced sources at which those without followers are removed. For fewer, the scan is not worthwhile. */
+const SWEEP_COUNT_MIN = 16
+
+interface Replaced {
+  readonly source: AbortController
+  /**
+   * The handlers' signal, until no other signal follows the source. Node 22 detaches a combined signal from the source when the
+   * signal that it was combined from is collected.
+   */
+  signal: AbortSignal | null
+}
 
 export class PartitionSignal {
-  #controller = new AbortController()
-  #signal = this.#controller.signal
+  #source = new AbortController()
+  #signal = runtime.signalListeners === null ? this.#source.signal : AbortSignal.any([this.#source.signal])
   #leftCount = RECORDS_MIN
   #replaceAtMs = -Infinity
-  #replaced: IterableWeakMap<AbortSignal, AbortController> | null = null
-  /** The replaced signals that have listeners. A listener must be called even if nothing else refers to its signal. */
-  #listened: AbortSignal[] = []
+  /** The replaced signals whose sources may still have followers. */
+  #replaced: Replaced[] = []
+  #sweepAtCount = SWEEP_COUNT_MIN
   readonly #listenersMax: number
 
   constructor(concurrency: number) {
@@ -55,21 +66,32 @@ export class PartitionSignal {
   }
 
   abort(reason: unknown): void {
-    this.#controller.abort(reason)
-    for (const [, controller] of this.#replaced ?? []) controller.abort(reason)
+    this.#source.abort(reason)
+    for (const { source } of this.#replaced) source.abort(reason)
   }
 
   #replace(nowMs: number): void {
     const listeners = runtime.signalListeners
     this.#leftCount = RECORDS_MIN
-    if (listeners === null || nowMs < this.#replaceAtMs || this.#signal.aborted) return
+    if (listeners === null || nowMs < this.#replaceAtMs || this.#source.signal.aborted) return
     this.#replaceAtMs = nowMs + USE_MS_MIN
-    ;(this.#replaced ??= new IterableWeakMap()).set(this.#signal, this.#controller)
-    this.#listened = [...this.#listened, this.#signal]
-      .filter((signal) => listeners.hasAny(signal))
-      .slice(0, LISTENED_MAX)
-    this.#controller = new AbortController()
-    this.#signal = this.#controller.signal
+    // A runtime that does not reveal a source's followers keeps one source for all signals.
+    if (listeners.countFollowers !== null) this.#replaceSource(listeners.countFollowers)
+    this.#signal = AbortSignal.any([this.#source.signal])
     listeners.setLimit(this.#signal, this.#listenersMax)
+  }
+
+  #replaceSource(countFollowers: (source: AbortSignal) => number): void {
+    if (this.#replaced.length >= this.#sweepAtCount) {
+      this.#replaced = this.#replaced.filter((one) => {
+        const count = countFollowers(one.source.signal)
+        if (count === 1) one.signal = null
+        return count > 0
+      })
+      // Followers disappear only at a full garbage collection. If the count doubled, it would grow between any two collections.
+      this.#sweepAtCount = Math.max(SWEEP_COUNT_MIN, 1.25 * this.#replaced.length)
+    }
+    this.#replaced.push({ source: this.#source, signal: this.#signal })
+    this.#source = new AbortController()
   }
 }

@@ -1,19 +1,40 @@
-/** The listeners of an abort signal on Node. */
-import { getEventListeners, setMaxListeners } from 'node:events'
+/** The listeners of an abort signal on Node, and the combined signals that follow it. */
+import { setMaxListeners } from 'node:events'
 import type { SignalListeners } from '../signal-listeners.ts'
 
-/** Node's functions for inspecting a signal's listeners, or null on a runtime that only imitates Node, where they may reject a signal. */
+/** Node stores weak references to a signal's followers under a private symbol. */
+type Source = Record<symbol, Set<{ deref(): unknown }> | undefined>
+
+/** Node's functions for inspecting a signal, or null on a runtime that only imitates Node, where they may reject a signal. */
 export function findSignalListeners(): SignalListeners | null {
-  const listeners: SignalListeners = {
-    hasAny: (signal) => getEventListeners(signal, 'abort').length > 0,
-    setLimit: (signal, count) => setMaxListeners(count, signal),
-  }
   try {
     const { signal } = new AbortController()
-    signal.addEventListener('abort', () => undefined)
-    listeners.setLimit(signal, 1)
-    return listeners.hasAny(signal) ? listeners : null
+    const follower = AbortSignal.any([signal])
+    const countFollowers = findFollowerCounter(signal)
+    setMaxListeners(1, follower)
+    return {
+      countFollowers,
+      setLimit: (one, count) => setMaxListeners(count, one),
+    }
   } catch {
+    return null
+  }
+}
+
+/** @param source - Has one follower, without a listener. Node 24.16 lists only the followers that have one, so it gets null. */
+function findFollowerCounter(source: AbortSignal): SignalListeners['countFollowers'] {
+  const key = Object.getOwnPropertySymbols(source).find((one) => one.description === 'kDependantSignals')
+  if (key === undefined) return null
+  const countFollowers = (signal: object): number => {
+    const references = (signal as Source)[key]
+    // Node 20 never removes the references to collected followers.
+    for (const one of references ?? []) if (one.deref() === undefined) references!.delete(one)
+    return references?.size ?? 0
+  }
+  try {
+    return countFollowers(source) === 1 ? countFollowers : null
+  } catch {
+    // The symbol holds something other than weak references.
     return null
   }
 }

@@ -2,8 +2,9 @@
 import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
+import { PartitionSignal } from '../../../src/client/group/partition-signal.ts'
 import { runtime } from '../../../src/client/runtime.ts'
-import { collectGarbage } from '../../support/held-memory.ts'
+import { collectGarbage, heldBytes } from '../../support/held-memory.ts'
 import { repeat, startScene } from './service-scene.ts'
 
 it("keeps no record alive through a handler's async context", async () => {
@@ -48,6 +49,56 @@ it('spreads the listeners of handlers over several signals, and aborts all that 
   expect(abortedCount).toBe(1_000)
   expect(kept[0].aborted).toBe(true)
 })
+
+it('aborts every listener and combined signal of a replaced signal, whenever they were added', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.send(repeat('v', 16_000))
+  const stop = new AbortController()
+  const [polled, late] = [[], []]
+  const counts = { handled: 0, listener: 0, combined: 0, late: 0 }
+  const handler = async ({ offset }, { signal }) => {
+    if (offset % 100 === 50) {
+      const combined = () => AbortSignal.any([signal, new AbortController().signal])
+      if (offset < 11_000) signal.addEventListener('abort', () => counts.listener++)
+      else if (offset < 12_000) combined().addEventListener('abort', () => counts.combined++)
+      else if (offset < 13_000) polled.push(combined())
+      else if (offset < 14_000) late.push(signal)
+      await scene.sleep(60)
+    }
+    counts.handled++
+  }
+  const running = scene.member().run(handler, { signal: stop.signal })
+  await scene.world.run(() => counts.handled === 16_000)
+  for (const signal of late.splice(0)) signal.addEventListener('abort', () => counts.late++)
+  await collectInTurns()
+  stop.abort()
+  await scene.world.run(running)
+  expect(counts).toEqual({ handled: 16_000, listener: 110, combined: 10, late: 10 })
+  expect(polled.map(({ aborted }) => aborted)).toEqual(repeat(true, 10))
+})
+
+it('forgets the replaced signals to which nothing is attached any more', async () => {
+  const source = new PartitionSignal(1)
+  const use = async (count) => {
+    for (let index = 1; index <= count; index++) {
+      AbortSignal.any([source.next(Infinity)])
+      if (index % 10_000 === 0) await collectInTurns()
+    }
+    return heldBytes()
+  }
+  const before = await use(30_000)
+  expect((await use(60_000)) - before).toBeLessThan(2_000_000)
+  source.abort('stop')
+  expect(source.next(Infinity).reason).toBe('stop')
+})
+
+async function collectInTurns() {
+  for (let round = 0; round < 2; round++) {
+    await nextTurn()
+    collectGarbage()
+  }
+  await nextTurn()
+}
 
 it.each(['consumer', 'classic'])(
   'keeps a %s member, a worker and a lock while a producer of their client is over its quota',
