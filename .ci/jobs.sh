@@ -1,12 +1,12 @@
 # The named jobs of .ci/run: what is too long for every commit. `job_NAME N` runs shard N, which should take less than an hour
 # on two cores, except `soak`. .github/workflows/ci.yml gets the shards from `.ci/run list`.
 
-JOBS=(extended compat kafka outbox chaos mutants sweeps package kubernetes nodes systems long soak)
+JOBS=(extended compat kafka outbox chaos mutants sweeps regressions package kubernetes nodes systems long soak)
 # The supported versions of Node beside that of the image: one shard of `nodes` each.
 OTHER_NODES=(oldest 22 24)
-declare -A SHARD_COUNTS=([extended]=1 [compat]=4 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=15 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
+declare -A SHARD_COUNTS=([extended]=1 [compat]=4 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=15 [regressions]=1 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
 # What a release must pass on one commit (CONTRIBUTING.md). `sweeps-10` has 500 seeds, none of which `commit` runs.
-RELEASE=(commit extended compat-1 compat-2 compat-4 kafka-1 chaos-1 sweeps-10 package kubernetes-2 nodes-1 systems)
+RELEASE=(commit extended compat-1 compat-2 compat-4 kafka-1 chaos-1 sweeps-10 regressions package kubernetes-2 nodes-1 systems)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
 OUTAGES=test/compat/outages/every-client.test.ts
@@ -110,6 +110,23 @@ job_sweeps() {
   esac
 }
 
+job_regressions() {
+  test_step regressions 3600 "generated programs from $SEED, on the last release and this checkout" npm run --silent regressions -- --from "$SEED"
+}
+
+# A user's installation has no lock file, and gets the newest versions that package.json allows.
+test_fresh_dependencies() {
+  local copy=$scratch/fresh
+  # shellcheck disable=SC2016
+  step fresh-install 900 'a copy of the checkout, installed without the lock file' bash -c '
+    set -euo pipefail
+    git clone --quiet --no-checkout . "$1" && git -C "$1" reset --quiet
+    git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$1"
+    cd "$1" && rm package-lock.json && npm install --ignore-scripts' - "$copy" || return
+  step fresh 2400 'npm test on freshly resolved dependencies' \
+    npm --prefix "$copy" test -- --reporter=default --reporter=json --outputFile="$scratch/fresh.vitest.json"
+}
+
 # The newest Node runs what depends on its version: sockets, files, processes and codecs.
 test_newest_node() {
   ON_NODE=newest vitest_step newest 900 'the newest Node' \
@@ -126,6 +143,7 @@ job_package() {
       ;;
     2)
       vitest_step package-2 5400 'the systemd unit' --project long test/e2e/deploy
+      test_fresh_dependencies
       ALL_RELEASES=yes vitest_step all-releases 3600 'rolls, types and commands of every release' "${SLOW[@]}" \
         test/e2e/rolling-upgrade.slow.test.ts test/package/declarations.slow.test.ts test/package/compare/{types,commands}.slow.test.ts
       ;;

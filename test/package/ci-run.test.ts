@@ -34,13 +34,14 @@ describe.skipIf(process.platform !== 'linux')('a shard of .ci/run', () => {
     ['sweeps-9', 1],
     ['mutants-1', 1],
     ['chaos-2', 2],
+    ['regressions', 1],
   ])('without vitest, such as %s,', (shard, count) => {
     it('passes if its runs pass', async () => {
       expect(await runShard(shard)).toEqual([0, `${count} passed, 0 failed`])
     })
 
     it('fails if its runs fail', async () => {
-      const npm = 'case $3 in sim | chaos) exit 1 ;; esac'
+      const npm = 'case $3 in sim | chaos | regressions) exit 1 ;; esac'
       expect(await runShard(shard, npm)).toEqual([1, `0 passed, ${count} failed`])
     })
   })

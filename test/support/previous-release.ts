@@ -74,6 +74,12 @@ export function bundleLastRelease(): Promise<string> {
   return buildOnce(LAST_RELEASE, ['scripts/build.js', 'node', 'browser', 'events', 'ws'])
 }
 
+/** @returns A directory with the files of any revision, and its modules in `dist/src`. */
+export async function compileCommit(revision: string): Promise<string> {
+  const { stdout } = await run('git', ['rev-parse', '--verify', `${revision}^{commit}`], { cwd: REPOSITORY })
+  return buildOnce(stdout.trim(), ['scripts/build.js', 'modules'])
+}
+
 /** Returns a temporary directory with the files of a commit and this checkout's dependencies. */
 export async function extractRelease(
   commit: string,
