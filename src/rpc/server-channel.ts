@@ -51,6 +51,8 @@ const UNAWAITED_HELD_BYTES_MAX = 1024 * 1024
 const HELD_OVERHEAD_BYTES = 512
 /** The shortest mute after which the peer is probed, in ms. Between shorter ones, the responses serve as probes. */
 const PROBED_MUTE_MS_MIN = 250
+/** How often a mute checks whether it is lifted, in ms. */
+const LIFT_CHECK_MS = 1000
 const SASL_AUTHENTICATE = apis.SaslAuthenticate.key
 
 /** One request and, later, its response. */
@@ -156,6 +158,11 @@ export class ServerChannel {
   #muted: { readonly untilMs: number; readonly cancel: Cancel } | null = null
   /** Whether the last request to arrive used up the capacity to hold. Reading pauses only then, so never within a large message. */
   #isHoldFull = false
+  /**
+   * How many requests may be in progress when a held one starts: one after a quota's mute, and one more with each response since.
+   * A forwarded request mutes its connection only with its response, so all held requests would otherwise start at once.
+   */
+  #heldWindow = Infinity
   #wasMuted = false
   /** `unknown`: reading has stopped during a mute, so the peer may have closed unnoticed. */
   #peer: 'present' | 'unknown' | 'probed' = 'present'
@@ -215,6 +222,7 @@ export class ServerChannel {
       if (lease?.isEmpty === false) this.connection.whenSent?.(() => lease.release())
     }
     if (this.#started.count === startedCount) return
+    if (this.#wasMuted && this.#muted === null) this.#heldWindow += startedCount - this.#started.count
     const isCongested = this.#isCongested()
     if (isCongested) this.#accountCongestion()
     if (this.#isDraining && this.#started.count === 0) this.connection.close()
@@ -248,21 +256,35 @@ export class ServerChannel {
     this.#endWatchers.delete(watcher)
   }
 
-  /** Starts no further request for `durationMs`, because the client has exceeded a quota. Responses are still sent. */
-  mute(clock: Clock, durationMs: number): void {
+  /**
+   * Starts no further request for `durationMs`, because the client has exceeded a quota. Responses are still sent.
+   *
+   * @param isLifted - Ends the mute early if it returns true. It is called once a second.
+   */
+  mute(clock: Clock, durationMs: number, isLifted?: () => boolean): void {
     const untilMs = clock.monotonicMs() + durationMs
     if (this.isEnding || (this.#muted !== null && this.#muted.untilMs >= untilMs)) return
     this.#muted?.cancel()
-    const cancel = clock.after(durationMs, () => {
-      this.#muted = null
-      if (this.#hasStopped && durationMs >= PROBED_MUTE_MS_MIN) this.#peer = 'unknown'
-      this.#hasStopped = false
-      this.#startWaiting()
-    })
-    this.#muted = { untilMs, cancel }
+    const wait = (leftMs: number): void => {
+      const isLast = isLifted === undefined || leftMs <= LIFT_CHECK_MS
+      const cancel = clock.after(isLast ? leftMs : LIFT_CHECK_MS, () => {
+        if (isLast || isLifted()) this.#unmute(durationMs)
+        else wait(Math.max(0, untilMs - clock.monotonicMs()))
+      })
+      this.#muted = { untilMs, cancel }
+    }
+    wait(durationMs)
     this.#wasMuted = true
+    if (isLifted !== undefined) this.#heldWindow = 1
     if (this.#waiting.count > this.#heldCount) this.#holdWaiting()
     this.#regulate()
+  }
+
+  #unmute(durationMs: number): void {
+    this.#muted = null
+    if (this.#hasStopped && durationMs >= PROBED_MUTE_MS_MIN) this.#peer = 'unknown'
+    this.#hasStopped = false
+    this.#startWaiting()
   }
 
   /** Whether a request that arrives now is held. */
@@ -410,7 +432,10 @@ export class ServerChannel {
   }
 
   get #isAtLimit(): boolean {
-    return this.#started.count >= this.#inFlightMax || this.#options.requestBudget.isExhausted
+    return (
+      this.#started.count >= Math.min(this.#inFlightMax, this.#heldWindow) ||
+      this.#options.requestBudget.isExhausted
+    )
   }
 
   /** @returns False if the request must wait; it is then started later. */

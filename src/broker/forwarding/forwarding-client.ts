@@ -271,7 +271,8 @@ export class ForwardingClient {
         },
       )
       services.counters.forwardedCount++
-      if (response.muteMs > 0) this.#channel.mute(clock, response.muteMs)
+      if (response.muteMs > 0)
+        this.#channel.mute(clock, response.muteMs, services.quotas.watchRelief(context))
       if (response.closeReason !== null) this.#channel.close(response.closeReason)
       return new RawResponse(response.answer, response.hasFailed)
     } catch (error) {

@@ -1,12 +1,13 @@
 /**
  * Enforces client quotas. A request is charged on the broker that handles it, whichever way it arrived (docs/development/faults.md X31).
  * A client over its quota gets its response at once, with `throttle_time_ms`, and its connection is muted for that long
- * (KIP-219).
+ * (KIP-219), or until the quota is raised or removed.
  */
 import { isBytes } from '../../bytes/is-bytes.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { apis, type ClientApiName, type ResponseInputOf } from '../../protocol/apis.ts'
+import { errorResponse } from '../../protocol/error-response.ts'
 import type { Shape } from '../../protocol/schema/fields.ts'
 import { hasVersion } from '../../protocol/schema/versions.ts'
 import { findQuota, MUTATION_RATE, type QuotaKey } from '../../security/quota.ts'
@@ -15,8 +16,12 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
 import type { Principal } from '../../security/principal.ts'
 
-/** The quota that an API is charged to. Every value except `none` also charges the request time. */
-export type ApiQuota = 'none' | 'request-time' | 'produced-bytes' | 'fetched-bytes' | 'mutations'
+/**
+ * The quota that an API is charged to. Every value except `none` also charges the request time. `looked-up-bytes` is the fetch quota,
+ * for a response that has parts of records in its byte fields.
+ */
+export type ApiQuota =
+  'none' | 'request-time' | 'produced-bytes' | 'fetched-bytes' | 'looked-up-bytes' | 'mutations'
 
 type Response = ResponseInputOf<ClientApiName> | null
 
@@ -31,6 +36,11 @@ const REQUEST_OVERHEAD_MS = 0.05
 const ACCOUNT_LENGTH_MAX = 512
 /** The value of `answerBytesMax` that allows no records, not even one batch. */
 const NO_RECORDS = -1
+const OVER_FETCH_QUOTA = {
+  error: 'THROTTLING_QUOTA_EXCEEDED',
+  message: 'the client is over its fetch quota',
+} as const
+const RATE_KINDS = ['produce', 'fetch', 'time', 'mutations'] as const
 
 /** The part of a request's context that quotas use. */
 interface MeteredRequest {
@@ -87,9 +97,11 @@ export class ClientQuotas {
     const rates = this.#ratesOf(context)
     const produce = quota === 'produced-bytes' ? rates.produce : null
     const fetch = quota === 'fetched-bytes' ? rates.fetch : null
+    const lookup = quota === 'looked-up-bytes' ? rates.fetch : null
     const time = quota === 'none' ? null : rates.time
     const mutates = quota === 'mutations' && rates.mutations !== null
-    if (produce === null && fetch === null && time === null && !mutates) return handle(context)
+    if (produce === null && fetch === null && lookup === null && time === null && !mutates)
+      return handle(context)
 
     if (mutates) this.#mutationDelaysMs.delete(context.channel)
     const startMs = this.#clock.monotonicMs()
@@ -100,21 +112,49 @@ export class ClientQuotas {
       Math.min(this.#charge(time, chargedMs - startMs + REQUEST_OVERHEAD_MS), this.#windowMs),
     )
     // Mute the connection before the response is ready, because pipelined requests do not wait for that response.
-    if (requestDelayMs > 0) context.connection.mute(this.#clock, requestDelayMs)
+    if (requestDelayMs > 0) context.connection.mute(this.#clock, requestDelayMs, this.#reliefFrom(rates))
 
-    const finish = (response: Response): Response => {
-      const fetchDelayMs =
+    const finish = (handled: Response): Response => {
+      let response = handled
+      let fetchDelayMs =
         fetch === null
           ? 0
           : this.#charge(fetch, fetchedBytes(response as ResponseInputOf<'Fetch' | 'ShareFetch'>))
+      const lookedUpBytes = lookup === null ? 0 : byteFieldsSize(response)
+      if (lookedUpBytes > 0) {
+        // A client that is more than one window in debt gets no records, even on a new connection. One that has waited for its
+        // throttle time is usually within that margin.
+        const isRejected = this.#charge(lookup, 0) > this.#windowMs
+        if (isRejected) response = errorResponse(api, context.apiVersion, null, OVER_FETCH_QUOTA)
+        fetchDelayMs = this.#charge(lookup, isRejected ? 0 : lookedUpBytes)
+      }
       const delayMs = mutates ? (this.#mutationDelaysMs.get(context.channel) ?? 0) : fetchDelayMs
-      if (delayMs > 0) context.connection.mute(this.#clock, delayMs)
+      if (delayMs > 0) context.connection.mute(this.#clock, delayMs, this.#reliefFrom(rates))
       const elapsedMs = Math.floor(this.#clock.monotonicMs() - chargedMs)
       const throttleTimeMs = Math.max(delayMs, requestDelayMs - elapsedMs)
       const isReported = response !== null && throttleTimeMs > 0 && hasThrottleField(api, context.apiVersion)
       return isReported ? { ...response, throttleTimeMs } : response
     }
     return served instanceof Promise ? served.then(finish) : finish(served)
+  }
+
+  /** Returns a function that reports whether one of the client's current quotas has since been raised or removed. @internal */
+  watchRelief({ principal, clientId }: Pick<MeteredRequest, 'principal' | 'clientId'>): () => boolean {
+    return this.#reliefFrom(this.#ratesOf({ channel: principal, principal, clientId }))
+  }
+
+  /** A client that is relieved too early gains one request, whose charge throttles it again. */
+  #reliefFrom(before: ClientRates): () => boolean {
+    const client = { channel: before, principal: { name: before.user }, clientId: before.clientId }
+    return () => {
+      const now = this.#ratesOf(client)
+      // A broker that forwards may already have applied the removal of the quota that the other broker has enforced.
+      if (RATE_KINDS.every((kind) => now[kind] === null)) return true
+      return RATE_KINDS.some((kind) => {
+        const [old, rate] = [before[kind], now[kind]]
+        return old !== null && (rate?.account !== old.account || rate.perSecond > old.perSecond)
+      })
+    }
   }
 
   /** Charges time that was spent outside `meter`. @returns How long the client is over its quota, in ms. */
@@ -202,6 +242,13 @@ function fetchedBytes({ responses }: ResponseInputOf<'Fetch' | 'ShareFetch'>): n
     }
   }
   return bytes
+}
+
+/** The total size of the byte fields in a response, at any depth. */
+function byteFieldsSize(value: unknown): number {
+  if (isBytes(value)) return value.length
+  if (typeof value !== 'object' || value === null) return 0
+  return Object.values(value).reduce((size: number, field) => size + byteFieldsSize(field), 0)
 }
 
 function hasThrottleField(api: ClientApiName, version: number): boolean {

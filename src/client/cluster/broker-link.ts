@@ -73,6 +73,9 @@ const EARLY_CLOSES_MAX = 3
 /** The lowest API key of Millrace's own APIs, which Kafka does not have. */
 const OWN_API_KEY_MIN = 1000
 
+/** The client waits out a throttle time up to this length, in ms. During a longer one, it also asks the broker when it ends. */
+const SHORT_THROTTLE_MS = 1000
+
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
 
 export interface RequestOptions {
@@ -108,7 +111,7 @@ export class BrokerLink {
   readonly address: Address
   /** The cluster that created the link. @internal */
   owner: LinkOwner | null = null
-  /** Whether a producer uses the link, so that other requests could wait behind its records. @internal */
+  /** Whether a producer uses the link, or a quota has throttled its job lookups, so that other requests could wait behind records. @internal */
   carriesRecords = false
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
@@ -177,7 +180,7 @@ export class BrokerLink {
   }
 
   /**
-   * Calls `watcher` whenever the connection opens or closes, or its full send buffer drains. Returns the function that
+   * Calls `watcher` whenever the connection opens or closes, its full send buffer drains, or a throttle ends early. Returns the function that
    * unsubscribes.
    */
   watch(watcher: () => void): () => void {
@@ -223,15 +226,25 @@ export class BrokerLink {
   }
 
   /**
-   * Connects, and waits until the broker's throttle time on the connection has passed.
+   * Connects, and waits until the broker's throttle on the connection has ended, or the connection is lost.
    *
    * @throws {ClientError} As `connect`.
    */
   async unthrottled(attempted: string, signal?: AbortSignal): Promise<ReadyLink> {
     const ready = await this.connect(signal)
     const throttleMs = ready.throttleMs()
-    if (throttleMs > 0) await pause(this.#ports.clock, throttleMs, attempted, signal, this.#closing.signal)
+    if (throttleMs === 0 || this.#ready !== ready) return ready
+    const ended = new AbortController()
+    const unwatch = this.watch(() => {
+      if (this.#ready !== ready || ready.throttleMs() === 0) ended.abort()
+    })
+    await pause(this.#ports.clock, throttleMs, attempted, signal, ended.signal).finally(unwatch)
     return ready
+  }
+
+  /** Called when the broker has ended a throttle early. @internal */
+  throttleEnded(): void {
+    this.#notify()
   }
 
   /**
@@ -657,6 +670,27 @@ export class ReadyLink {
     this.#link.responded()
     const throttleMs = 'throttleTimeMs' in answer ? Number(answer.throttleTimeMs) : 0
     if (throttleMs > 0) this.#throttledUntilMs = this.#ports.clock.monotonicMs() + throttleMs
+    if (this.#throttledUntilMs > 0 && this.channel.inFlight === 0) this.#watchThrottle()
+  }
+
+  /**
+   * Ends a long throttle as soon as the broker does, because its quota may be raised or removed. A Millrace broker responds to a
+   * ping only when the throttle has ended. A lost connection ends it too, because the next one reports its own.
+   */
+  #watchThrottle(): void {
+    const untilMs = this.#throttledUntilMs
+    const expectedMs = this.throttleMs()
+    if (expectedMs === 0) this.#throttledUntilMs = 0
+    if (expectedMs <= SHORT_THROTTLE_MS || !this.serves('ChangeKeys')) return
+    const timeoutMs = expectedMs + this.#config.requestTimeoutMs
+    const end = (): void => {
+      if (this.#throttledUntilMs !== untilMs) return
+      this.#throttledUntilMs = 0
+      this.#link.throttleEnded()
+    }
+    this.channel
+      .call('ApiVersions', this.version('ApiVersions'), SOFTWARE, { timeoutMs, expectedMs })
+      .then(end, end)
   }
 }
 

@@ -266,14 +266,13 @@ export class MetadataSource {
   async #requestFrom({ address, key }: Candidate): Promise<Reply> {
     const { pool, config } = this.#parts
     let link = pool.get(address, 'requests', key)
-    // Use a separate connection if a request in flight may take longer than `requestTimeoutMs`. Responses arrive in
-    // order, so the Metadata request could time out while it waits. That timeout would close the shared connection.
-    if ((link.ready?.channel.remainingMs ?? 0) > config.requestTimeoutMs)
-      link = pool.get(address, 'fetches metadata', key)
-    // Also use a separate connection if a producer's quota has throttled the shared one, because a heartbeat may need this update
+    // Use a separate connection if a producer's quota has throttled the shared one, because a heartbeat may need this update
     // to find its coordinator.
-    else if (link.carriesRecords && (link.ready?.throttleMs() ?? 0) > 0)
-      link = pool.get(address, CONTROL, key)
+    if (link.carriesRecords && (link.ready?.throttleMs() ?? 0) > 0) link = pool.get(address, CONTROL, key)
+    // Also use a separate connection if a request in flight may take longer than `requestTimeoutMs`. Responses arrive in
+    // order, so the Metadata request could time out while it waits. That timeout would close the shared connection.
+    else if ((link.ready?.channel.remainingMs ?? 0) > config.requestTimeoutMs)
+      link = pool.get(address, 'fetches metadata', key)
     const { ready } = link
     if (ready !== null) {
       try {

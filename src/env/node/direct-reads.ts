@@ -13,7 +13,7 @@
  * - Bytes keep their order. Bytes that are already in the stream, as after a WebSocket handshake, are delivered before any direct read.
  * - The reader gets no bytes while the socket is paused: what is read then waits in the stream, which bounds
  *   it.
- * - Only a timer writes zero bytes to a TLS socket once a reader has started. Node decrypts within such a write, which must not be within a read.
+ * - Nothing writes zero bytes to a TLS socket once a reader has started. Node then decrypts within the write, which may be within a read.
  *
  * Data plane.
  *

@@ -26,7 +26,7 @@ import type { Deadlines, Watched } from './deadlines.ts'
 import type { Descriptors } from './descriptors.ts'
 import type { DirectReads } from './direct-reads.ts'
 import { SocketWriter, type WriteHeader } from './socket-writer.ts'
-import { tlsPeerOf } from './tls/acceptor.ts'
+import { tcpSocketOf, tlsPeerOf } from './tls/acceptor.ts'
 import { findTlsCause } from './tls/errors.ts'
 import { toUnexpectedError, type LogUnexpected } from './unexpected-error.ts'
 import type { Receiver, UnfinishedByLength, UnfinishedMessages } from './unfinished-messages.ts'
@@ -235,11 +235,16 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.sendProbe()
     this.clock.after(PROBE_MS, () => {
       if (this.state !== 'open') return
-      this.socket.write(new Uint8Array(0), (error) => {
+      // Write below TLS, which ignores the failure of an empty write. A write in progress fails by itself, and TLS must see its end.
+      if (this.socket.writableLength === 0)
+        tcpSocketOf(this.socket).write(new Uint8Array(0), (error) => {
+          if (error) this.close(error.message)
+        })
+      this.clock.after(0, () => {
         try {
-          if (!error && this.state === 'open') onPresent()
-        } catch (caught) {
-          this.#fail(caught)
+          if (this.state === 'open') onPresent()
+        } catch (error) {
+          this.#fail(error)
         }
       })
     })

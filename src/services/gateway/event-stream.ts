@@ -261,6 +261,7 @@ export class EventStream implements HttpSource {
   }
 
   tick(nowMs: number): void {
+    if (nowMs < this.#throttledUntilMs) this.#chargeQuota(0) // The quota may have been raised or removed.
     this.#writable?.notify()
     if (nowMs >= this.#expiresAtMs) this.end('expired', 'the credentials have expired')
     else if (nowMs - this.#sentAtMs >= KEEP_ALIVE_MS && !this.#isBlocked) {
@@ -376,6 +377,6 @@ export class EventStream implements HttpSource {
 
   #chargeQuota(bytes: number): void {
     const delayMs = this.#ports.quotas.chargeFetched(this.subscriber, bytes)
-    if (delayMs > 0) this.#throttledUntilMs = this.#ports.clock.monotonicMs() + delayMs
+    this.#throttledUntilMs = delayMs > 0 ? this.#ports.clock.monotonicMs() + delayMs : -Infinity
   }
 }

@@ -82,7 +82,7 @@ export class HttpProducer {
    * The monotonic time until which each user is throttled. Kafka throttles by muting the connection. That
    * does not work here, because an HTTP client would just open another connection.
    */
-  readonly #throttled = new Map<string, number>()
+  readonly #throttled = new Map<string, { readonly untilMs: number; readonly isLifted: () => boolean }>()
 
   constructor(broker: BrokerAccess, random: Random) {
     this.#broker = broker
@@ -190,16 +190,21 @@ export class HttpProducer {
 
   async #awaitQuota({ principal }: Caller): Promise<void> {
     const { clock } = this.#broker.services
-    const waitMs = Math.ceil((this.#throttled.get(principal.name) ?? -Infinity) - clock.monotonicMs())
+    const throttle = this.#throttled.get(principal.name)
+    const waitMs =
+      throttle === undefined || throttle.isLifted() ? 0 : Math.ceil(throttle.untilMs - clock.monotonicMs())
     if (waitMs > THROTTLE_WAIT_MS)
       throw new GatewayError(42901, `Cannot produce: the user is over its quota. Retry in ${waitMs} ms`)
     if (waitMs > 0) await sleep(clock, waitMs)
     else this.#throttled.delete(principal.name)
   }
 
-  #throttle({ principal: { name } }: Caller, ms: number): void {
-    const untilMs = this.#broker.services.clock.monotonicMs() + ms
-    this.#throttled.set(name, Math.max(untilMs, this.#throttled.get(name) ?? untilMs))
+  #throttle(caller: Caller, ms: number): void {
+    const { clock, quotas } = this.#broker.services
+    const { name } = caller.principal
+    const untilMs = clock.monotonicMs() + ms
+    if (untilMs > (this.#throttled.get(name)?.untilMs ?? -Infinity))
+      this.#throttled.set(name, { untilMs, isLifted: quotas.watchRelief(caller) })
     if (this.#throttled.size > THROTTLED_USERS_MAX)
       this.#throttled.delete(this.#throttled.keys().next().value!)
   }

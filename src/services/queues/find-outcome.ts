@@ -21,6 +21,7 @@ export const findOutcomeApi: ApiDeclaration<'FindOutcome', QueueServices> = {
   authorize: ({ access }, request, next) =>
     access.check('READ', 'TOPIC', outcomeTopic(request.groupId)) ? next(request) : TOPIC_DENIED,
   handle: handleFindOutcome,
+  quota: 'looked-up-bytes',
   pipelining: 'none',
   limits: { ...BY_STATE, workBytes: () => WORK_BYTES },
   retryError: 'REQUEST_TIMED_OUT',

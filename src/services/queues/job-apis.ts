@@ -61,6 +61,7 @@ export const jobApis: ApiDeclarations<JobApi, QueueServices> = {
   ListJobs: {
     authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
     handle: handleListJobs,
+    quota: 'looked-up-bytes',
     pipelining: 'none',
     limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
     retryError: 'REQUEST_TIMED_OUT',

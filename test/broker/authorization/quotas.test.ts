@@ -138,6 +138,28 @@ describe('quotas (A6)', () => {
     expect(fetchedBytes(await fetchFrom(admin, ['t']))).toBe(10 * ONE_SECOND.length)
   })
 
+  it('hold back pipelined requests that are forwarded', async () => {
+    const { cluster, admin, connect } = await start('producer_byte_rate')
+    const alice = await connect('alice', 2, 'forwarded')
+    for (let count = 0; count < 50; count++) {
+      alice.raw.tell('Produce', 12, produceBody(['t'], ONE_SECOND))
+      await cluster.pass(100)
+    }
+    expect(fetchedBytes(await fetchFrom(admin, ['t'])) / ONE_SECOND.length).toBeLessThanOrEqual(7)
+  })
+
+  it('count listed jobs as fetched bytes', async () => {
+    const { cluster, connect } = await start('consumer_byte_rate', 100)
+    const jobs = cluster.client('app', { sasl: saslOf('bob') }).jobs('q', { partitions: 1 })
+    await cluster.run(jobs.add('x'.repeat(1000)))
+    const list = async () => {
+      const request = { groupId: 'q', topicName: 'q', partition: 0, fromOffset: 0, states: 15, limit: 10 }
+      return (await connect('alice', 1, 'websocket'))('ListJobs', request, 0)
+    }
+    expect((await list()).throttleTimeMs).toBeGreaterThan(5000)
+    expect(errorsOf(await list())).toEqual(['THROTTLING_QUOTA_EXCEEDED'])
+  })
+
   it('charge one account across connections, transports and forwarding brokers (X31)', async () => {
     const { connect } = await start('producer_byte_rate')
     const delays = []
@@ -192,6 +214,70 @@ describe('quotas (A6)', () => {
     })
     expect(offsets).toEqual([0, 1, 2, 3])
     expect(seconds).toBeCloseTo(14, 0)
+  })
+
+  describe.each([
+    ['removed', { remove: true }],
+    ['raised', { value: 10_000_000 }],
+  ])('end a running throttle when they are %s', (_, change) => {
+    it.each([
+      ['tcp', 1],
+      ['forwarded', 2],
+    ])('in the broker: %s', async (route, brokerId) => {
+      const { cluster, connect, alter, secondsOf } = await start('producer_byte_rate', 10)
+      const alice = await connect('alice', brokerId, route)
+      expect((await produce(alice, ['t'], ONE_SECOND)).throttleTimeMs).toBeGreaterThan(900_000)
+      await alter([{ key: 'producer_byte_rate', value: 1 }], entityOf('bob'))
+      let isAnswered = false
+      alice.raw.tell('Metadata', 1, { topics: [] })
+      const answer = alice.raw.receive().then(() => (isAnswered = true))
+      await cluster.pass(5000)
+      expect(isAnswered).toBe(false)
+      await alter([{ key: 'producer_byte_rate', ...change }])
+      expect(await secondsOf(() => cluster.run(answer))).toBeLessThan(2)
+    })
+
+    it('in our producer', async () => {
+      const { cluster, alter, secondsOf } = await start('producer_byte_rate', 10)
+      const producer = cluster.client('app', { sasl: saslOf('alice') }).producer()
+      await cluster.run(producer.send({ topic: 't', value: 'x'.repeat(RATE) }))
+      const sent = producer.send({ topic: 't', value: 'y' })
+      await cluster.pass(60_000)
+      await alter([{ key: 'producer_byte_rate', ...change }])
+      expect(await secondsOf(() => cluster.run(sent))).toBeLessThan(2)
+    })
+
+    it('in our consumer', async () => {
+      const { cluster, admin, alter, secondsOf } = await start('consumer_byte_rate', 10)
+      await produce(admin, ['t'], ONE_SECOND)
+      const consumer = cluster
+        .client('app', { sasl: saslOf('alice') })
+        .consumer({ topics: ['t'], from: 'beginning' })
+      const records = consumer[Symbol.asyncIterator]()
+      await cluster.run(records.next())
+      const next = records.next()
+      await cluster.pass(60_000)
+      await produce(admin, ['t'], ONE_SECOND)
+      await alter([{ key: 'consumer_byte_rate', ...change }])
+      expect(await secondsOf(() => cluster.run(next))).toBeLessThan(2)
+    })
+  })
+
+  it.each(['one client', 'new clients'])('count the results of jobs as fetched bytes: %s', async (kind) => {
+    const { cluster, secondsOf } = await start('consumer_byte_rate')
+    const reports = cluster.client('worker', { sasl: saslOf('bob') }).jobs('reports', { outcomes: true })
+    reports.run(async () => 'x'.repeat(2 * RATE)).catch(() => undefined)
+    await cluster.run(reports.add({}, { name: 'monthly' }).then((job) => job.result()))
+    const open = (name) => cluster.client(name, { sasl: saslOf('alice') }).jobs('reports')
+    const shared = open('reader')
+    const seconds = await secondsOf(async () => {
+      for (let count = 0; count < 6; count++) {
+        const jobs = kind === 'one client' ? shared : open(`reader-${count}`)
+        expect((await cluster.run(jobs.get('monthly'))).result).toHaveLength(2 * RATE)
+      }
+    })
+    expect(seconds).toBeGreaterThan(7.5)
+    expect(seconds).toBeLessThan(12)
   })
 
   it('store only valid changes, and keep them in snapshots', async () => {

@@ -18,6 +18,12 @@ export interface HandshakeEvents {
 }
 
 const peers = new WeakMap<Socket, TlsPeer>()
+const rawSockets = new WeakMap<Socket, Socket>()
+
+/** The TCP socket below a socket on which an acceptor has completed a handshake; otherwise the socket itself. */
+export function tcpSocketOf(socket: Socket): Socket {
+  return rawSockets.get(socket) ?? socket
+}
 
 /** Undefined unless an acceptor has completed a handshake on the socket. */
 export function tlsPeerOf(socket: Socket): TlsPeer | undefined {
@@ -81,7 +87,9 @@ export class TlsAcceptor {
       return
     }
     peers.set(socket, { subject: certificate === undefined ? null : subjectOf(certificate) })
-    this.#events.onSecure(socket, this.#rawSocketOf(socket))
+    const raw = this.#rawSocketOf(socket)
+    rawSockets.set(socket, raw)
+    this.#events.onSecure(socket, raw)
   }
 
   #reject(socket: TLSSocket, knownCause: string | null): void {

@@ -491,6 +491,23 @@ it('applies byte quotas to writes and to streams', async () => {
   expect(page.values.slice(1)).toEqual(['3'])
 })
 
+it('ends the throttles of writes and streams when their quotas are removed', async () => {
+  const { cluster, admin, open, settle } = await start()
+  const setRate = (rate) =>
+    cluster.run(
+      admin.alterQuotas({ clientId: 'millrace-http' }, { producerByteRate: rate, consumerByteRate: rate }),
+    )
+  await setRate(10)
+  const page = await open('topic=a')
+  post(cluster, cluster.host(2), 'a', 'k', '1'.repeat(40_000))
+  await settle(2000, page)
+  await setRate(null)
+  await settle(500, page)
+  const second = post(cluster, cluster.host(2), 'a', 'k', '2')
+  await settle(3000, page)
+  expect([second.status, page.values.length]).toEqual([200, 2])
+})
+
 it('HG1: an ID keeps the position in a partition that is offline, while the others continue', async () => {
   const { cluster, open, send, settle } = await start(
     {},
