@@ -326,7 +326,13 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ],
   ['LOG_WRONG_TOPIC', { exitCode: EXIT.failed }],
   ['LOG_FAILED', { exitCode: EXIT.failed }],
-  ['LOG_NO_SPACE', { exitCode: EXIT.failed, advice: 'Free space on that volume, then start again' }],
+  [
+    'LOG_NO_SPACE',
+    {
+      exitCode: EXIT.failed,
+      advice: 'Free space on that volume or raise the limit of open files (ulimit -n), then start again',
+    },
+  ],
 ])
 
 /** Matches the protocol's authorization errors, which all get the same exit code and advice. */

@@ -39,7 +39,7 @@ export const COMMAND_TIMEOUT_MS = 30_000
 /** The longest timeout that a client may request. */
 const COMMAND_TIMEOUT_MS_MAX = 300_000
 
-const STORAGE_FULL = 'The controller’s disk is full, nothing was changed'
+const STORAGE_FULL = 'The controller’s disk is full or it has too many open files, nothing was changed'
 const TOO_LARGE = `The request produces more than ${METADATA_BATCH_BYTES_MAX / 2 ** 20} MiB of metadata, nothing was changed: split it into several requests`
 
 export const NOT_ACTIVE = 'This node is not the active controller'

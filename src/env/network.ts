@@ -116,6 +116,11 @@ export interface ConnectionBounds {
 export interface Network {
   /** Whether host names go through a resolver, which may fail (see `ConnectOptions.fallbackAddress`). @internal */
   readonly resolvesNames?: boolean | undefined
+  /**
+   * How many more connections fit before only the reserved file descriptors are left. It is negative once the reserve is in use.
+   * Undefined if connections need no descriptors. @internal
+   */
+  readonly spareDescriptors?: (() => number) | undefined
 
   /**
    * Starts to accept connections.

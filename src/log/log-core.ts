@@ -92,6 +92,8 @@ export class LogCore {
   #areTransactionIndexesStale: boolean
   #fencedEpoch = -1
   /** The monotonic time until which a leader's appends are rejected after a full disk, or 0. */
+  /** What had run out at the last rollback, for messages. */
+  shortage = 'the disk is full'
   #backoffUntilMs = 0
   /** At most one index flush is queued at a time. */
   #isIndexFlushQueued = false

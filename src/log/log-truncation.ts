@@ -11,7 +11,7 @@
  */
 import { pushAll } from '../base/arrays.ts'
 import type { FileError } from '../env/index.ts'
-import { isResourceExhausted } from './fs/atomic-file.ts'
+import { describeShortage, isResourceExhausted } from './fs/atomic-file.ts'
 import type { LogCore } from './log-core.ts'
 import { LogError } from './log-error.ts'
 import { createSegmentFile, removeLogFiles } from './segment/log-files.ts'
@@ -83,7 +83,8 @@ export class LogTruncation {
   rollBack(error: FileError): void {
     const fromOffset = this.#core.writer.writtenEndOffset
     if (this.#core.offsets.exposedEnd > fromOffset) this.#core.fenceEpoch(this.#core.epochs.cache.latestEpoch)
-    const message = `Cannot write to ${this.#core.directory}: no disk space or file descriptor is available; records from offset ${fromOffset} were rolled back`
+    this.#core.shortage = describeShortage(error)
+    const message = `Cannot write to ${this.#core.directory}: ${this.#core.shortage}; records from offset ${fromOffset} were rolled back`
     this.#rollback = { fromOffset, error: new LogError('LOG_NO_SPACE', message, { cause: error }) }
     this.#core.suspendAppends()
     this.#core.segments.beginTruncation()
@@ -98,10 +99,16 @@ export class LogTruncation {
     const nowMs = clock.monotonicMs()
     if (nowMs - this.#noSpaceLoggedAtMs < NO_SPACE_LOG_INTERVAL_MS) return
     this.#noSpaceLoggedAtMs = nowMs
-    logger.warn('Cannot write to a log: the disk is full; records are rejected until space is freed', {
-      event: 'log.disk_full',
-      error,
-    })
+    if (error.code === 'FILE_TOO_MANY_OPEN')
+      logger.warn(
+        'Cannot write to a log: too many files are open; records are rejected until some are closed. Raise the limit on open files (ulimit -n)',
+        { event: 'log.too_many_open_files', error },
+      )
+    else
+      logger.warn('Cannot write to a log: the disk is full; records are rejected until space is freed', {
+        event: 'log.disk_full',
+        error,
+      })
   }
 
   /**

@@ -261,6 +261,11 @@ export class PartitionLog implements LogEvents {
     return this.#core.state.kind === 'failed' ? this.#core.state.error : null
   }
 
+  /** What had run out at the last rollback: disk space or file descriptors. It is the cause in a message. @internal */
+  get shortage(): string {
+    return this.#core.shortage
+  }
+
   /**
    * `LOG_CORRUPT` once a read has found corrupt bytes, which are never served (D3). Appends continue, but another replica
    * should lead.
@@ -678,7 +683,7 @@ export class PartitionLog implements LogEvents {
       leaderEpoch >= this.#core.epochs.cache.latestEpoch &&
       leaderEpoch > this.#core.fencedEpoch
     ) {
-      return this.#core.isInBackoff() ? storageError('the disk is full') : null
+      return this.#core.isInBackoff() ? storageError(this.shortage) : null
     }
     if (this.#core.state.kind === 'failed') return storageError(this.#core.state.error.message)
     if (this.#core.state.kind !== 'open')

@@ -23,6 +23,7 @@ export function inProcessNetwork(clock: Clock): InProcessNetwork {
 export function joinNetworks(inProcess: Network, machine: Network): Network {
   return {
     resolvesNames: machine.resolvesNames,
+    spareDescriptors: machine.spareDescriptors,
     listen: (options, accept) =>
       (options.host.endsWith(IN_PROCESS_SUFFIX) ? inProcess : machine).listen(options, accept),
     connect: (url, options) => (url.startsWith('in-process:') ? inProcess : machine).connect(url, options),

@@ -16,7 +16,7 @@ import { assert } from '../base/assert.ts'
 import { sleep, within } from '../base/wait.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { Cancel, FileError } from '../env/index.ts'
-import { findDeviceFailure, isResourceExhausted } from '../log/fs/atomic-file.ts'
+import { describeShortage, findDeviceFailure, isResourceExhausted } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { readBatchHeader } from '../records/batch-header.ts'
 import { dataBatch } from './batches.ts'
@@ -510,7 +510,7 @@ export class RaftQuorum implements MetadataQuorum {
           this.#fail('its epoch could not be written', error)
           return false
         }
-        this.#ports.logger.warn('Cannot save the quorum epoch: the disk is full; waiting for space', {
+        this.#ports.logger.warn(`Cannot save the quorum epoch: ${describeShortage(error)}; retrying`, {
           event: 'raft.state_disk_full',
           epoch: state.leaderEpoch,
           error,
@@ -550,7 +550,7 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   #rolledBack(fromOffset: number): void {
-    const message = 'Cannot commit metadata: the disk is full; the change was rolled back'
+    const message = `Cannot commit metadata: ${this.#log.shortage}; the change was rolled back`
     this.#feed.rolledBack(fromOffset, new QuorumError('QUORUM_ROLLED_BACK', message))
     this.#step({ kind: 'rolledBack', fromOffset })
   }

@@ -6,7 +6,7 @@
  * The file lags the log by at most a second. If it is missing or corrupt, the recovery point is 0.
  */
 import type { Cancel, Clock, FileSystem, Logger } from '../env/index.ts'
-import { isResourceExhausted, readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
+import { describeShortage, isResourceExhausted, readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
 import { formatOffsetCheckpoint, parseOffsetCheckpoint, partitionKey } from '../log/fs/checkpoint-file.ts'
 import { METADATA_TOPIC, RECOVERY_POINT_CHECKPOINT } from '../log/fs/file-names.ts'
 
@@ -76,7 +76,7 @@ export class RecoveryPoint {
       this.#savedOffset = offset
     } catch (error) {
       if (isResourceExhausted(error))
-        this.#ports.logger.warn('Cannot write the metadata recovery point: the disk is full', {
+        this.#ports.logger.warn(`Cannot write the metadata recovery point: ${describeShortage(error)}`, {
           event: 'raft.recovery_point_disk_full',
           offset,
           error,

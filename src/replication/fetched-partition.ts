@@ -174,7 +174,7 @@ export class FetchedPartition implements FollowerWatcher {
 
   rolledBack(): void {
     if (this.#isPaused) this.#reset()
-    else this.#backOff('the disk is full', DISK_FULL_BACKOFF_MS)
+    else this.#backOff(this.partition.log.shortage, DISK_FULL_BACKOFF_MS)
   }
 
   #backOff(reason: string, pauseMs = backoffMs(BACKOFF, ++this.#failureCount, this.#host.random)): void {

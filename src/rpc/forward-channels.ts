@@ -17,12 +17,15 @@
  *   total. That user's further long polls are queued, and other users overtake them.
  * - An unreachable node is dialled by one channel at a time, with exponential backoff. Each failure fails the queued
  *   requests.
+ * - Channels leave `CLIENT_DESCRIPTORS` to new clients, at both ends. Only `SCARCE_CHANNELS` per node are opened regardless. While
+ *   channels are scarce, long polls are shortened, so that they take turns.
  */
 import { backoffMs } from '../base/backoff.ts'
 import { onAbort } from '../base/on-abort.ts'
-import type { Cancel, Clock, Random } from '../env/index.ts'
+import type { Cancel, Clock, Network, Random } from '../env/index.ts'
 import { ChannelError } from './client-channel.ts'
 import type { PeerChannel } from './peer-channel.ts'
+import { PeerError } from './peer-error.ts'
 import type { PeerLimits } from './peer-limits.ts'
 
 /** Whether a request may wait for an event (Fetch), or completes as soon as possible. */
@@ -33,6 +36,38 @@ export type ForwardKind = 'long-poll' | 'short'
  * It is high because all visitors of a site often share one user name.
  */
 const USER_SHARE = 0.9
+
+/**
+ * The spare file descriptors that channels leave to new clients. Once clients have taken half of them, released channels are
+ * closed. The gap keeps channels from being closed and opened in turn.
+ */
+const CLIENT_DESCRIPTORS = 32
+/** The channels to one node that may use the reserve of file descriptors, so that connected clients are always served. */
+const SCARCE_CHANNELS: Readonly<Record<ForwardKind, number>> = { 'long-poll': 4, short: 2 }
+const SCARCE_CHANNELS_MAX = SCARCE_CHANNELS['long-poll'] + SCARCE_CHANNELS.short
+/** While channels are scarce, each long poll gets a turn about this often. It is well below `forwardWaitMs`. */
+const TURN_MS = 1000
+/** How long no further channels are opened to a node that has rejected one as busy. Each rejection fails a client's request. */
+const BUSY_MS = 10_000
+
+interface ForwardPorts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly network: Pick<Network, 'spareDescriptors'>
+}
+
+/** Whether a node has the file descriptors for another channel from a peer that has `channelCount` already. */
+export function admitsChannel(network: ForwardPorts['network'], channelCount: () => number): boolean {
+  return (
+    (network.spareDescriptors?.() ?? Infinity) > CLIENT_DESCRIPTORS || channelCount() < SCARCE_CHANNELS_MAX
+  )
+}
+
+/** The request with a `maxWaitMs` that the lease allows. A request that waits no longer, or has no such field, is returned itself. */
+export function withinLease<R extends object>(request: R, { waitMsMax }: ForwardLease): R {
+  const isTooLong = 'maxWaitMs' in request && (request.maxWaitMs as number) > waitMsMax
+  return isTooLong ? { ...request, maxWaitMs: waitMsMax } : request
+}
 
 /** Counts the channels that are leased for long polls, in total and by user. The user is null for clients without per-user limits. */
 class LongPollCounts {
@@ -59,6 +94,8 @@ class LongPollCounts {
 /** Exclusive use of a channel. */
 export interface ForwardLease {
   readonly channel: PeerChannel
+  /** How long a long poll should wait on the channel. It is `Infinity` unless channels are scarce. */
+  readonly waitMsMax: number
   /** Returns the channel to the pool. No request may be in flight on it. */
   release(): void
   /** Closes the channel, which fails its calls in flight. */
@@ -107,11 +144,13 @@ interface NodePool {
   readonly longPolls: LongPollCounts
   failureCount: number
   notBeforeMs: number
+  /** Until this monotonic time, the node is taken to be short of file descriptors. */
+  busyUntilMs: number
   cancelRetry: Cancel | null
 }
 
 export class ForwardChannels {
-  readonly #ports: { readonly clock: Clock; readonly random: Random }
+  readonly #ports: ForwardPorts
   readonly #limits: PeerLimits
   readonly #open: (nodeId: number, events: ForwardLinkEvents) => ForwardLink
   readonly #nodes = new Map<number, NodePool>()
@@ -122,7 +161,7 @@ export class ForwardChannels {
 
   /** @param open - Creates a channel that connects on its first call and reports on that one connection. */
   constructor(
-    ports: { readonly clock: Clock; readonly random: Random },
+    ports: ForwardPorts,
     limits: PeerLimits,
     open: (nodeId: number, events: ForwardLinkEvents) => ForwardLink,
   ) {
@@ -208,6 +247,7 @@ export class ForwardChannels {
         longPolls: new LongPollCounts(),
         failureCount: 0,
         notBeforeMs: -Infinity,
+        busyUntilMs: -Infinity,
         cancelRetry: null,
       }
       this.#nodes.set(id, node)
@@ -235,7 +275,13 @@ export class ForwardChannels {
   /** Leases an idle or new channel; null if none is available now. */
   #tryLease(node: NodePool, kind: ForwardKind, user: string | null): PooledChannel | null {
     if (kind === 'long-poll' && node.longPolls.total >= this.#limits.forwardLongPollsMax) return null
-    const pooled = node.idle.pop() ?? (this.#mayOpen(node) ? this.#add(node) : null)
+    const isScarce = this.#isScarce(node, node.openingCount)
+    const shortCount = node.channels.size - node.longPolls.total
+    const hasMinimum = (kind === 'short' ? shortCount : node.longPolls.total) >= SCARCE_CHANNELS[kind]
+    // Leave a few channels to short requests, which would otherwise wait behind long polls.
+    if (isScarce && hasMinimum && kind === 'long-poll' && shortCount <= SCARCE_CHANNELS.short) return null
+    const pooled =
+      node.idle.pop() ?? (!(isScarce && hasMinimum) && this.#mayOpen(node) ? this.#add(node) : null)
     if (pooled === null) return null
     pooled.state = 'leased'
     pooled.kind = kind
@@ -244,9 +290,22 @@ export class ForwardChannels {
     return pooled
   }
 
+  /** Whether this node or the other lacks the file descriptors for more than `addedCount` further channels. */
+  #isScarce(node: NodePool, addedCount: number): boolean {
+    return this.#spareDescriptors() - addedCount <= CLIENT_DESCRIPTORS || this.#isBusy(node)
+  }
+
+  #spareDescriptors(): number {
+    return this.#ports.network.spareDescriptors?.() ?? Infinity
+  }
+
+  #isBusy({ busyUntilMs }: NodePool): boolean {
+    return this.#ports.clock.monotonicMs() < busyUntilMs
+  }
+
   #mayOpen(node: NodePool): boolean {
     const { forwardsPerNodeMax, forwardsMax, forwardDialsMax } = this.#limits
-    if (node.channels.size >= forwardsPerNodeMax) return false
+    if (node.channels.size >= (this.#isBusy(node) ? SCARCE_CHANNELS_MAX : forwardsPerNodeMax)) return false
     if (node.openingCount >= (node.failureCount > 0 ? 1 : forwardDialsMax)) return false
     const pauseMs = node.notBeforeMs - this.#ports.clock.monotonicMs()
     if (pauseMs > 0) {
@@ -302,12 +361,22 @@ export class ForwardChannels {
     const pause = { initialMs: retryFirstMs, maxMs: retryMaxMs }
     node.notBeforeMs =
       this.#ports.clock.monotonicMs() + backoffMs(pause, node.failureCount, this.#ports.random)
-    for (const waiter of [...node.queue]) waiter.fail(error.message, error)
+    // A busy node is reachable, and serves the queued requests on the channels that it has accepted.
+    if (error instanceof PeerError && error.code === 'PEER_BUSY')
+      node.busyUntilMs = this.#ports.clock.monotonicMs() + BUSY_MS
+    else for (const waiter of [...node.queue]) waiter.fail(error.message, error)
   }
 
   #leaseOf(pooled: PooledChannel): ForwardLease {
+    const { node } = pooled
+    // Turns outlast the busy time, because the next rejection comes only after another attempt to connect.
+    const wasBusy = this.#ports.clock.monotonicMs() < node.busyUntilMs + BUSY_MS
+    const takesTurns =
+      pooled.kind === 'long-poll' && (wasBusy || this.#isScarce(node, node.openingCount + node.queue.size))
+    const { total } = node.longPolls
     return {
       channel: pooled.channel,
+      waitMsMax: takesTurns ? Math.ceil((TURN_MS * total) / (total + node.queue.size)) : Infinity,
       release: () => this.#release(pooled),
       abandon: () => this.#discard(pooled),
     }
@@ -315,7 +384,9 @@ export class ForwardChannels {
 
   #release(pooled: PooledChannel): void {
     if (pooled.state !== 'leased') return
-    if (!pooled.channel.isConnected) {
+    const isSurplus =
+      pooled.node.channels.size > SCARCE_CHANNELS_MAX && this.#spareDescriptors() < CLIENT_DESCRIPTORS / 2
+    if (isSurplus || !pooled.channel.isConnected) {
       this.#discard(pooled)
       return
     }

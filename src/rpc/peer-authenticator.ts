@@ -41,6 +41,7 @@ export interface PeerAuthenticatorOptions {
   readonly limits: PeerLimits
   /** Returns why the peer conflicts with a node that is already connected, or null. The connection is null if this node dialled. */
   readonly admits: (peer: PeerIdentity, inbound: Connection | null) => string | null
+  readonly lacksDescriptor: NonNullable<HandshakeContext['lacksDescriptor']>
   /** Receives an inbound session, synchronously when it is authenticated. */
   readonly onSession: (session: PeerSession) => void
   readonly moved?: Pick<MovedNodes, 'find' | 'forget'>
@@ -179,6 +180,7 @@ export class PeerAuthenticator {
       isLoopback,
       nonce: this.#ports.random.uuid(),
       admits: (peer) => this.#options.admits(peer, inbound),
+      lacksDescriptor: this.#options.lacksDescriptor,
     }
   }
 

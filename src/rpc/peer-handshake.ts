@@ -66,6 +66,8 @@ export interface HandshakeContext {
   readonly nonce: string
   /** Returns why the node conflicts with a connected one, or null. */
   readonly admits: (peer: PeerIdentity) => string | null
+  /** Whether the acceptor lacks a file descriptor for this connection. */
+  readonly lacksDescriptor?: (peer: PeerIdentity, purpose: PeerPurpose) => boolean
 }
 
 export type HandshakeStep =
@@ -271,6 +273,11 @@ export class AcceptorHandshake implements Handshake {
       return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return reject('PEER_DUPLICATE_NODE', conflict)
+    if (this.#context.lacksDescriptor?.(peer, purpose) === true)
+      return reject(
+        'PEER_BUSY',
+        'the remaining file descriptors are reserved; raise the limit on open files (ulimit -n)',
+      )
     const own = proofOf(prover, 'acceptor', frame, this.#challenge)
     const welcome = encodePeerMessage({
       kind: 'PeerWelcome',

@@ -14,7 +14,12 @@ import { Turns } from '../base/turns.ts'
 import type { Connection } from '../env/index.ts'
 import { ByteBudget } from './byte-budget.ts'
 import { ExitDetector } from './exit-detector.ts'
-import { ForwardChannels, type ForwardLink, type ForwardLinkEvents } from './forward-channels.ts'
+import {
+  admitsChannel,
+  ForwardChannels,
+  type ForwardLink,
+  type ForwardLinkEvents,
+} from './forward-channels.ts'
 import { MovedNodes } from './moved-nodes.ts'
 import { LinkedChannel, type PeerChannel } from './peer-channel.ts'
 import { PeerAddresses } from './peer-addresses.ts'
@@ -150,6 +155,9 @@ export class Peers {
       },
       limits: this.#limits,
       admits: (peer, inbound) => this.#sessions.conflictWith(peer, inbound),
+      lacksDescriptor: (peer, purpose) =>
+        purpose === 'forward' &&
+        !admitsChannel(ports.network, () => this.#sessions.countOf(peer.nodeId, purpose)),
       onSession: (session) => this.#accepted(session),
       moved: this.#moved,
     })

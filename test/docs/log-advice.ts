@@ -227,12 +227,13 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'log.compaction_spill_skipped':
     'Compaction continues in several passes, which is slower. No record is at risk.',
   'log.deleted_segments_corrupt': `The records were already deleted. A producer that wrote only to those segments may get a duplicate or an error when it retries. ${DISK}`,
-  'log.deleted_segments_disk_full':
-    'The records were already deleted. A producer that wrote only to those segments may get a duplicate or an error when it retries. [Free disk space](../operations/recovery.md#full-disk).',
+  'log.deleted_segments_disk_full': `The records were already deleted. A producer that wrote only to those segments may get a duplicate or an error when it retries. ${SPACE}`,
   'log.deletion_postponed': "The segments are deleted later. Raise the process's limit on open files.",
   'log.deletion_read_failed': `The segments are deleted anyway. A producer that wrote only to those segments may get a duplicate or an error when it retries. ${DISK}`,
   'log.directory_offline':
     'A write, sync or rename has failed. The broker hands its partitions to other replicas, and exits. Follow the steps for [I/O errors](../operations/recovery.md#io-errors).',
+  'log.too_many_open_files':
+    'Acknowledged records are safe, and writes resume by themselves. See [open files](limits.md#open-files). If `error` is `ENFILE`, the limit of the whole system is reached.',
   'log.disk_full':
     'Acknowledged records are safe. [Free disk space](../operations/recovery.md#full-disk); writes then resume by themselves.',
   'log.disk_reserve_reached':
@@ -352,15 +353,13 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'raft.node_refused':
     "Two nodes have metadata with different histories, and neither overwrites the other's. The message on the node that cannot follow has the remedy. Read [voters without their disks](../operations/operations.md#voters-without-their-disks) before you discard any metadata.",
   'raft.read_failed': "The follower fetches again. Raise the process's limit on open files.",
-  'raft.recovery_point_disk_full':
-    'No metadata is lost, but the next start has more to check. [Free disk space](../operations/recovery.md#full-disk).',
+  'raft.recovery_point_disk_full': `No metadata is lost, but the next start has more to check. ${SPACE}`,
   'raft.snapshot_corrupt':
     'The node uses an older snapshot if its log reaches back that far. Check the disk. If the node does not start, see [corrupt metadata](../operations/recovery.md#corrupt-metadata).',
   'raft.snapshot_write_failed': `No metadata is lost, but the metadata log keeps growing. ${SPACE}`,
   'raft.stale_marker_failed':
     "This node's metadata lacks committed changes, and a restart would not notice that. Keep the node stopped, and see [replace a disk](../operations/operations.md#replace-a-disk).",
-  'raft.state_disk_full':
-    'This node takes no part in elections until it can write. [Free disk space](../operations/recovery.md#full-disk).',
+  'raft.state_disk_full': `This node takes no part in elections until it can write. ${SPACE}`,
   'remote.generation_started':
     'The cluster has taken over a bucket that another run has written to. This is expected after a start from [copied or old disks](../operations/tiered-storage.md#copied-and-old-disks). Check that the right cluster owns the bucket before you release the earlier objects.',
   'remote.manifest_rebuilt':

@@ -9,6 +9,7 @@ import {
   type ForwardLinkEvents,
 } from '../../src/rpc/forward-channels.ts'
 import type { PeerChannel } from '../../src/rpc/peer-channel.ts'
+import { PeerError } from '../../src/rpc/peer-error.ts'
 import { PEER_LIMITS, type PeerLimits } from '../../src/rpc/peer-limits.ts'
 
 interface FakeWay {
@@ -25,9 +26,17 @@ class World {
   readonly limits: PeerLimits
   readonly #never = new AbortController().signal
 
+  /** The spare file descriptors if no channel were connected. */
+  descriptors = Infinity
+
   constructor(limits: Partial<PeerLimits> = {}) {
     this.limits = { ...PEER_LIMITS, ...limits }
-    this.channels = new ForwardChannels(this.simulation.env('n1'), this.limits, (nodeId, events) => {
+    const { clock, random } = this.simulation.env('n1')
+    const network = {
+      spareDescriptors: () =>
+        this.descriptors - this.ways.filter((way) => way.isConnected && !way.isClosed).length,
+    }
+    this.channels = new ForwardChannels({ clock, random, network }, this.limits, (nodeId, events) => {
       const way: FakeWay = { nodeId, events, isConnected: false, isClosed: false }
       this.ways.push(way)
       const channel = {
@@ -204,5 +213,59 @@ describe('ForwardChannels', () => {
     giveUp.abort()
     lease.release()
     expect(await world.settled(line)).toEqual(['CHANNEL_ABORTED', 'has one'])
+  })
+})
+
+describe('ForwardChannels that are short of file descriptors', () => {
+  /** Requests 100 long polls, and connects every channel that is opened for them. @returns The leases, as they are granted. */
+  async function crowd(world: World): Promise<ForwardLease[]> {
+    const granted: ForwardLease[] = []
+    for (let count = 0; count < 100; count++)
+      world.acquire(2, 'long-poll').then(
+        (lease) => granted.push(lease),
+        () => undefined,
+      )
+    for (const way of world.ways) world.up(way)
+    await world.pass(1)
+    return granted
+  }
+
+  it.each([
+    [Infinity, 100, Infinity],
+    [1000, 100, Infinity],
+    [52, 20, 200],
+    [-40, 4, 40],
+  ])(
+    'with %d spare ones, open %d for 100 polls, which may wait %d ms',
+    async (descriptors, count, waitMs) => {
+      const world = Object.assign(new World(), { descriptors })
+      const granted = await crowd(world)
+      expect(granted).toHaveLength(count)
+      expect(await world.settled([world.acquire(2, 'short')])).toEqual(['has one'])
+      for (let turn = 0; turn < 3; turn++) granted[turn]!.release()
+      await world.pass(1)
+      expect(granted.at(-1)!.waitMsMax).toBeGreaterThanOrEqual(waitMs * 0.8)
+      expect(granted.at(-1)!.waitMsMax).toBeLessThanOrEqual(waitMs * 1.2)
+    },
+  )
+
+  it('close released ones when new clients need the descriptors', async () => {
+    const world = Object.assign(new World(), { descriptors: 52 })
+    const granted = await crowd(world)
+    world.descriptors -= 20
+    for (const lease of granted.slice(0, 10)) lease.release()
+    expect(world.channels.count).toBe(16)
+  })
+
+  it('keep the queue when the other node is busy, and serve it on the channels that it accepted', async () => {
+    const world = new World({ forwardDialsMax: 8 })
+    const leases = Array.from({ length: 20 }, () => world.acquire(2, 'long-poll'))
+    world.ways[7]!.events.onFailed(new PeerError('PEER_BUSY', 'no descriptor'))
+    world.up(...world.ways.slice(0, 7))
+    for (const lease of await Promise.all(leases.slice(0, 3))) lease.release()
+    expect(await world.settled(leases.slice(8, 10))).toEqual(['has one', 'in line'])
+    expect((await leases[8]!).waitMsMax).toBeLessThan(1000)
+    expect(world.ways).toHaveLength(8)
+    for (const lease of leases) lease.catch(() => undefined)
   })
 })

@@ -26,6 +26,8 @@ export interface ClusterProcessesOptions {
   /** The `millrace` command to run. Default: that of this checkout. */
   readonly main?: string
   readonly nodeFlags?: readonly string[]
+  /** A command that runs each broker, as `BrokerProcessOptions.prefix`. */
+  readonly prefix?: readonly string[]
   /** Default 3. */
   readonly brokers?: number
   /** Further settings of every broker, by key. */
@@ -113,7 +115,7 @@ export class ClusterProcesses {
           ...{ port, logLevel, directory: brokerDirectory(directory, nodeId), host: hostOf(nodeId) },
           main: options.main,
           nodeFlags: options.nodeFlags,
-          prefix: namespaces?.prefixOf(nodeId) ?? [],
+          prefix: namespaces?.prefixOf(nodeId) ?? options.prefix ?? [],
           settings: {
             ...(options.hasDefaultTimeouts === true ? {} : QUICK_SETTINGS),
             ...replicationSettings(3),

@@ -25,6 +25,7 @@ import {
 } from '../../protocol/apis.ts'
 import { withDefaults } from '../../protocol/schema/defaults.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
+import { withinLease } from '../../rpc/forward-channels.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ApiTable, PeerContext } from '../handlers/api-table.ts'
@@ -118,7 +119,11 @@ export class Calls {
         const kind = waitMs > 0 ? 'long-poll' : 'short'
         const lease = await peers.forwards.acquire(nodeId, kind, signal, FORWARDING_USER)
         cancels = [() => lease.abandon()]
-        const response = await lease.channel.call(api, request, { timeoutMs, version, signal })
+        const response = await lease.channel.call(api, withinLease(request, lease), {
+          timeoutMs,
+          version,
+          signal,
+        })
         cancels = [() => lease.release()]
         return response
       }

@@ -19,7 +19,12 @@
  * docs/development/node-identity.md has the safety argument and the limits.
  */
 import type { Clock, FileSystem, Logger } from '../../env/index.ts'
-import { isResourceExhausted, readWhole, writeAtomically } from '../../log/fs/atomic-file.ts'
+import {
+  describeShortage,
+  isResourceExhausted,
+  readWhole,
+  writeAtomically,
+} from '../../log/fs/atomic-file.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { METADATA_DIRECTORY } from '../../raft/metadata-log.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
@@ -193,7 +198,7 @@ export class CopyGuard {
     } catch (error) {
       if (!isResourceExhausted(error)) throw error
       this.#ports.logger.warn(
-        'Cannot record that this node may be a copy: the disk is full. After a restart it may dial the original cluster; give the copies their own cluster.secret',
+        `Cannot record that this node may be a copy: ${describeShortage(error)}. After a restart it may dial the original cluster; give the copies their own cluster.secret`,
         { event: 'broker.copy_not_recorded', error },
       )
     }

@@ -109,7 +109,10 @@ const OBSTACLES: ReadonlyMap<string, string> = new Map([
     'DUPLICATE_BROKER_REGISTRATION',
     'another process with this node.id still has a session with the controller',
   ],
-  ['KAFKA_STORAGE_ERROR', 'the controller’s disk is full: free disk space on that node'],
+  [
+    'KAFKA_STORAGE_ERROR',
+    'the controller’s disk is full or it has too many open files: see the log of that node',
+  ],
 ])
 
 /**

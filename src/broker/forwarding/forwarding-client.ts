@@ -24,7 +24,7 @@ import type { ApiName, ClientApiName, ResponseInputOf } from '../../protocol/api
 import { decodeResponse, encodeRequest, type RequestHeader } from '../../protocol/frame.ts'
 import type { ByteBudget } from '../../rpc/byte-budget.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
-import type { ForwardKind, ForwardLease } from '../../rpc/forward-channels.ts'
+import { withinLease, type ForwardKind, type ForwardLease } from '../../rpc/forward-channels.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
 import type { ForwardedFetchBudget } from './response-budget.ts'
 import { responseBudgetAvailable } from '../handlers/records/fetch.ts'
@@ -142,14 +142,14 @@ export class ForwardingClient {
     parts: readonly RequestPart[],
   ): Promise<AnyResponse> {
     const { name } = call.api
-    const { apiVersion, correlationId, clientId } = call.header
+    const { apiVersion } = call.header
     const responses: AnyResponse[] = []
     for (const { brokerId, request: body } of parts) {
       if (brokerId === null) {
         responses.push(await this.#ports.serveLocally({ ...call, body }))
         continue
       }
-      const frame = joinBytes(encodeRequest(name, apiVersion, correlationId, clientId, body))
+      const frame = frameOf(call, body)
       const response = await this.#forward({ ...call, body, frame }, brokerId)
       if (!(response instanceof RawResponse)) responses.push(response)
       else if (response.frame === null)
@@ -255,13 +255,14 @@ export class ForwardingClient {
     if (outlives) link.outlivingCount++
     if (outlives && this.#channel.isClosed) this.#finishOrAbandon(link)
     try {
-      const { channel } = await link.lease
-      const response = await channel.call(
+      const lease = await link.lease
+      const allowed = withinLease(body, lease)
+      const response = await lease.channel.call(
         'Forward',
         {
           listenerName: context.listenerName,
           answerBytesMax,
-          request: frame,
+          request: allowed === body ? frame : frameOf(call, allowed),
           clientHost: context.clientHost,
           ...principalFields(context.principal),
         },
@@ -356,6 +357,11 @@ export class ForwardingClient {
       if (!this.#channel.isClosed) this.#watchEnd()
     })
   }
+}
+
+/** Encodes another body under the header of the client's request. */
+function frameOf({ api, header }: ForwardableCall, body: ForwardableCall['body']): Uint8Array {
+  return joinBytes(encodeRequest(api.name, header.apiVersion, header.correlationId, header.clientId, body))
 }
 
 function forwardingOf({ api }: ClientCall): Forwarding<ClientApiName> {

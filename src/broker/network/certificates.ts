@@ -119,6 +119,7 @@ export class Certificates {
     if (peerListener === undefined || !usesTls(peerListener)) return network
     return {
       resolvesNames: network.resolvesNames,
+      spareDescriptors: network.spareDescriptors,
       listen: (options, accept) => network.listen(options, accept),
       connect: (url, options) =>
         network.connect(url, { ...options, tls: this.#entries.get(peerListener.name)!.credentials }),

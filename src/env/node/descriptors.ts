@@ -6,7 +6,8 @@
  *
  * - One is for new connections that are not yet known to be clients, so that nodes and probes can still connect.
  * - One is for files. Beyond it, opening a file closes the descriptor of another.
- * - One is for the connections that this process opens, and for new peers.
+ * - One is for the connections that this process opens, and for new peers. Those that clients cause, for forwarding and to an
+ *   object store, are limited to a few while descriptors are short.
  */
 import { openFileLimit } from './file-limit.ts'
 
@@ -49,8 +50,13 @@ export class Descriptors {
 
   /** Whether file descriptors are short: one more client connection would take a descriptor that is reserved for other uses. */
   get isShort(): boolean {
+    return this.spareCount <= 0
+  }
+
+  /** How many descriptors are free beyond the reserves. It is negative once the reserves are in use. */
+  get spareCount(): number {
     const usedCount = RUNTIME_DESCRIPTORS + this.fileCount + this.#sockets.size - this.#provisional.size
-    return this.#limit() - usedCount <= 3 * this.#reserve
+    return this.#limit() - usedCount - 3 * this.#reserve
   }
 
   /** Counts a socket until it closes. */

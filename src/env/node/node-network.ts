@@ -10,6 +10,8 @@ import { unexpectedErrorLog } from './unexpected-error.ts'
 export class NodeNetwork implements Network {
   /** @internal */
   readonly resolvesNames = true
+  /** @internal */
+  readonly spareDescriptors = (): number => processDescriptors.spareCount
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #isGuest: boolean

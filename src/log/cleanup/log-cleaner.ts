@@ -8,7 +8,7 @@
 import { sleep } from '../../base/wait.ts'
 import type { SipKey } from '../../bytes/siphash.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
-import { isResourceExhausted } from '../fs/atomic-file.ts'
+import { describeShortage, isResourceExhausted } from '../fs/atomic-file.ts'
 import type { CompactionPlan } from './compaction-plan.ts'
 import { LogError } from '../log-error.ts'
 import type { Random } from '../../env/index.ts'
@@ -155,7 +155,7 @@ export class LogCleaner {
         ...fields,
       })
     else if (isResourceExhausted(error))
-      this.#ports.logger.warn('Cannot compact a log: the disk is full; retrying later', {
+      this.#ports.logger.warn(`Cannot compact a log: ${describeShortage(error)}; retrying later`, {
         event: 'log.compaction_disk_full',
         ...fields,
       })

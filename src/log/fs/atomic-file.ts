@@ -97,6 +97,11 @@ export function isResourceExhausted(error: unknown): error is FileError {
   return error instanceof FileError && (error.code === 'FILE_NO_SPACE' || error.code === 'FILE_TOO_MANY_OPEN')
 }
 
+/** Names what ran out, for the message about an error that `isResourceExhausted` accepts. */
+export function describeShortage({ code }: FileError): string {
+  return code === 'FILE_TOO_MANY_OPEN' ? 'too many files are open' : 'the disk is full'
+}
+
 /** Searches an error's `cause` chain for a device failure or an unreadable block, and returns null if there is neither. */
 export function findDeviceFailure(error: unknown): FileError | null {
   for (

@@ -22,7 +22,7 @@
  * - Recovery may crash at any step, repeatedly: it removes data from the end, and the next startup starts over (ST-12).
  */
 import { BATCH_HEADER_BYTES, baseOffsetAt, leaderEpochAt } from '../../records/batch-header.ts'
-import { isResourceExhausted, readCache, writeAtomically } from '../fs/atomic-file.ts'
+import { describeShortage, isResourceExhausted, readCache, writeAtomically } from '../fs/atomic-file.ts'
 import { parseEpochCheckpoint, type EpochEntry } from '../fs/checkpoint-file.ts'
 import {
   EPOCH_CHECKPOINT,
@@ -426,7 +426,7 @@ async function snapshotProducers(
     if (!isResourceExhausted(error)) throw error
     const fields = { directory, offset, error }
     logger.warn(
-      'Cannot save the producer state of deleted segments: the disk is full; removing them anyway',
+      `Cannot save the producer state of deleted segments: ${describeShortage(error)}; removing them anyway`,
       { event: 'log.deleted_segments_disk_full', ...fields },
     )
     const newest = await loadSnapshot(ports, snapshots, Infinity, producerCountMax)

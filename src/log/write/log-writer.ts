@@ -623,7 +623,7 @@ export class LogWriter {
       if (!isResourceExhausted(error)) throw error
       const fields = { path: segment.path, error }
       this.#logger.warn(
-        'Cannot write the indexes of a closed segment; the recovery point advances when disk space is freed',
+        'Cannot write the indexes of a closed segment; the recovery point advances when they can be written',
         { event: 'log.closed_index_write_failed', ...fields },
       )
     }

@@ -151,7 +151,7 @@ export class ReplicaPort implements RemotePort {
       log.appendAsFollower(fillerBatch(log.logEndOffset, endOffset, Math.max(0, log.latestEpoch)))
     }
     await log.checkpoint()
-    if (log.durableEndOffset < remote.endOffset) throw new LogError('LOG_NO_SPACE', 'the disk is full')
+    if (log.durableEndOffset < remote.endOffset) throw new LogError('LOG_NO_SPACE', log.shortage)
     if (remote.startOffset > log.logStartOffset) await log.deleteRecordsBefore(remote.startOffset)
   }
 

@@ -146,7 +146,9 @@ describe('Membership.join()', () => {
     const { clock, membership, outcomeOf } = await joined('KAFKA_STORAGE_ERROR')
     await clock.pass(600_000, 1000)
     expect(outcomeOf()).toBeNull()
-    expect(membership.obstacle).toBe('the controller’s disk is full: free disk space on that node')
+    expect(membership.obstacle).toBe(
+      'the controller’s disk is full or it has too many open files: see the log of that node',
+    )
     membership.stop()
   })
 

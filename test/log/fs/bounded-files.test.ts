@@ -1,5 +1,5 @@
 /** Logs under a descriptor limit and under Windows' rename rule. */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { BoundedFileSystem } from '../../../src/log/fs/bounded-files.ts'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { keyedBatch, readRecords } from '../cleanup/compaction-model.ts'
@@ -118,4 +118,21 @@ it('keeps to the descriptors that connections leave', async () => {
   await simulation.runUntil(openAll())
 
   expect(simulation.node('a').openFiles).toHaveLength(6)
+})
+
+it('names descriptors, and not the disk, as the cause when they run out', async () => {
+  const f = new LogFixture({ tailCacheBytes: 0, segmentBytes: 300 })
+  await f.open()
+  const warn = vi.spyOn(f.node.env.logger, 'warn')
+  const errors = []
+  f.log.onRolledBack = (_, error) => errors.push(error.message, f.log.shortage)
+  await f.append(makeBatch({}))
+  f.node.disk.openFilesMax = 0
+  for (let count = 0; count < 10; count++) append(f.log, {})
+  await f.pass(100)
+  f.node.disk.openFilesMax = Infinity
+  await f.pass(5000)
+  expect(warn.mock.calls.map(([, { event }]) => event)).toContain('log.too_many_open_files')
+  expect(warn.mock.calls.join()).not.toContain('disk is full')
+  expect(errors).toEqual(Array(2).fill(expect.stringContaining('too many files are open')))
 })

@@ -3,10 +3,13 @@ import { Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
 import { S3Client } from '@aws-sdk/client-s3'
 import type { ObjectStoreOptions } from '../../object-store.ts'
+import { processDescriptors } from '../descriptors.ts'
 import { credentialsFailure, S3Failure } from './s3-errors.ts'
 
 /** The most connections to the store. Further requests wait for one, within their deadline. */
 const CONNECTIONS_MAX = 64
+/** The same while file descriptors are short, so that readers of old records cannot take those of the logs. */
+const SHORT_CONNECTIONS_MAX = 8
 /** The default region. Most stores other than AWS accept it, and AWS responds with the bucket's actual region. */
 const REGION_DEFAULT = 'us-east-1'
 const VERSION_WARNING_SWITCH = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'
@@ -18,8 +21,8 @@ export class S3Session {
   secrets: readonly (string | undefined)[] = []
   readonly #options: ObjectStoreOptions
   readonly #timeoutMs: number
-  readonly #httpAgent = new HttpAgent({ keepAlive: true, maxSockets: CONNECTIONS_MAX })
-  readonly #httpsAgent = new HttpsAgent({ keepAlive: true, maxSockets: CONNECTIONS_MAX })
+  readonly #httpAgent = countDescriptors(new HttpAgent({ keepAlive: true }))
+  readonly #httpsAgent = countDescriptors(new HttpsAgent({ keepAlive: true }))
   #client: Promise<S3Client> | null = null
 
   constructor(options: ObjectStoreOptions, timeoutMs: number) {
@@ -100,4 +103,17 @@ export class S3Session {
       else process.env[VERSION_WARNING_SWITCH] = switchBefore
     }
   }
+}
+
+/** Counts an agent's sockets among the descriptors of the process, and limits their number. */
+function countDescriptors<A extends HttpAgent>(agent: A): A {
+  const connect = agent.createConnection.bind(agent)
+  agent.createConnection = (options, callback) => {
+    const socket = connect(options, callback)
+    if (socket) processDescriptors.add(socket)
+    return socket
+  }
+  return Object.defineProperty(agent, 'maxSockets', {
+    get: (): number => (processDescriptors.isShort ? SHORT_CONNECTIONS_MAX : CONNECTIONS_MAX),
+  })
 }
