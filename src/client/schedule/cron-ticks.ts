@@ -13,6 +13,23 @@ const SECOND_MS = 1000
 /** One day, which exceeds any zone's UTC offset. No zone changes its offset twice within two days. */
 const DAY_MS = 86_400_000
 
+/** The aliases of `cron-parser` that `croner` lacks. */
+const ALIASES: ReadonlyMap<string, string> = new Map([
+  ['@secondly', '* * * * * *'],
+  ['@minutely', '* * * * *'],
+  ['@weekdays', '0 0 * * 1-5'],
+  ['@weekends', '0 0 * * 0,6'],
+])
+/** The highest value and the longest step of each field, from the seconds to the day of the week. */
+const FIELDS = [
+  { last: 59, stepMax: 60 },
+  { last: 59, stepMax: 60 },
+  { last: 23, stepMax: 24 },
+  { last: 31, stepMax: 31 },
+  { last: 12, stepMax: 12 },
+  { last: 7, stepMax: 7 },
+] as const
+
 export class CronTicks {
   /** The parsed expression. Unless it covers every hour, it is evaluated in UTC on local wall-clock times. */
   readonly #cron: Cron
@@ -23,15 +40,15 @@ export class CronTicks {
   constructor(cron: string, timeZone: string) {
     // Reject an expression with a colon, which the parser would read as a single date. Also reject an empty time zone, which it
     // would read as the machine's zone.
-    const { hour } = checked('cron', cron, 'an expression such as "0 9 * * MON-FRI"', () =>
-      cron.includes(':') ? null : new CronPattern(cron),
+    const expression = checked('cron', cron, 'an expression such as "0 9 * * MON-FRI"', () =>
+      cron.includes(':') ? null : toCroner(cron),
     )
-    this.#isEveryHour = !hour.includes(0)
+    this.#isEveryHour = !new CronPattern(expression).hour.includes(0)
     this.#timeZone = timeZone
     checked('timeZone', timeZone, 'an IANA name such as "Europe/Berlin"', () =>
       timeZone === '' ? null : this.#offsetAt(0),
     )
-    this.#cron = new Cron(cron, { timezone: this.#isEveryHour ? timeZone : 'UTC' })
+    this.#cron = new Cron(expression, { timezone: this.#isEveryHour ? timeZone : 'UTC' })
   }
 
   /** The first tick after this time, or Infinity. */
@@ -85,6 +102,32 @@ export class CronTicks {
     const { year, month, day, hour, minute, second } = new CronDate(new Date(wholeMs), this.#timeZone)
     return Date.UTC(year, month, day, hour, minute, second) - wholeMs
   }
+}
+
+/**
+ * Returns an expression that `croner` accepts. One that it rejects is read as BullMQ's `cron-parser` does: a step may follow a single
+ * value, as in `0/15`, and may exceed its field. The option `sloppyRanges` is not used, because it also accepts `/15`.
+ *
+ * @throws {Error} If the expression is invalid.
+ */
+function toCroner(cron: string): string {
+  try {
+    new CronPattern(cron)
+    return cron
+  } catch {
+    // Ignore this error: the parser throws again below, unless the rewrite has removed its cause.
+  }
+  const fields = (ALIASES.get(cron.trim().toLowerCase()) ?? cron).trim().split(/\s+/)
+  const rewritten = fields.map((field, index) => {
+    const limits = FIELDS[fields.length === 5 ? index + 1 : index]
+    if (limits === undefined) return field
+    return field
+      .replace(/(?<=^|,)(\w+)\//g, `$1-${limits.last}/`)
+      .replace(/(?<=\/)\d+/g, (step) => String(Math.min(Number(step), limits.stepMax)))
+  })
+  const expression = rewritten.join(' ')
+  new CronPattern(expression)
+  return expression
 }
 
 function checked<T>(name: string, value: unknown, expected: string, parse: () => T | null): T {
