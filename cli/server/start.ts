@@ -10,6 +10,7 @@ import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
+import { limitWaits } from '../terminal/stalled-reader.ts'
 import {
   followParent,
   PARENT_VARIABLE,
@@ -181,6 +182,7 @@ async function startSingle(
   const starting = new AbortController()
   const stop = (handsOver: boolean): void => {
     asked.toStop = true
+    limitWaits(context.out.stream, err.stream)
     if (err.isTty) void err.line() // Start a new line, because the terminal has echoed ^C on the current one.
     starting.abort()
     broker?.close({ handsOver }).catch(() => undefined) // The error is reported below, where the close is awaited too.
@@ -202,6 +204,7 @@ async function startSingle(
     if (options.kafkaEnv === true && !hasParent) await err.line(KAFKA_READY_LINE)
     if (asked.toStop) stop(true)
     const reason = await broker.stopped
+    limitWaits(err.stream) // A broker that has failed must exit too, so that it is restarted.
     const unsaved = await broker.close().then(
       () => null,
       (error: unknown) => error,

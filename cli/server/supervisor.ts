@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Context } from '../context.ts'
 import { onInterrupt } from '../interrupts.ts'
+import { limitWaits } from '../terminal/stalled-reader.ts'
 import {
   describeExit,
   LaunchError,
@@ -82,7 +83,10 @@ async function run(
   const brokers: SupervisedBroker[] = []
   let stopping: Promise<void> | null = null
   let wasInterrupted = false
-  const stop = (): Promise<void> => (stopping ??= stopAll(brokers, supervision))
+  const stop = (): Promise<void> => {
+    limitWaits(context.out.stream, context.err.stream)
+    return (stopping ??= stopAll(brokers, supervision))
+  }
   const interrupt = (): void => {
     if (context.err.isTty) void context.err.line() // Start a new line, because the terminal has echoed ^C on the current one.
     wasInterrupted = true
@@ -123,6 +127,7 @@ async function run(
     throw error
   } finally {
     await Promise.all(brokers.map(({ stopped }) => stopped))
+    limitWaits(context.err.stream)
     release()
     process.off('exit', killAll)
   }

@@ -1,6 +1,6 @@
 /**
  * Wraps an output stream for the commands. It knows whether the stream is a terminal, its width and whether colour is allowed, and
- * its writes wait for a slow reader.
+ * its writes wait for a slow reader (stalled-reader.ts).
  *
  * The contents of topics, brokers and files are untrusted. Printed raw on a terminal, they could move the cursor, change the title or
  * forge output, so all such text goes through `printable` first.
@@ -9,6 +9,7 @@ import { createRequire } from 'node:module'
 import type { Writable } from 'node:stream'
 import type stringWidth from 'string-width'
 import { onReaderGone } from './closed-pipe.ts'
+import { whenDrained, whenFlushed } from './stalled-reader.ts'
 
 /** The width assumed for a terminal that does not report one. */
 const WIDTH_DEFAULT = 80
@@ -70,15 +71,7 @@ export class Terminal {
   /** @returns A promise that resolves when the stream can accept more. Callers that write a lot should await it. */
   async write(content: string | Uint8Array): Promise<void> {
     if (this.stream.write(content, this.#onWritten) || this.stream.destroyed) return
-    await new Promise<void>((resolve) => {
-      const done = (): void => {
-        this.stream.off('drain', done)
-        this.stream.off('close', done)
-        resolve()
-      }
-      this.stream.on('drain', done)
-      this.stream.on('close', done)
-    })
+    await whenDrained(this.stream)
   }
 
   line(text = ''): Promise<void> {
@@ -91,10 +84,9 @@ export class Terminal {
     return this.line(`${this.style('yellow', 'note:')} ${printable(text)}`)
   }
 
-  /** Waits until the operating system has accepted all writes. @returns False if one of them failed. */
+  /** Waits until the operating system has accepted all writes. @returns False if one of them failed, or the reader has stalled. */
   async flush(): Promise<boolean> {
-    await new Promise((resolve) => this.stream.write('', resolve))
-    return !this.#hasFailed
+    return (await whenFlushed(this.stream)) && !this.#hasFailed
   }
 
   /** Replaces the line that the cursor is on; only for a terminal. An empty text clears it. */
