@@ -195,10 +195,50 @@ export function brokerError(
   const { name, retriable, description } = errorByCode(errorCode)
   const told = detail === null || detail === '' ? description : withoutAttempt(detail, attempted)
   const hint = name === 'INVALID_CONFIG' && isUnknownOwnConfig(told) ? '. This setting needs Millrace' : ''
-  return new ClientError(name, `${attempted}: ${told} (${name})${hint}`, {
+  const isDenied = name === 'TOPIC_AUTHORIZATION_FAILED'
+  const topic = location.topic ?? (isDenied ? findQuotedTopic(told) : undefined)
+  const isUnnamed = isDenied && topic !== undefined && !namesTopic(`${attempted}: ${told}`, topic)
+  const cause = isUnnamed ? `${told.replace(/\.$/, '')}: topic '${topic}'` : told
+  return new ClientError(name, `${attempted}: ${cause} (${name})${hint}`, {
     retriable,
     ...locationOf(location),
+    topic,
   })
+}
+
+/**
+ * Like `brokerError`, for a heartbeat that subscribes to `topics`. Its response has one code for all of them. If the broker's message
+ * does not name the denied topic, as Kafka's does not, the error lists the candidates.
+ */
+export function subscriptionError(
+  attempted: string,
+  { errorCode, errorMessage }: { readonly errorCode: number; readonly errorMessage: string | null },
+  topics: readonly string[],
+): ClientError {
+  if (errorByCode(errorCode).name !== 'TOPIC_AUTHORIZATION_FAILED' || topics.length === 0)
+    return brokerError(attempted, errorCode, errorMessage)
+  const topic = topics.length === 1 ? topics[0] : findQuotedTopic(errorMessage ?? '')
+  if (topic !== undefined) return brokerError(attempted, errorCode, errorMessage, { topic })
+  const listed = topics.slice(0, LISTED_TOPICS_MAX).map((one) => `'${one}'`)
+  const rest = topics.length > listed.length ? ` and ${topics.length - listed.length} more` : ''
+  return brokerError(
+    attempted,
+    errorCode,
+    `Access is denied to at least one of the topics ${listed.join(', ')}${rest}`,
+  )
+}
+
+/** The most topics that the message of a denied subscription lists. */
+const LISTED_TOPICS_MAX = 20
+
+/** The topic that a broker's message names, for a denial whose response has no field for it. */
+function findQuotedTopic(message: string): string | undefined {
+  return /topic '([\w.-]+)'/.exec(message)?.[1]
+}
+
+/** Whether a message names the topic or one of its partitions. */
+function namesTopic(message: string, topic: string): boolean {
+  return message.includes(`topic '${topic}'`) || /^\d/.test(message.split(` ${topic}-`)[1] ?? '')
 }
 
 /** The topic and group configs that Kafka 4.3 lacks. */

@@ -28,6 +28,8 @@ export type Rule<K extends ApiName, S = BrokerServices> = (
 
 export type Rules<Names extends ApiName, S = BrokerServices> = { readonly [K in Names]: Rule<K, S> }
 
+/** No valid topic name is longer. */
+const NAMED_LENGTH_MAX = 249
 export const TOPIC_DENIED = outcomeOf('TOPIC_AUTHORIZATION_FAILED', 'Access to the topic is denied')
 export const GROUP_DENIED = outcomeOf('GROUP_AUTHORIZATION_FAILED', 'Access to the group is denied')
 export const CLUSTER_DENIED = outcomeOf('CLUSTER_AUTHORIZATION_FAILED', 'Access to the cluster is denied')
@@ -113,4 +115,19 @@ export function failPartitions<
     ...topic,
     partitions: topic.partitions.map(({ partitionIndex }) => ({ partitionIndex, ...fields })),
   }
+}
+
+/** The denial of a subscription, which names its first topic without DESCRIBE. The name is the client's own, so it reveals nothing. */
+export function checkSubscription(
+  access: Access,
+  topics: readonly string[] | null,
+): typeof TOPIC_DENIED | null {
+  const denied = topics?.find((name) => !access.check('DESCRIBE', 'TOPIC', name))
+  if (denied === undefined) return null
+  return outcomeOf('TOPIC_AUTHORIZATION_FAILED', `Access to ${quoteTopic(denied)} is denied`)
+}
+
+/** Names a topic of a request in an error message. The name is unchecked, so its length is limited. */
+export function quoteTopic(name: string): string {
+  return `topic '${name.slice(0, NAMED_LENGTH_MAX)}'`
 }

@@ -27,7 +27,7 @@ import { backoffMs } from '../../base/backoff.ts'
 import type { Cancel } from '../../env/index.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
-import { brokerError, ClientError, toError } from '../client-error.ts'
+import { subscriptionError, ClientError, toError } from '../client-error.ts'
 import type { ReadyLink } from '../cluster/broker-link.ts'
 import { isClassicOnly } from './classic-assignors.ts'
 import { ClassicMember } from './classic-member.ts'
@@ -463,7 +463,7 @@ export class Membership {
   #handleErrorResponse(response: ResponseOf<'ConsumerGroupHeartbeat'>): number | null {
     const { name } = errorByCode(response.errorCode)
     const attempted = `Cannot join or stay in group '${this.#config.group}'`
-    const error = brokerError(attempted, response.errorCode, response.errorMessage)
+    const error = subscriptionError(attempted, response, this.#subscription?.subscribedTopicNames ?? [])
     if (this.#coordinator.handleTransientError(response.errorCode) || error.retriable)
       return this.#backOff(error)
     // In response to a join, GROUP_ID_NOT_FOUND means that the group uses the classic protocol, and that the broker

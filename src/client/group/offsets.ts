@@ -272,7 +272,8 @@ export class GroupOffsets {
       for (const { name, topicId, partitions: results } of group.topics) {
         const topic = topics.find((one) => (name === '' ? one.topicId === topicId : one.name === name))
         for (const { partitionIndex, committedOffset, metadata, errorCode } of results) {
-          if (!(await this.#checkErrorCode(attempted, errorCode, limits))) return null
+          const location = topic && { topic: topic.name, partition: partitionIndex }
+          if (!(await this.#checkErrorCode(attempted, errorCode, limits, location))) return null
           const isNone = committedOffset < 0
           if (topic !== undefined) found.push({ topic: topic.name, partition: partitionIndex, offset: isNone ? null : committedOffset, metadata: isNone ? null : metadata }) // prettier-ignore
         }

@@ -6,7 +6,7 @@
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { pause } from '../abortable-waits.ts'
-import { brokerError, ClientError, toError } from '../client-error.ts'
+import { subscriptionError, ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { TopicIdPartitions } from '../group/membership.ts'
@@ -106,11 +106,7 @@ export class ShareMembership {
     )
     if (response.errorCode !== 0) {
       this.#coordinator.handleTransientError(response.errorCode)
-      throw brokerError(
-        `Cannot join or stay in share group '${groupId}'`,
-        response.errorCode,
-        response.errorMessage,
-      )
+      throw subscriptionError(`Cannot join or stay in share group '${groupId}'`, response, this.#topics)
     }
     this.#failureCount = 0
     this.#epoch = response.memberEpoch

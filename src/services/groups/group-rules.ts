@@ -5,6 +5,7 @@ import { GROUP_OPERATIONS } from '../../broker/handlers/authorized-operations.ts
 import { refuseGroupRequest, type GroupApi } from './group-refusals.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'
 import {
+  checkSubscription,
   checkTopic,
   failPartitions,
   GROUP_DENIED,
@@ -35,14 +36,10 @@ export const groupRules: Rules<GroupApi | 'ListGroups'> = {
   ConsumerGroupHeartbeat({ access, context }, request, next) {
     if (!access.check('READ', 'GROUP', request.groupId))
       return refuseGroupRequest('ConsumerGroupHeartbeat', request, DENIED, context.apiVersion)
-    if ((request.subscribedTopicNames ?? []).every((name) => access.check('DESCRIBE', 'TOPIC', name)))
-      return next(request)
-    return refuseGroupRequest(
-      'ConsumerGroupHeartbeat',
-      request,
-      'TOPIC_AUTHORIZATION_FAILED',
-      context.apiVersion,
-    )
+    const denial = checkSubscription(access, request.subscribedTopicNames)
+    if (denial === null) return next(request)
+    const error = 'TOPIC_AUTHORIZATION_FAILED'
+    return { ...refuseGroupRequest('ConsumerGroupHeartbeat', request, error, context.apiVersion), ...denial }
   },
 
   async OffsetCommit(call, request, next) {

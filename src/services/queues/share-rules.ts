@@ -5,6 +5,7 @@ import { GROUP_OPERATIONS } from '../../broker/handlers/authorized-operations.ts
 import type { ShareApi } from './share-apis.ts'
 import { shareGroupFailures } from './share-group-requests.ts'
 import {
+  checkSubscription,
   failPartitions,
   GROUP_DENIED,
   perItem,
@@ -19,10 +20,8 @@ const SESSION_DENIED = { ...GROUP_DENIED, acquisitionLockTimeoutMs: 0, responses
 export const shareRules: Rules<ShareApi> = {
   ShareGroupHeartbeat({ access }, request, next) {
     if (!access.check('READ', 'GROUP', request.groupId)) return shareGroupFailures.heartbeat(GROUP_DENIED)
-    const mayDescribe = (request.subscribedTopicNames ?? []).every((name) =>
-      access.check('DESCRIBE', 'TOPIC', name),
-    )
-    return mayDescribe ? next(request) : shareGroupFailures.heartbeat(TOPIC_DENIED)
+    const denial = checkSubscription(access, request.subscribedTopicNames)
+    return denial === null ? next(request) : shareGroupFailures.heartbeat(denial)
   },
 
   // A session has partitions that the request does not name, so the handlers check READ on each topic.

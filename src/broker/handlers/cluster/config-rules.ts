@@ -6,7 +6,15 @@ import { shareConfigShape } from '../../../metadata/config-share.ts'
 import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
 import type { OperationName } from '../../../security/acl.ts'
 import type { Access } from '../../authorization/authorizer.ts'
-import { CLUSTER_DENIED, GROUP_DENIED, perItem, TOPIC_DENIED, type Call, type Rules } from '../rule.ts'
+import {
+  CLUSTER_DENIED,
+  GROUP_DENIED,
+  perItem,
+  quoteTopic,
+  TOPIC_DENIED,
+  type Call,
+  type Rules,
+} from '../rule.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import type { Change as AuditedChange } from '../change-audit.ts'
 
@@ -75,15 +83,15 @@ function denyDeadLetterTopic(
   { resourceType, resourceName, configs }: Change,
 ): (Resource & Outcome) | null {
   if (resourceType !== GROUP_RESOURCE) return null
-  const isDenied = configs.some(({ name, value, configOperation }) => {
-    const topic =
-      name === shareConfigShape.deadLetterTopic.name && configOperation !== DELETE_OPERATION
-        ? (value ?? '').trim()
-        : ''
-    return topic !== '' && !access.check('WRITE', 'TOPIC', topic)
-  })
-  if (!isDenied) return null
-  const errorMessage = 'Cannot set the dead-letter topic: WRITE on that topic is required'
+  const denied = configs
+    .filter(
+      ({ name, configOperation }) =>
+        name === shareConfigShape.deadLetterTopic.name && configOperation !== DELETE_OPERATION,
+    )
+    .map(({ value }) => (value ?? '').trim())
+    .find((topic) => topic !== '' && !access.check('WRITE', 'TOPIC', topic))
+  if (denied === undefined) return null
+  const errorMessage = `Cannot set the dead-letter topic: WRITE on ${quoteTopic(denied)} is required`
   return { resourceType, resourceName, ...TOPIC_DENIED, errorMessage }
 }
 

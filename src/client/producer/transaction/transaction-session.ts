@@ -35,6 +35,7 @@ const OLD_VERSIONS: Partial<Record<ApiName, number>> = {
 /** Pauses while the previous transaction's markers are written, in ms. That is routine, and far shorter than a retry backoff. */
 const MARKER_WAITS_MS = [1, 2, 4, 8, 16, 32]
 const CONCURRENT_TRANSACTIONS = errorCode('CONCURRENT_TRANSACTIONS')
+const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 const NOT_ATTEMPTED = errorCode('OPERATION_NOT_ATTEMPTED')
 
 /** The number of clusters for which the producer's last epoch is remembered. Switching to a mirror and back needs two. */
@@ -65,6 +66,8 @@ interface Call<A extends ApiName> {
   /** Instead of `body`: builds a request for whichever cluster an attempt goes to. */
   readonly bodyInAnyCluster?: () => RequestInputOf<A>
   readonly errorCodes: (response: ResponseOf<A>) => readonly number[]
+  /** The first topic that has this code in the response. */
+  readonly findTopic?: (response: ResponseOf<A>, code: number) => string | undefined
   /** Default: the transaction coordinator. */
   readonly coordinator?: GroupCoordinator
   /** Stops the retries, but not a request in flight. */
@@ -181,6 +184,8 @@ export class TransactionSession {
         response.resultsByTopicV3AndBelow.flatMap((topic) =>
           topic.resultsByPartition.map((result) => result.partitionErrorCode),
         ),
+      findTopic: ({ resultsByTopicV3AndBelow: topics }, code) =>
+        topics.find((topic) => topic.resultsByPartition.some((one) => one.partitionErrorCode === code))?.name,
       signal,
     })
   }
@@ -213,6 +218,8 @@ export class TransactionSession {
         })),
       },
       errorCodes: ({ topics }) => topics.flatMap(({ partitions }) => partitions.flatMap(topLevelCode)),
+      findTopic: ({ topics }, code) =>
+        topics.find(({ partitions }) => partitions.some((one) => one.errorCode === code))?.name,
       coordinator: this.#groupCoordinator,
       signal,
     })
@@ -346,7 +353,8 @@ export class TransactionSession {
           await pause(clock, waitsMs.shift()!, attempted, signal)
           continue
         }
-        const error = brokerError(attempted, code)
+        const topic = code === TOPIC_DENIED ? call.findTopic?.(response, code) : undefined
+        const error = brokerError(attempted, code, null, { topic })
         // Treat the outcome as unknown after these errors too. A coordinator that loses its partition returns an error for a
         // write that may still survive.
         if (coordinator.handleTransientError(code) || (error.retriable && code !== CONCURRENT_TRANSACTIONS))
