@@ -142,8 +142,10 @@ export async function commitProgress(
     const handled = new Set([...decodeHandled(offset, metadata), ...decodeHandled(own.offset, own.metadata)])
     try {
       const merged = progressOf(own, Math.max(offset, own.offset), handled)
-      if (!(await needsUpgrade(requests, merged.metadata.length, metadata, options)))
-        return await alterGroupOffsets(requests, group, [merged], options)
+      if (!(await needsUpgrade(requests, merged.metadata.length, metadata, options))) {
+        await alterGroupOffsets(requests, group, [merged], options)
+        return
+      }
     } catch (error) {
       // If the merged progress is too large, commit only this call's own progress, which is known to fit.
       if (!(error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE')) throw error
