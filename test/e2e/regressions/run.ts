@@ -2,6 +2,7 @@
 import type { Client } from '../../../src/client/client.ts'
 import type { Unchecked } from '../../../src/client/unchecked.ts'
 import type { Env } from '../../../src/env/index.ts'
+import type { SimConnection } from '../../../src/env/sim/sim-connection.ts'
 import type { SimCluster } from '../../../src/sim/sim-cluster.ts'
 import type { ProgramOf } from './programs.ts'
 import { FLOORS, Tally } from './verdict.ts'
@@ -51,9 +52,12 @@ export class Run extends Tally {
   /** A client on its own machine, whose connections and requests are counted. `onResponse` gets the size of each response. */
   client(name: string, options = {}, onResponse?: (bytes: number) => void): Client {
     const env = this.cluster.simulation.env(name)
+    let opened: SimConnection[] = []
     const connect: Env['network']['connect'] = async (...args) => {
       const connection = await env.network.connect(...args)
-      this.add('connections')
+      this.add('dials')
+      opened = [...opened.filter(({ isClosed }) => !isClosed), connection as SimConnection]
+      this.raise('connections', name, opened.length)
       const send = connection.send.bind(connection)
       connection.send = (message) => {
         this.add('requests')
