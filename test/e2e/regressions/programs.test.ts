@@ -6,7 +6,7 @@ const generate = () => Array.from({ length: 1000 }, (_, seed) => generateProgram
 it('a seed determines its program, and no two seeds give the same one', () => {
   const programs = generate()
 
-  expect(generate()).toEqual(programs)
+  for (const program of programs) expect(generateProgram(program.seed)).toEqual(program)
   expect(new Set(programs.map((program) => JSON.stringify({ ...program, seed: 0 }))).size).toBe(1000)
 })
 
