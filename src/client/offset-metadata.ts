@@ -1,4 +1,4 @@
-/** The commit metadata that a group member stores when the application gives none. See group/partition-baseline.ts. */
+/** The commit metadata that a group member stores when the application gives none. See group/commits/partition-baseline.ts. */
 const PREFIX = 'millrace.partitions='
 const BASELINE = /^millrace\.partitions=(\d{1,9})$/
 

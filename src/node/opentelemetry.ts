@@ -17,7 +17,7 @@ import {
   type TracerProvider,
 } from '@opentelemetry/api'
 import { PACKAGE_VERSION } from '../base/build-info.ts'
-import type { ProcessBatchTrace, ProcessTrace } from '../client/group/process-tracing.ts'
+import type { ProcessBatchTrace, ProcessTrace } from '../client/group/loops/process-tracing.ts'
 import type { Delivery } from '../client/producer/producer-options.ts'
 import type { SendTrace } from '../client/producer/send-tracing.ts'
 import { observeTraces } from '../env/node/observe-traces.ts'

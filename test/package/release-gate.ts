@@ -19,7 +19,10 @@ const PUBLIC_FOLDERS = [
 ].map((name) => `test/${name}`)
 
 /** Internal modules that those tests import and that have moved since: the old text and the new. */
-const MOVED: Record<string, string> = {}
+const MOVED: Record<string, string> = {
+  'client/group/classic-': 'client/group/membership/classic-',
+  'client/group/progress.ts': 'client/group/commits/progress.ts',
+}
 
 /** Tests of the last release that fail now. A change that users can notice is also listed in the upgrade notes or the changelog. */
 const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = []

@@ -18,7 +18,7 @@ import { brokerError, throwFailures, type ItemFailure } from '../client-error.ts
 import { wholeNumber } from '../client-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
-import type { CommittedOffset } from '../group/offsets.ts'
+import type { CommittedOffset } from '../group/commits/offsets.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
 
 /** Last versions of OffsetFetch and OffsetCommit that name topics. */

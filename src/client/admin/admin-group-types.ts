@@ -3,7 +3,7 @@
  */
 import type { AdminOptions, ListingOptions } from './admin-types.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import type { CommittedOffset } from '../group/offsets.ts'
+import type { CommittedOffset } from '../group/commits/offsets.ts'
 
 /** A group's protocol: classic, consumer (KIP-848), share (KIP-932), or one that this client does not know. */
 export type GroupKind = 'classic' | 'consumer' | 'share' | 'other'

@@ -31,7 +31,7 @@ import {
   type ItemFailure,
 } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import { readClassicAssignment } from '../group/classic-assignment.ts'
+import { readClassicAssignment } from '../group/membership/classic-assignment.ts'
 import { GroupCoordinator, type CoordinatorKind } from '../cluster/group-coordinator.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 

@@ -36,7 +36,7 @@ import {
 } from '../consumer/consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
-import { groupLoop } from './group-loop.ts'
+import { groupLoop } from './loops/group-loop.ts'
 import {
   groupConfig,
   subscriptionFields,
@@ -45,25 +45,25 @@ import {
   type GroupListener,
   type Subscription,
 } from './group-options.ts'
-import { HandlerDeadlines } from './handler-deadlines.ts'
-import { IdleTimer } from './idle-timer.ts'
-import { LateCommits } from './late-commits.ts'
-import { Membership } from './membership.ts'
-import { GroupOffsets, notAMember, type CommittedOffset, type OffsetOptions } from './offsets.ts'
+import { HandlerDeadlines } from './handover/handler-deadlines.ts'
+import { IdleTimer } from './handover/idle-timer.ts'
+import { StaleHandlerCommits } from './commits/stale-handler-commits.ts'
+import { Membership } from './membership/membership.ts'
+import { GroupOffsets, notAMember, type CommittedOffset, type OffsetOptions } from './commits/offsets.ts'
 import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
-import { PartitionBaseline } from './partition-baseline.ts'
-import { ExpectedAssignment } from './expected-assignment.ts'
+import { PartitionBaseline } from './commits/partition-baseline.ts'
+import { ExpectedAssignment } from './handover/expected-assignment.ts'
 import {
   isDeliverable,
   isUncommitted,
   Progress,
   type InFlightWork,
   type TopicPartitionState,
-} from './progress.ts'
-import { Rebalance } from './rebalance.ts'
-import { warnOfMissingTopics } from './topic-names.ts'
-import { RetryPolicy } from './retry-policy.ts'
+} from './commits/progress.ts'
+import { Rebalance } from './handover/rebalance.ts'
+import { warnOfMissingTopics } from './membership/topic-names.ts'
+import { RetryPolicy } from './failures/retry-policy.ts'
 import {
   batchRunConfig,
   groupRunConfig,
@@ -71,20 +71,20 @@ import {
   type RunBatchesOptions,
   type RunOptions,
 } from './run-options.ts'
-import { RunningHandlers } from './running-handlers.ts'
-import { Workers, type BatchHandler, type RecordHandler } from './workers.ts'
-import { BatchScheduler } from './batch-scheduler.ts'
-import { KeyScheduler } from './key-scheduler.ts'
-import { LookAheadRun, type LookAheadRunPorts } from './look-ahead-run.ts'
-import type { PartitionWindow } from './partition-window.ts'
-import { AutoCommit } from './auto-commit.ts'
-import { tracedBatchHandler, tracedHandler } from './process-tracing.ts'
-import { pipeRecords, type PipeDestination, type PipeOptions } from './pipe.ts'
+import { RunningHandlers } from './handover/running-handlers.ts'
+import { Workers, type BatchHandler, type RecordHandler } from './loops/workers.ts'
+import { BatchScheduler } from './loops/look-ahead/batch-scheduler.ts'
+import { KeyScheduler } from './loops/look-ahead/key-scheduler.ts'
+import { LookAheadRun, type LookAheadRunPorts } from './loops/look-ahead/look-ahead-run.ts'
+import type { PartitionWindow } from './loops/look-ahead/partition-window.ts'
+import { AutoCommit } from './commits/auto-commit.ts'
+import { tracedBatchHandler, tracedHandler } from './loops/process-tracing.ts'
+import { pipeRecords, type PipeDestination, type PipeOptions } from './loops/pipe.ts'
 import { TimeSlice } from '../time-slice.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { runtime } from '../runtime.ts'
 import type { Producer } from '../producer/producer.ts'
-import { TransformLoop, type TransformHandler, type TransformOptions } from './transform.ts'
+import { TransformLoop, type TransformHandler, type TransformOptions } from './loops/transform.ts'
 
 /**
  * A member's lag in one partition, in offsets. Compaction and transaction markers can make it exceed the number of
@@ -119,7 +119,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #idle: IdleTimer
   readonly #handlers: RunningHandlers
   readonly #deadlines: HandlerDeadlines
-  readonly #lateCommits: LateCommits
+  readonly #staleCommits: StaleHandlerCommits
   readonly #windows = new Map<string, PartitionWindow<Unchecked, Unchecked>>()
   readonly #hasDeserializePolicy: boolean
   /** The number of calls of `run` that have not ended. */
@@ -167,7 +167,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#slice = new TimeSlice(cluster.ports.clock)
     this.#handlers = new RunningHandlers(cluster, config.group)
     this.#deadlines = new HandlerDeadlines(cluster.ports.clock, config.handlerTimeoutMs)
-    this.#lateCommits = new LateCommits(cluster.ports.logger, config.group, !config.isAuto)
+    this.#staleCommits = new StaleHandlerCommits(cluster.ports.logger, config.group, !config.isAuto)
     this.#hasDeserializePolicy = options.onDeserializeError !== undefined
     this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined, {
       group: config.group,
@@ -382,7 +382,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       progress: this.#progress,
       handlers: this.#handlers,
       deadlines: this.#deadlines,
-      lateCommits: this.#lateCommits,
+      staleCommits: this.#staleCommits,
       handlerTimeoutMs: this.#config.handlerTimeoutMs,
       retries: retry === null ? null : new RetryPolicy(cluster.ports, this.group, retry),
       signals: [options.signal, this.#closing.signal],
@@ -511,7 +511,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
         ? this.#autoCommit.offsetsToCommit(this.#progress.all())
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
     for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
-    const isSent = offsets === undefined ? isUncommitted : this.#lateCommits.filterFor(given)
+    const isSent = offsets === undefined ? isUncommitted : this.#staleCommits.filterFor(given)
     if (offsets !== undefined) this.#progress.noteManualCommit(given)
     await this.#offsets.commit(given, options, isSent)
   }

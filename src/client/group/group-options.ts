@@ -7,7 +7,7 @@ import { rackOf, SHARED_OPTIONS, type ConsumerOptions } from '../consumer/consum
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { selectTopics, toRe2, type Topics } from '../consumer/topic-selection.ts'
 import type { Unchecked } from '../unchecked.ts'
-import { offeredAssignors } from './classic-assignors.ts'
+import { offeredAssignors } from './membership/classic-assignors.ts'
 
 /**
  * The topics that a member reads. A string `pattern` has RE2 syntax and must match the whole name. A `RegExp` is

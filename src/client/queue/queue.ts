@@ -4,8 +4,8 @@ import { onAbort } from '../../base/on-abort.ts'
 import { abortable } from '../abortable-waits.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { tracedHandler } from '../group/process-tracing.ts'
-import type { RecordHandler } from '../group/workers.ts'
+import { tracedHandler } from '../group/loops/process-tracing.ts'
+import type { RecordHandler } from '../group/loops/workers.ts'
 import {
   queueConfig,
   runConfig,

@@ -9,7 +9,7 @@ import { pause } from '../abortable-waits.ts'
 import { subscriptionError, ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
-import type { TopicIdPartitions } from '../group/membership.ts'
+import type { TopicIdPartitions } from '../group/membership/membership.ts'
 
 const JOINING = 0
 const LEAVING = -1

@@ -4,7 +4,7 @@
  */
 import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { readClassicAssignment } from '../../../src/client/group/classic-assignment.ts'
+import { readClassicAssignment } from '../../../src/client/group/membership/classic-assignment.ts'
 import { Client, type Admin, type GroupConsumer, type GroupConsumerOptions } from '../../../src/index.ts'
 import { Cluster } from '../../../src/testing.ts'
 import { LoadBalancer } from '../../support/load-balancer.ts'

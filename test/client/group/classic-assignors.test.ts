@@ -6,8 +6,12 @@ import {
   readClassicSubscription,
   writeClassicAssignment,
   writeClassicSubscription,
-} from '../../../src/client/group/classic-assignment.ts'
-import { assignPartitions, keyOf, offeredAssignors } from '../../../src/client/group/classic-assignors.ts'
+} from '../../../src/client/group/membership/classic-assignment.ts'
+import {
+  assignPartitions,
+  keyOf,
+  offeredAssignors,
+} from '../../../src/client/group/membership/classic-assignors.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 
 const seed = seedFromEnv('classic assignors')

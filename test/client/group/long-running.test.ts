@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { PartitionSignal } from '../../../src/client/group/partition-signal.ts'
+import { PartitionSignal } from '../../../src/client/group/handover/partition-signal.ts'
 import { runtime } from '../../../src/client/runtime.ts'
 import { collectGarbage, heldBytes } from '../../support/held-memory.ts'
 import { repeat, startScene } from './service-scene.ts'

@@ -1,7 +1,7 @@
 /** What a member of a group keeps of the work in hand. */
 import { describe, expect, it } from 'vitest'
 import type { Clock } from '../../../src/env/clock.ts'
-import { Progress } from '../../../src/client/group/progress.ts'
+import { Progress } from '../../../src/client/group/commits/progress.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 
 const SEED = process.env['SEED'] ?? '1'

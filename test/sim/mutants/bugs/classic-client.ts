@@ -9,7 +9,7 @@ const test = {
 export const CLASSIC_CLIENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'eager-member-joins-before-revoking',
-    file: 'src/client/group/classic-member.ts',
+    file: 'src/client/group/membership/classic-member.ts',
     find: '(!isEager || this.#owned().length === 0)',
     replace: 'true',
     what: 'an eager member rejoins while it still processes its partitions',
@@ -19,7 +19,7 @@ export const CLASSIC_CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'sticky-assignor-skips-revocation',
-    file: 'src/client/group/classic-assignors.ts',
+    file: 'src/client/group/membership/classic-assignors.ts',
     find: 'claimer !== undefined && claimer !== owner',
     replace: 'false',
     what: 'the cooperative assignor moves a partition that its owner has not revoked',

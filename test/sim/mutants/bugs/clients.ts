@@ -125,7 +125,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'pipe-ignores-the-write',
-    file: 'src/client/group/pipe.ts',
+    file: 'src/client/group/loops/pipe.ts',
     find: 'await writer.write(chunk)',
     replace: 'writer.write(chunk).catch(() => undefined)',
     what: 'pipeTo counts a record as processed when its write begins',

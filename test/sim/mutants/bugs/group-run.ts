@@ -6,7 +6,7 @@ const MIX = { file: 'test/sim/scenarios/client/run-mix.test.ts', name: 'run keep
 export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   {
     id: 'run-ignores-pause',
-    file: 'src/client/group/workers.ts',
+    file: 'src/client/group/loops/workers.ts',
     find: 'this.#isStopping || partition.isPaused ||',
     replace: 'this.#isStopping ||',
     what: 'run finishes its batch although the partition is paused',
@@ -16,7 +16,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'run-ignores-seek',
-    file: 'src/client/group/workers.ts',
+    file: 'src/client/group/loops/workers.ts',
     find: ' || partition.generation !== generation) return',
     replace: ') return',
     what: 'run finishes its batch after a seek',
@@ -26,7 +26,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'run-keeps-its-turn',
-    file: 'src/client/group/workers.ts',
+    file: 'src/client/group/loops/workers.ts',
     find: 'slice.checkedAtMs >= turnEndMs && this.#isFull',
     replace: 'false',
     what: 'a partition keeps its worker until its batch ends',
@@ -36,7 +36,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'run-shares-a-partition',
-    file: 'src/client/group/workers.ts',
+    file: 'src/client/group/loops/workers.ts',
     find: 'current.partition.isHeldByWorker = true',
     replace: '',
     what: "a partition's next batch goes to a second worker",
@@ -46,7 +46,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'run-skips-a-failed-record',
-    file: 'src/client/group/workers.ts',
+    file: 'src/client/group/loops/workers.ts',
     find: 'this.#ports.rewind(owned, record.offset)',
     replace: 'this.#ports.rewind(owned, record.offset + 1)',
     what: 'a partition continues after a record that failed or was aborted',
@@ -56,7 +56,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'run-counts-an-abort-as-done',
-    file: 'src/client/group/workers.ts',
+    file: 'src/client/group/loops/workers.ts',
     find: 'if (isCausedByAbort(signal, thrown)) return this.#afterAbort(owned, record)',
     replace: "if (isCausedByAbort(signal, thrown)) return { kind: 'pass' }",
     what: 'a record whose handler a stop has aborted is committed',
@@ -66,7 +66,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'run-passes-a-failed-copy',
-    file: 'src/client/group/retry-policy.ts',
+    file: 'src/client/group/failures/retry-policy.ts',
     find: "if (copy === 'written') return",
     replace: "if (copy !== 'pending') return",
     what: 'a record is passed although its dead letter was refused',
@@ -81,7 +81,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'run-passes-a-pending-copy',
-    file: 'src/client/group/retry-policy.ts',
+    file: 'src/client/group/failures/retry-policy.ts',
     find: "if (copy === 'pending') return { kind: 'wait', delayMs: COPY_WAIT_MS }",
     replace: "if (copy === 'pending') return { kind: 'pass' }",
     what: 'a record is passed before its dead letter is acknowledged',
@@ -96,7 +96,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'run-waits-for-a-hung-handler',
-    file: 'src/client/group/workers.ts',
+    file: 'src/client/group/loops/workers.ts',
     find: 'turn.dueMs = owned.inFlightSinceMs + limitMs',
     replace: 'turn.dueMs = Infinity * limitMs',
     what: 'a handler that ignores its timeout stops the member for ever',

@@ -194,7 +194,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'committed-before-it-is-handled',
-    file: 'src/client/group/progress.ts',
+    file: 'src/client/group/commits/progress.ts',
     find: '    owned.inFlightId = ++this.#lastWorkId\n',
     replace: '    owned.inFlightId = ++this.#lastWorkId\n    owned.processedOffset = offset + 1\n',
     what: 'a record counts as done when it is handed out',

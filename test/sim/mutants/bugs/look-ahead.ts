@@ -8,7 +8,7 @@ const BATCHES = { file: FILE, name: 'runBatches keeps the order of keys' }
 export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   {
     id: 'window-commits-past-a-gap',
-    file: 'src/client/group/partition-window.ts',
+    file: 'src/client/group/loops/look-ahead/partition-window.ts',
     find: 'if (older === null && !this.isStale) {',
     replace: 'if (!this.isStale) {',
     what: 'a record that finishes moves the processed offset past older ones',
@@ -18,7 +18,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'window-commits-its-position',
-    file: 'src/client/group/partition-window.ts',
+    file: 'src/client/group/loops/look-ahead/partition-window.ts',
     find: 'newer?.offset ?? this.#revocation?.position',
     replace: 'this.#revocation?.position',
     what: 'the processed offset moves past the records that were only collected',
@@ -28,7 +28,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'window-forgets-to-rewind',
-    file: 'src/client/group/partition-window.ts',
+    file: 'src/client/group/loops/look-ahead/partition-window.ts',
     find: 'oldest !== null && !this.isStale && ports.rewind(this.owned, oldest.offset)',
     replace: 'false',
     what: 'the next run continues after the unfinished records of a stopped one',
@@ -38,7 +38,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'window-ends-under-its-handlers',
-    file: 'src/client/group/partition-window.ts',
+    file: 'src/client/group/loops/look-ahead/partition-window.ts',
     find: 'if (this.#runningCount > 0 || this.#isEnded) return',
     replace: 'if (this.#isEnded) return',
     what: 'a seek or a revocation does not wait for running handlers',
@@ -48,7 +48,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'keys-do-not-queue',
-    file: 'src/client/group/key-scheduler.ts',
+    file: 'src/client/group/loops/look-ahead/key-scheduler.ts',
     find: 'if (predecessor === null) return job',
     replace: 'if (predecessor?.successor !== job) return job',
     what: 'a record starts although its key is busy',
@@ -58,7 +58,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'key-is-free-after-one-record',
-    file: 'src/client/group/key-scheduler.ts',
+    file: 'src/client/group/loops/look-ahead/key-scheduler.ts',
     find: 'else if (own.queue !== null) own.queue',
     replace: 'if (own.queue !== null) own.queue',
     what: 'a key counts as free while it has a queue',
@@ -68,7 +68,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'ready-key-ignores-pause',
-    file: 'src/client/group/key-scheduler.ts',
+    file: 'src/client/group/loops/look-ahead/key-scheduler.ts',
     find: 'if (!entry.window.isPaused) return job',
     replace: 'if (entry.offset >= 0) return job',
     what: 'the queue of a key continues while its partition is paused',
@@ -78,7 +78,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'batch-overtakes-a-failed-one',
-    file: 'src/client/group/batch-scheduler.ts',
+    file: 'src/client/group/loops/look-ahead/batch-scheduler.ts',
     find: '=> !window.isPaused && !blocked.has(window)',
     replace: '=> !window.isPaused',
     what: 'new records of a partition start while earlier ones wait for a retry',
@@ -88,7 +88,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'halves-change-places',
-    file: 'src/client/group/batch-scheduler.ts',
+    file: 'src/client/group/loops/look-ahead/batch-scheduler.ts',
     find: '[...jobs, ...this.#failed]',
     replace: '[...this.#failed, ...jobs]',
     what: 'a failed half is retried after the second half',
@@ -98,7 +98,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'abort-finishes-a-record',
-    file: 'src/client/group/look-ahead-run.ts',
+    file: 'src/client/group/loops/look-ahead/look-ahead-run.ts',
     find: 'if (isCausedByAbort(signal, thrown)) return this.#afterAbort(worker)',
     replace: 'if (isCausedByAbort(signal, thrown)) return PASS',
     what: 'a record whose handler was aborted counts as processed',

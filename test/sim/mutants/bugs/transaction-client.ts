@@ -6,7 +6,7 @@ const SCENARIOS = 'test/sim/scenarios/client/transaction-client.test.ts'
 export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'transform-skips-aborted-input',
-    file: 'src/client/group/transform.ts',
+    file: 'src/client/group/loops/transform.ts',
     find: 'this.#rewind()',
     replace: '',
     what: 'a job continues after the input of an aborted transaction',
@@ -16,7 +16,7 @@ export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'transform-commits-lost-partition',
-    file: 'src/client/group/transform.ts',
+    file: 'src/client/group/loops/transform.ts',
     find: 'hasLostInput || closeSignal.aborted',
     replace: 'closeSignal.aborted',
     what: 'a job commits output for a partition that it lost, using the epoch with which it rejoined',
@@ -26,7 +26,7 @@ export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'transform-hides-member',
-    file: 'src/client/group/transform.ts',
+    file: 'src/client/group/loops/transform.ts',
     find: 'sendOffsets(this.#ports.groupMetadata(), offsets)',
     replace: 'sendOffsets(this.#ports.groupMetadata().group, offsets)',
     what: 'a job sends offsets without its member epoch, so the broker cannot fence it',
@@ -36,7 +36,7 @@ export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'member-reads-unstable-offsets',
-    file: 'src/client/group/offsets.ts',
+    file: 'src/client/group/commits/offsets.ts',
     find: 'requireStable: true',
     replace: 'requireStable: false',
     what: 'a member starts at the committed offset while a transaction holds a later one',

@@ -1,0 +1,154 @@
+/**
+ * Schedules the batches of `runBatches`. One batch runs at a time, and the next one is collected meanwhile. A partition
+ * is "blocked" while it is paused, or has records in a failed batch. The other partitions continue.
+ *
+ * Invariant: a record starts only with or after all earlier records of its window.
+ */
+import { pushAll } from '../../../../base/arrays.ts'
+import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
+import type { Entry, PartitionWindow } from './partition-window.ts'
+import type { BatchConfig } from '../../run-options.ts'
+import type { BatchHandler } from '../workers.ts'
+
+/** Even without `lingerMs`, a batch that is not full waits this long, in ms, for the records that are already fetched. */
+const COLLECT_MS = 1
+/**
+ * The memory limit for partitions with failed records, as a multiple of `prefetchBytesMax`. At the limit, no new record is taken.
+ * Otherwise, in an outage, every partition would end up holding a Fetch response in memory.
+ */
+const FAILED_BYTES_FACTOR = 4
+
+/** The records of one partition that have not been in a batch yet. */
+interface Collected<K, V> {
+  readonly entries: Entry<K, V>[]
+  /** When the first of these records was taken from the consumer, on the monotonic clock. */
+  readonly sinceMs: number
+}
+
+export class BatchScheduler<K, V> implements Scheduler<K, V> {
+  readonly #ports: SchedulerPorts<K, V>
+  readonly #handler: BatchHandler<K, V>
+  readonly #config: BatchConfig
+  /** The records collected for the next batch, by partition. The partition that has waited longest comes first. */
+  readonly #collected = new Map<PartitionWindow<K, V>, Collected<K, V>>()
+  /**
+   * The failed batches, and the halves into which failed batches were split. Each partition's records are in offset order across
+   * the list.
+   */
+  #failed: Job<K, V>[] = []
+  /** When the scheduler first saw that the last batch had finished; null until then. */
+  #idleSinceMs: number | null = null
+
+  constructor(ports: SchedulerPorts<K, V>, handler: BatchHandler<K, V>, config: BatchConfig) {
+    this.#ports = ports
+    this.#handler = handler
+    this.#config = config
+  }
+
+  next(runningCount: number): Job<K, V> | null {
+    const { slice, source, alarm } = this.#ports
+    const { recordsMax, lingerMs } = this.#config
+    const blocked = new Set<PartitionWindow<K, V>>()
+    const retry = this.#takeFailed(runningCount === 0, blocked)
+    if (retry !== null) return retry
+    const isFree = (window: PartitionWindow<K, V>): boolean => !window.isPaused && !blocked.has(window)
+    let failedBytes = 0
+    for (const window of blocked) if (!window.isPaused) failedBytes += window.heldBytes
+    const count = this.#collect(isFree, failedBytes < FAILED_BYTES_FACTOR * source.prefetchBytesMax)
+    if (runningCount > 0 || count === 0) return null
+    const free = [...this.#collected].filter(([window]) => isFree(window))
+    if (count < recordsMax) {
+      // Do not wait for `lingerMs` if a partition has reached its limit on unfinished records, because the batch could not fill up.
+      const waitMs = free.some(([window]) => window.isHeld) ? 0 : lingerMs
+      this.#idleSinceMs ??= slice.checkedAtMs
+      const dueMs = Math.max(
+        free[0]![1].sinceMs + Math.max(waitMs, COLLECT_MS),
+        this.#idleSinceMs + COLLECT_MS,
+      )
+      if (slice.checkedAtMs < dueMs) {
+        alarm.set(dueMs)
+        return null
+      }
+    }
+    return { entries: this.#takeCollected(free), failureCount: 0, isHalf: false }
+  }
+
+  call({ entries }: Job<K, V>, context: { readonly signal: AbortSignal }): unknown {
+    return this.#handler(
+      entries.map(({ record }) => record),
+      context,
+    )
+  }
+
+  finished(): void {
+    this.#idleSinceMs = null
+  }
+
+  retry(jobs: readonly Job<K, V>[]): void {
+    this.#failed = [...jobs, ...this.#failed]
+  }
+
+  /**
+   * Returns the first failed batch that is due for a retry, leaving out its records of partitions that must wait (`blocked`). If
+   * no batch is due, it returns null, having added all partitions with failed records to `blocked`.
+   */
+  #takeFailed(mayStart: boolean, blocked: Set<PartitionWindow<K, V>>): Job<K, V> | null {
+    const { slice, alarm } = this.#ports
+    const remaining: Job<K, V>[] = []
+    let found: Job<K, V> | null = null
+    for (const job of this.#failed) {
+      const { dueMs } = job.entries[0]!
+      const isDue: boolean = mayStart && found === null && dueMs <= slice.checkedAtMs
+      if (dueMs > slice.checkedAtMs) alarm.set(dueMs)
+      const starting: Entry<K, V>[] = []
+      const waiting: Entry<K, V>[] = []
+      for (const entry of job.entries) {
+        const { window } = entry
+        if (window.isGivenUp(entry)) continue
+        if (isDue && !window.isPaused && !blocked.has(window)) starting.push(entry)
+        else {
+          waiting.push(entry)
+          blocked.add(window)
+        }
+      }
+      if (starting.length > 0) found = { ...job, entries: starting }
+      if (waiting.length > 0) remaining.push({ ...job, entries: waiting })
+    }
+    this.#failed = remaining
+    return found
+  }
+
+  /**
+   * Takes records from the consumer until the partitions that pass `isFree` together have a full batch. Returns the number of
+   * records collected for those partitions.
+   */
+  #collect(isFree: (window: PartitionWindow<K, V>) => boolean, mayTake: boolean): number {
+    const { lookAhead, slice } = this.#ports
+    let count = 0
+    for (const [window, { entries }] of this.#collected) {
+      if (!window.isOpen) this.#collected.delete(window)
+      else if (isFree(window)) count += entries.length
+    }
+    const window = mayTake && count < this.#config.recordsMax ? lookAhead.peek() : null
+    if (window === null) return count
+    const collected = this.#collected.get(window) ?? { entries: [], sinceMs: slice.checkedAtMs }
+    this.#collected.set(window, collected)
+    const step = isFree(window) ? 1 : 0
+    do collected.entries.push(lookAhead.take())
+    while ((count += step) < this.#config.recordsMax && lookAhead.peek() !== null)
+    return count
+  }
+
+  #takeCollected(free: readonly (readonly [PartitionWindow<K, V>, Collected<K, V>])[]): Entry<K, V>[] {
+    const batch: Entry<K, V>[] = []
+    let { recordsMax } = this.#config
+    for (const [window, { entries }] of free) {
+      // Retry the records of a timed-out batch in ever smaller batches, until the record that hangs is alone.
+      recordsMax = Math.min(recordsMax, this.#ports.timedOut.findRecordsMax(entries[0]!) ?? Infinity)
+      if (batch.length >= recordsMax) break
+      pushAll(batch, entries.splice(0, recordsMax - batch.length))
+      if (entries.length === 0) this.#collected.delete(window)
+    }
+    return batch
+  }
+}

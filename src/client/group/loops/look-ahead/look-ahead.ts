@@ -1,0 +1,109 @@
+/**
+ * The look-ahead of `run` with `orderByKey`, and of `runBatches`: it takes fetched records from the consumer, one at a
+ * time, into the window of their partition. A scheduler takes a record only when it has a use for one, so the other
+ * records stay in the consumer's prefetch buffer, and the consumer decides whose turn is next.
+ *
+ * Invariant: a partition has at most one window, also across runs and assignments.
+ */
+import { nameOf } from '../../../cluster/leader-calls.ts'
+import type { DecodedRecords } from '../../../consumer/assigned-partition.ts'
+import { TURN_MS } from '../../../consumer/consumer-loops.ts'
+import type { TimeSlice } from '../../../time-slice.ts'
+import { PartitionWindow, type Entry, type WindowPorts } from './partition-window.ts'
+
+export interface LookAheadPorts<K, V> extends Omit<WindowPorts<K, V>, 'total' | 'onEnded'> {
+  readonly slice: TimeSlice
+  /**
+   * The unfinished records of each partition (its window), by topic and partition. The windows of an earlier run remain while
+   * their handlers are running.
+   */
+  readonly windows: Map<string, PartitionWindow<K, V>>
+}
+
+/** The fetched records of the partition whose turn it is. */
+interface Turn<K, V> {
+  readonly decoded: DecodedRecords<K, V>
+  readonly window: PartitionWindow<K, V>
+  readonly firstIndex: number
+  readonly endMs: number
+}
+
+export class LookAhead<K, V> {
+  readonly #ports: LookAheadPorts<K, V> & WindowPorts<K, V>
+  #turn: Turn<K, V> | null = null
+  #onTurnEnded: (() => void) | null = null
+
+  constructor(ports: LookAheadPorts<K, V>) {
+    this.#ports = {
+      ...ports,
+      total: { count: 0, bytes: 0, held: new Set() },
+      onEnded: ({ owned }) => ports.windows.delete(nameOf(owned)),
+    }
+  }
+
+  /**
+   * Offers the consumer's records to `peek` until the signal is aborted or the consumer closes.
+   *
+   * @throws The same errors as a loop over the consumer.
+   */
+  async read(signal: AbortSignal): Promise<void> {
+    while (await this.#ports.source.next(signal, () => false, this.#beginTurn))
+      if (this.#turn !== null) await new Promise<void>((wake) => (this.#onTurnEnded = wake))
+  }
+
+  /**
+   * Returns the window (one partition's unfinished records) to which `take` would add the next record, or null if no record can
+   * be taken now. Hot path.
+   */
+  peek(): PartitionWindow<K, V> | null {
+    const turn = this.#turn
+    if (turn === null) return null
+    const { decoded, window } = turn
+    const isOver =
+      decoded.index === decoded.batch.records.length ||
+      (this.#ports.slice.checkedAtMs >= turn.endMs && decoded.index > turn.firstIndex)
+    if (!isOver && window.isOpen && !window.isPaused && window.reserve(decoded)) return window
+    this.#endTurn()
+    return null
+  }
+
+  /** Takes the next record. Call it only directly after `peek` has returned a window. */
+  take(): Entry<K, V> {
+    const { window, decoded } = this.#turn!
+    return window.take(decoded)
+  }
+
+  close(): void {
+    this.#endTurn()
+    for (const window of this.#ports.windows.values()) window.close()
+  }
+
+  readonly #beginTurn = (decoded: DecodedRecords<K, V>): true => {
+    const ports = this.#ports
+    const { partition, index } = decoded
+    const owned = ports.progress.get(partition)
+    if (owned === null) return true
+    const name = nameOf(owned)
+    // Close the partition's old window (its set of unfinished records). If the partition was lost during its revocation, that
+    // window may still be processing records.
+    if (ports.windows.get(name)?.isOpen === false) ports.windows.get(name)!.close()
+    const window = ports.windows.get(name) ?? new PartitionWindow(ports, owned, partition)
+    ports.windows.set(name, window)
+    if (window.isOpen) {
+      this.#turn = { decoded, window, firstIndex: index, endMs: ports.slice.checkedAtMs + TURN_MS }
+      ports.onChanged()
+    } else {
+      ports.source.keep(decoded)
+      window.hold(partition)
+    }
+    return true
+  }
+
+  #endTurn(): void {
+    const decoded = this.#turn?.decoded
+    if (decoded !== undefined && decoded.index < decoded.batch.records.length)
+      this.#ports.source.keep(decoded)
+    this.#turn = null
+    this.#onTurnEnded?.()
+  }
+}
