@@ -11,6 +11,7 @@ const ISOLATED = [
   'test/bench/peers/rabbitmq.test.ts',
   'test/client/dropped-parts.test.ts',
   'test/client/producer/producer-batch.test.ts',
+  'test/client/producer/waiting-memory.test.ts',
   'test/client/group/long-running.test.ts',
   'test/client/group/order-by-key.test.ts',
   'test/env/node/broker-heap.test.ts',

@@ -3,8 +3,12 @@
  * handler without I/O would stop heartbeats and commits until the backlog is gone. Data plane.
  *
  *     if (slice.isOver()) await slice.pause()
+ *
+ * One turn of the event loop is not enough after a call that has blocked it for seconds. A heartbeat would be sent, and time out
+ * during the next call. So after such a call, the pause also lasts until the pending requests have ended.
  */
 import { Deque } from '../base/deque.ts'
+import { backgroundClock } from '../base/wait.ts'
 import type { Clock } from '../env/index.ts'
 
 /** How long a loop runs before it yields, in ms. A turn of an idle event loop takes a few microseconds. */
@@ -14,6 +18,10 @@ const FROZEN_CHECKS_MAX = 128
 /** `isOverSampled` reads the clock once per this many calls, as long as those calls together take less than `QUICK_MS`. */
 const SAMPLE_STRIDE = 16
 const QUICK_MS = 0.2
+/** A timer of this many ms detects a blocked event loop: it is then late by at least as much again. */
+const PROBE_MS = 250
+/** After the event loop was blocked, a pause waits for pending requests for half as long, and at most for this many ms. */
+const CATCH_UP_MS_MAX = 2_000
 
 export class TimeSlice {
   /**
@@ -26,9 +34,15 @@ export class TimeSlice {
   #startMs = 0
   #frozenCount = 0
   #callsUntilSample = 0
+  readonly #hasPendingRequest: (() => boolean) | null
+  /** When the timer that detects a blocked event loop is due; Infinity if none is set. Each slice sets it. */
+  #probeDueMs = Infinity
+  #catchUpEndMs = -Infinity
 
-  constructor(clock: Clock) {
+  /** @param hasPendingRequest - Whether a heartbeat or a commit waits for the event loop. Null for a loop that has neither. */
+  constructor(clock: Clock, hasPendingRequest: (() => boolean) | null = null) {
     this.#clock = clock
+    this.#hasPendingRequest = hasPendingRequest
     this.#startMs = clock.monotonicMs()
   }
 
@@ -62,6 +76,21 @@ export class TimeSlice {
     this.#startMs = this.#clock.monotonicMs()
     this.checkedAtMs = this.#startMs
     this.#frozenCount = 0
+    if (this.#hasPendingRequest === null || this.#probeDueMs !== Infinity) return
+    this.#probeDueMs = this.#startMs + PROBE_MS
+    backgroundClock(this.#clock).after(PROBE_MS, () => {
+      const nowMs = this.#clock.monotonicMs()
+      const lateMs = nowMs - this.#probeDueMs
+      if (lateMs >= PROBE_MS) this.#catchUpEndMs = nowMs + Math.min(CATCH_UP_MS_MAX, lateMs / 2)
+      this.#probeDueMs = Infinity
+    })
+  }
+
+  /** Whether the event loop was blocked, and its overdue timers or the requests that they have started need more time. */
+  #mustCatchUp(): boolean {
+    if (this.#hasPendingRequest === null) return false
+    const nowMs = this.#clock.monotonicMs()
+    return nowMs >= this.#probeDueMs + PROBE_MS || (nowMs < this.#catchUpEndMs && this.#hasPendingRequest())
   }
 
   #schedule(): void {
@@ -70,6 +99,7 @@ export class TimeSlice {
   }
 
   readonly #resumeOne = (): void => {
+    if (this.#mustCatchUp()) return void this.#clock.after(1, this.#resumeOne)
     this.restart()
     this.#waiters.shift()!()
     if (this.#waiters.count > 0) this.#schedule()

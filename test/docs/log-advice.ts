@@ -88,7 +88,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.handler_overlap':
     "Two attempts of one job run at the same time. Pass the handler's signal to everything that it awaits, or raise `handlerTimeoutMs`. See [queues](../applications/queues.md).",
   'client.handler_timeout':
-    'Other members take the partitions, and process the uncommitted records again. Shorten the work, or [raise `handlerTimeoutMs`](../applications/consumer-groups.md#timeouts).',
+    'The record is delivered again. If the member has left its group, so are its other uncommitted records. Shorten the work, or [raise `handlerTimeoutMs`](../applications/consumer-groups.md#timeouts).',
   'client.heartbeat_retry':
     "The member keeps trying, and loses its partitions if the failure outlasts its [session](../applications/consumer-groups.md#timeouts). If the warning persists, check `error` and the cluster's health.",
   'client.key_skipped':
@@ -128,6 +128,8 @@ export const ADVICE: Readonly<Record<string, string>> = {
     "The job counts as failed, and is delivered again up to its delivery limit. Correct the sender or the worker's deserializer.",
   'client.record_skipped':
     "The consumer has passed over a record, as [`onDeserializeError`](../applications/client.md#records-that-fail-to-deserialize) tells it to. Correct the producer or the deserializer. The client's `deserializeError` event reports each such record.",
+  'client.records_repeated':
+    'A stop, a failure or a rebalance has left `count` finished records to run again. If a stop was too short, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) to 11 s.',
   'client.records_unsent':
     'The sends of `count` records fail with `CLIENT_CLOSED`. Await your sends before you close, or [raise `closeTimeoutMs`](client-behaviour.md#shutdown-during-an-outage).',
   'client.registration_lost':
@@ -164,6 +166,8 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The record is written without that field. Correct its name, and put your own data in `value` or `headers`.',
   'client.unknown_send_option':
     'The record is written without the option, so a misspelled condition is not checked. Correct the call.',
+  'client.unsafe_commit':
+    'A stop or a crash can skip the unfinished records below this offset. See [`orderByKey`](../applications/consumer-groups.md#handle-keys-side-by-side).',
   'client.unsafe_stream':
     'A crash can lose records that were committed but not yet written. [Use `pipeTo`](../applications/client.md#write-to-a-stream).',
   'client.worker_stuck':

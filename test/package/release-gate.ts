@@ -25,7 +25,13 @@ const MOVED: Record<string, string> = {
 }
 
 /** Tests of the last release that fail now. A change that users can notice is also listed in the upgrade notes or the changelog. */
-const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = []
+const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
+  {
+    file: 'test/client/group/progress.test.ts',
+    title: /counts an offset reset to a lower offset as a rewind/,
+    reason: 'It calls an internal method that is now a function of processed-offset.ts.',
+  },
+]
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
 export async function expectReleasedTestsToPass(coverage) {

@@ -43,6 +43,7 @@ export const LONG_RUNNING: readonly string[] = [
   'test/client/browser-bundle.test.ts',
   'test/client/cluster/stale-metadata.test.ts',
   'test/client/cluster/topics-in-use.test.ts',
+  'test/client/group/handover.test.ts',
   'test/client/group/run-retries.test.ts',
   'test/client/group/service-loops.test.ts',
   'test/client/group/streams.test.ts',

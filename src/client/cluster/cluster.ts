@@ -56,6 +56,8 @@ export class Cluster {
    * @internal
    */
   readonly activeParts = new Set<object>()
+  /** @internal For each group member, whether a heartbeat or a commit is pending. One member's handler can block them all. */
+  readonly groupRequests = new Set<() => boolean>()
   /**
    * The number of notifications sent to the callbacks of `watch`. An idle producer unsubscribes and remembers this
    * count. If the count differs when the producer resumes, the producer has missed a notification.

@@ -59,7 +59,7 @@ export interface TakenRecords {
   holdUntilEmpty(): void
   /** Called before a seek or an offset reset moves the position, and before the partition is unassigned. */
   onJump(): void
-  onResume(): void
+  onPauseChanged(): void
 }
 
 export class AssignedPartition {
@@ -72,6 +72,8 @@ export class AssignedPartition {
   start: StartPosition
   /** The offset of the next record to deliver to the application, or `UNKNOWN`. */
   position = UNKNOWN
+  /** @internal The offset after the last decoded record. From there up to `position`, the log has no record for the application. */
+  decodedEndOffset = UNKNOWN
   /** The offset at which reading started, or to which the last seek or offset reset moved it. */
   origin: Origin = { offset: UNKNOWN, isReset: false }
   /** The offset at which the next fetch starts, or `UNKNOWN`. */
@@ -241,10 +243,16 @@ export class AssignedPartition {
     this.cancelBackoff = null
   }
 
+  /** @internal */
+  pause(): void {
+    this.isPaused = true
+    this.taken?.onPauseChanged()
+  }
+
   resume(): void {
     this.isPaused = false
     this.needsPromptFetch = true
-    this.taken?.onResume()
+    this.taken?.onPauseChanged()
   }
 
   /** Sets the position, and discards everything that belongs to the old one: buffers, errors and backoffs. */
@@ -253,6 +261,7 @@ export class AssignedPartition {
     this.generation++
     this.needsPromptFetch = true
     this.position = offset
+    this.decodedEndOffset = offset
     this.inFlightOffset = Infinity
     this.origin = { offset, isReset: this.#isReset }
     this.fetchOffset = offset

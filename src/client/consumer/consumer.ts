@@ -97,8 +97,8 @@ interface Member {
    * handlers. The consumer checks it before every record or batch, and yields when the time is used up.
    */
   readonly slice: TimeSlice
-  /** Called when the offsets `[from, to)` were skipped because a record failed to deserialize. */
-  onSkipped(partition: TopicPartition, from: number, to: number): void
+  /** Called when the position has passed a record that failed to deserialize. */
+  onSkipped(partition: TopicPartition): void
   /** Called before each batch of a partition whose position was last set by an automatic offset reset. */
   onReset(partition: TopicPartition, origin: Origin): void
   /** Whether only a pattern selects the topic. */
@@ -336,7 +336,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** Stops delivering these partitions (default: all) until `resume`. Prefetched records are kept. */
   pause(partitions: readonly TopicPartition[] = this.assignment): void {
-    for (const { topic, partition } of partitions) this.#get(topic, partition).isPaused = true
+    for (const { topic, partition } of partitions) this.#get(topic, partition).pause()
     if (this.#member === null) this.#resolver.learnTopicIds()
     // Other partitions may have been waiting for the buffer space that the paused ones occupy.
     this.#fetcher.schedule()
@@ -360,6 +360,12 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   originOf({ topic, partition }: TopicPartition): Origin | null {
     const { origin } = this.#get(topic, partition)
     return origin.offset === UNKNOWN ? null : origin
+  }
+
+  /** @internal Returns the position if no record for the application lies between `offset` and the position, and otherwise `offset`. */
+  skipEmpty({ topic, partition }: TopicPartition, offset: number): number {
+    const { decodedEndOffset, position } = this.#get(topic, partition)
+    return offset >= decodedEndOffset ? Math.max(offset, position) : offset
   }
 
   /**
@@ -582,8 +588,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       if (chunk.badRecord !== null) {
         if (!this.#maySkip(partition, chunk.badRecord)) break
         chunk.skipBadRecord()
-        this.#member?.onSkipped(partition, partition.position, chunk.nextOffset)
         partition.position = chunk.nextOffset
+        this.#member?.onSkipped(partition)
         this.#bytesSinceYield += BAD_RECORD_BYTES
         if (this.#bytesSinceYield >= YIELD_AFTER_BYTES) return this.#yieldToEventLoop()
       }
@@ -604,6 +610,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         this.onPassed?.(partition, chunk.nextOffset)
         continue
       }
+      partition.decodedEndOffset = records.at(-1)!.offset + 1
       const { topic, highWatermark, nextOffset } = chunk
       const batch = { topic, partition: partition.partition, records, nextOffset, highWatermark }
       if (partition.origin.isReset) this.#member?.onReset(partition, partition.origin)

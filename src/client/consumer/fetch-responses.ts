@@ -228,8 +228,9 @@ export class FetchResponses {
         )
         return false
       }
-      if (this.#config.onOutOfRange !== 'error' && partition.position < partition.fetchOffset) {
-        // Deliver the buffered records before resetting the offset, because the broker no longer has them.
+      const hasRecords = partition.position < partition.fetchOffset || partition.taken?.isEmpty === false
+      if (this.#config.onOutOfRange !== 'error' && hasRecords) {
+        // Let the application finish the fetched records before resetting the offset, because the broker no longer has them.
         this.backOff(partition, nowMs)
         return false
       }

@@ -4,11 +4,12 @@
  *
  *   Membership     sends heartbeats, and receives the target assignment
  *   Rebalance      revokes and assigns partitions to reach that target
- *   Progress       tracks the in-flight, processed and committed offsets
- *   GroupOffsets   commits and fetches offsets
  *   Consumer       the "engine": fetches and delivers the assigned partitions
- *   Workers        call the handler of `run`; `RetryPolicy` decides what follows a failure
- *   LookAheadRun   calls the handler of `run` with `orderByKey`, and of `runBatches`
+ *   Progress       tracks the work in flight; `GroupOffsets` commits and fetches offsets
+ *   loops/         schedule the calls of a handler, or the items of a `for await` loop
+ *
+ * The loops share three rules: commits/processed-offset.ts says which offset may be committed, failures/call-outcomes.ts what follows
+ * a failure or an abort, and handover/handover.ts how work is given up.
  *
  * A "loop" is the application's way of reading: a `for await` over the consumer, `run` or `transform`. A "listener" is
  * one of the rebalance callbacks `onAssigned`, `onRevoked` and `onLost`.
@@ -54,13 +55,17 @@ import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './commits/partition-baseline.ts'
 import { ExpectedAssignment } from './handover/expected-assignment.ts'
+import { isDeliverable, Progress, type InFlightWork, type TopicPartitionState } from './commits/progress.ts'
 import {
-  isDeliverable,
+  followReader,
   isUncommitted,
-  Progress,
-  type InFlightWork,
-  type TopicPartitionState,
-} from './commits/progress.ts'
+  noteManualCommit,
+  noteOrigin,
+  offsetsToCommit,
+} from './commits/processed-offset.ts'
+import { CallOutcomes } from './failures/call-outcomes.ts'
+import { Handover, type HandoverPorts } from './handover/handover.ts'
+import { nameOf } from '../cluster/leader-calls.ts'
 import { Rebalance } from './handover/rebalance.ts'
 import { warnOfMissingTopics } from './membership/topic-names.ts'
 import { RetryPolicy } from './failures/retry-policy.ts'
@@ -149,6 +154,11 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   #hasLeft = false
   #isTransforming = false
   #hasWarnedOfStream = false
+  /** Whether the last `run` had `orderByKey`. */
+  #ordersByKey = false
+  #hasWarnedOfCommit = false
+  readonly #hasPendingRequest = (): boolean =>
+    this.#membership.hasPendingHeartbeat || this.#offsets.hasPendingCommit
   #closed: Promise<void> | null = null
 
   /** @hidden */
@@ -164,7 +174,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const { topics, ...engineOptions } = options
     // Validate the subscription before anything is started.
     if (topics !== undefined) subscriptionFields(topics)
-    this.#slice = new TimeSlice(cluster.ports.clock)
+    this.#slice = new TimeSlice(cluster.ports.clock, () =>
+      [...cluster.groupRequests].some((isPending) => isPending()),
+    )
     this.#handlers = new RunningHandlers(cluster, config.group)
     this.#deadlines = new HandlerDeadlines(cluster.ports.clock, config.handlerTimeoutMs)
     this.#staleCommits = new StaleHandlerCommits(cluster.ports.logger, config.group, !config.isAuto)
@@ -172,10 +184,13 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined, {
       group: config.group,
       slice: this.#slice,
-      onSkipped: (partition, from, to) => this.#skipped(partition, from, to),
+      onSkipped: (partition) => {
+        const owned = this.#progress.get(partition)
+        if (owned !== null) followReader(owned, this.#engine)
+      },
       onReset: (partition, origin) => {
         const owned = this.#progress.get(partition)
-        if (owned !== null) this.#progress.noteOrigin(owned, origin)
+        if (owned !== null) noteOrigin(owned, origin)
       },
       isMatched: (topic) => !this.#topics.includes(topic),
     })
@@ -233,6 +248,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#expected = new ExpectedAssignment({ ...ports, coordinator, rebalance: this.#rebalance })
     if (topics !== undefined) this.subscribe(topics)
     this.#autoCommit.schedule()
+    cluster.groupRequests.add(this.#hasPendingRequest)
   }
 
   get group(): string {
@@ -335,14 +351,15 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const { concurrency } = config
     await this.#run(config, options, (ports: LookAheadRunPorts<K, V>) =>
       config.ordersByKey
-        ? new LookAheadRun(ports, config, concurrency, (own) => new KeyScheduler(own, traced, concurrency))
-        : new Workers(ports, traced, config),
+        ? new LookAheadRun(ports, concurrency, (own) => new KeyScheduler(own, traced, concurrency))
+        : new Workers(ports, traced),
     )
   }
 
   /**
    * Calls a handler with one batch at a time. A batch has records of any of the member's partitions, in order within
-   * each. They count as processed when the handler has resolved. With retry options, a failed batch is retried. At
+   * each. They count as processed when the handler has resolved. With retry options, a failed batch is retried, after its
+   * second failure for each partition separately. At
    * `deliveryLimit`, or after a `RejectError`, it is split until the failing records are alone, and each of those is then
    * treated as in `run`. The call ends as `run` does.
    *
@@ -356,7 +373,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       config,
       options,
       (ports: LookAheadRunPorts<K, V>) =>
-        new LookAheadRun(ports, config, config.recordsMax, (own) => new BatchScheduler(own, traced, config)),
+        new LookAheadRun(ports, config.recordsMax, (own) => new BatchScheduler(own, traced, config)),
     )
   }
 
@@ -373,31 +390,33 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#checkSubscribed()
     this.#checkNotTransforming()
     const { retry } = config
+    const retries = retry === null ? null : new RetryPolicy<K, V>(cluster.ports, this.group, retry)
+    const handover = new Handover(
+      this.#handoverPorts(),
+      options.signal,
+      config.ordersByKey ? config.concurrency : 1,
+    )
     const ports: LookAheadRunPorts<K, V> = {
-      clock: cluster.ports.clock,
+      ...this.#handoverPorts(),
+      logger: cluster.ports.logger,
+      group: this.group,
+      config,
       windows: this.#windows as Map<string, PartitionWindow<K, V>>,
-      closeSignal: this.#closing.signal,
       slice: this.#slice,
       source: this.#engine.workerSource(),
       progress: this.#progress,
-      handlers: this.#handlers,
       deadlines: this.#deadlines,
       staleCommits: this.#staleCommits,
       handlerTimeoutMs: this.#config.handlerTimeoutMs,
-      retries: retry === null ? null : new RetryPolicy(cluster.ports, this.group, retry),
-      signals: [options.signal, this.#closing.signal],
+      retries,
+      handover,
+      outcomes: new CallOutcomes(retries, handover, (record) => (this.#failedRecord = record)),
       onReleased: (inFlight) => this.#workEnded(inFlight.workId),
       onTimedOut: (workId, owned) => {
         if (this.#overdue.size > 0) this.#overdue.set(workId, 'record')
         else this.#handlerTimedOut(workId, owned)
       },
       rewind: (owned, offset) => this.#rewind(owned, offset),
-      onRunFailed: (record) => (this.#failedRecord = record),
-      onAbandoned: ({ topic, partition, offset }) =>
-        cluster.ports.logger.warn(
-          'Cannot end a handler within handlerGraceMs after its timeout; going on without it. Make the handler honour its signal',
-          { event: 'client.handler_abandoned', group: this.group, topic, partition, offset },
-        ),
     }
     const stopped = this.#loopStarted()
     this.#runCount++
@@ -405,6 +424,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       if (options.signal?.aborted !== true) {
         ports.source.claim()
         this.#failedRecord = null
+        this.#ordersByKey = config.ordersByKey
         this.#handlers.reset(config.drainTimeoutMs)
         const deadLetterTopic = retry?.deadLetterTopic ?? null
         if (deadLetterTopic !== null && !this.#hasDeserializePolicy)
@@ -467,11 +487,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       cluster: this.#cluster,
       engine: this.#engine,
       progress: this.#progress,
-      handlers: this.#handlers,
+      ...this.#handoverPorts(),
       reconnect: () => this.#reconnect(),
       failedBefore: this.#failedRecord,
       onRunFailed: (record: ConsumerRecord<K, V>) => (this.#failedRecord = record),
-      closeSignal: this.#closing.signal,
       groupMetadata: () => this.groupMetadata(),
       onReleased: (inFlight: InFlightWork) => this.#workEnded(inFlight.workId),
       onFailed: (error: unknown) => this.#failed(error),
@@ -508,11 +527,14 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     if (this.#hasLeft) this.#checkOpen()
     const given =
       offsets === undefined
-        ? this.#autoCommit.offsetsToCommit(this.#progress.all())
+        ? offsetsToCommit(this.#progress.all(), this.#engine)
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
     for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
     const isSent = offsets === undefined ? isUncommitted : this.#staleCommits.filterFor(given)
-    if (offsets !== undefined) this.#progress.noteManualCommit(given)
+    if (offsets !== undefined) {
+      this.#warnOfUnsafeCommit(given)
+      noteManualCommit(given)
+    }
     await this.#offsets.commit(given, options, isSent)
   }
 
@@ -589,7 +611,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Closes the consumer. First it aborts the signals of running handlers, and waits at most `drainTimeoutMs` for the
+   * Closes the consumer. First it stops `run` as its signal would, and waits at most `drainTimeoutMs` for the
    * handlers to end. It does not wait for the body of a `for await` loop. Then it commits the processed records (in
    * `auto` mode) and leaves the group. Never rejects.
    */
@@ -646,6 +668,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     await this.#membership.close()
     this.#progress.close()
     this.#wakeReady()
+    this.#cluster.groupRequests.delete(this.#hasPendingRequest)
     this.#onClosed()
   }
 
@@ -677,6 +700,31 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     })
   }
 
+  #handoverPorts(): HandoverPorts {
+    const { clock } = this.#cluster.ports
+    return {
+      clock,
+      handlers: this.#handlers,
+      closeSignal: this.#closing.signal,
+      hasFailed: () => this.#failure !== null,
+    }
+  }
+
+  /** Warns if a commit passes an unfinished record other than the one just below it, whose handler is probably the caller. */
+  #warnOfUnsafeCommit(offsets: readonly OffsetToCommit[]): void {
+    if (!this.#ordersByKey || this.#hasWarnedOfCommit) return
+    const unsafe = offsets.find(
+      (one) => (this.#windows.get(nameOf(one))?.findOldest()?.offset ?? Infinity) < one.offset - 1,
+    )
+    if (unsafe === undefined) return
+    this.#hasWarnedOfCommit = true
+    const { topic, partition, offset } = unsafe
+    this.#cluster.ports.logger.warn(
+      'Cannot commit this offset safely with orderByKey: it passes unfinished records, which a restart would skip; call commit() without arguments',
+      { event: 'client.unsafe_commit', group: this.group, topic, partition, offset },
+    )
+  }
+
   #warnOfStream(): void {
     if (!this.#config.isAuto || this.#hasWarnedOfStream || runtime.streams?.isCaller() !== true) return
     this.#hasWarnedOfStream = true
@@ -689,17 +737,6 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** Whether `#engine` still reads the partition: its revocation has not begun, and this group consumer is open. */
   #isReadable(owned: TopicPartitionState): boolean {
     return !owned.isRevoking && !this.isClosed
-  }
-
-  /**
-   * Called when the inner consumer has skipped the offsets `[from, to)` because a record failed to deserialize. Advances the
-   * processed offset to `to`, but only if all records before `from` are processed.
-   */
-  #skipped(partition: TopicPartition, from: number, to: number): void {
-    const owned = this.#progress.get(partition)
-    if (owned === null) return
-    this.#progress.noteOrigin(owned, this.#engine.originOf(owned))
-    if (owned.processedOffset === from) owned.processedOffset = to
   }
 
   #rewind(owned: TopicPartitionState, offset: number): boolean {

@@ -63,11 +63,14 @@ export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
    * By default, an aborted `run` waits without a limit, and `close()` waits 5,000 ms. In a runtime that cannot inspect
    * async stack traces, `close()` waits 1,000 ms instead. Both defaults of `close()` are capped at half of the client's
    * `closeTimeoutMs`.
+   *
+   * With `orderByKey` and in `runBatches`, the handlers' signals abort only 1,000 ms before that wait ends, and at the latest 10,000 ms
+   * after the stop.
    */
   readonly drainTimeoutMs?: number | undefined
   /**
    * How long the member waits for a handler that has exceeded `handlerTimeoutMs`, in ms. The member leaves its group at
-   * that timeout. After this extra time, it rejoins even if the handler is still running. The handler may then overlap
+   * that timeout, unless that would repeat finished records of a run with `orderByKey` and retry options. After this extra time, it rejoins even if the handler is still running. The handler may then overlap
    * with the retry of its record and with later records. Default 5,000 with retry options, and `Infinity` without.
    */
   readonly handlerGraceMs?: number | undefined

@@ -1,6 +1,7 @@
 /** What a member of a group keeps of the work in hand. */
 import { describe, expect, it } from 'vitest'
 import type { Clock } from '../../../src/env/clock.ts'
+import { noteOrigin } from '../../../src/client/group/commits/processed-offset.ts'
 import { Progress } from '../../../src/client/group/commits/progress.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 
@@ -11,9 +12,9 @@ describe('Progress', () => {
     const progress = new Progress({} as Clock, 1_000, () => undefined)
     progress.add({ topic: 't', partition: 0, topicId: 'id' }, 50)
     const owned = progress.all()[0]!
-    progress.noteOrigin(owned, { offset: 70, isReset: true })
+    noteOrigin(owned, { offset: 70, isReset: true })
     expect(owned.rewindCount).toBe(0)
-    progress.noteOrigin(owned, { offset: 10, isReset: true })
+    noteOrigin(owned, { offset: 10, isReset: true })
     expect(owned.rewindCount).toBe(1)
   })
 

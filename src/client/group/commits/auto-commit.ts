@@ -3,16 +3,16 @@ import { backgroundClock } from '../../../base/wait.ts'
 import type { Cancel } from '../../../env/index.ts'
 import { ClientError, toError } from '../../client-error.ts'
 import type { Cluster } from '../../cluster/cluster.ts'
-import type { Consumer } from '../../consumer/consumer.ts'
 import type { GroupConfig } from '../group-options.ts'
 import type { Membership } from '../membership/membership.ts'
 import type { GroupOffsets, OwnedOffset } from './offsets.ts'
-import { isUncommitted, type Progress, type TopicPartitionState } from './progress.ts'
+import { isUncommitted, offsetsToCommit, type Reader } from './processed-offset.ts'
+import type { Progress, TopicPartitionState } from './progress.ts'
 
 interface AutoCommitPorts {
   readonly cluster: Cluster
   readonly config: GroupConfig
-  readonly engine: Pick<Consumer<unknown, unknown>, 'originOf'>
+  readonly engine: Reader
   readonly membership: Membership
   readonly offsets: GroupOffsets
   readonly progress: Progress
@@ -35,20 +35,6 @@ export class AutoCommit {
     this.#cancelCommit()
   }
 
-  /** Returns the processed offsets of these partitions; see `Progress.toCommit`. */
-  offsetsToCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
-    for (const owned of partitions) {
-      // Count the offset at which reading started as processed, so that it is committed even before the first record.
-      // If nothing were committed, the partition's next owner would apply `from: 'end'` again, and skip the records
-      // written in between.
-      //
-      // The consumer's current position is no substitute for that offset. The position may be past a record that the
-      // application has not received yet.
-      if (!owned.isRevoking) this.#ports.progress.noteOrigin(owned, this.#ports.engine.originOf(owned))
-    }
-    return this.#ports.progress.toCommit(partitions)
-  }
-
   /**
    * Commits the processed offsets of these partitions. With `commit: 'manual'`, this method waits for pending commits
    * instead. In both modes, it then commits again if an older commit has arrived late and moved the group back. Never rejects.
@@ -57,7 +43,7 @@ export class AutoCommit {
     let offsets: OwnedOffset[] = []
     try {
       if (this.#ports.config.isAuto) {
-        offsets = this.offsetsToCommit(partitions)
+        offsets = offsetsToCommit(partitions, this.#ports.engine)
         await this.#ports.offsets.commit(
           offsets,
           { timeoutMs: this.#ports.config.handlerTimeoutMs },

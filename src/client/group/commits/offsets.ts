@@ -220,6 +220,10 @@ export class GroupOffsets {
     throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
   }
 
+  get hasPendingCommit(): boolean {
+    return this.#commits.depth > 0
+  }
+
   /** Resolves when all commits requested so far have succeeded or failed. */
   settled(): Promise<void> {
     return this.#commits.depth === 0 ? Promise.resolve() : this.#commits.idle()

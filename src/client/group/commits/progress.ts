@@ -1,12 +1,9 @@
 /**
  * Tracks a member's progress in each assigned partition: the record or batch that the application is processing (in
- * flight), the processed offset, and the committed offset. "Work" is the processing of one record or batch, or one call
+ * flight), the processed offset (see processed-offset.ts), and the committed offset. "Work" is the processing of one record or batch, or one call
  * of a rebalance listener. This class also detects work that exceeds `handlerTimeoutMs`.
  *
  * Invariants:
- * - Processing never moves `processedOffset` past a record that is in flight, so automatic commits cover only records
- *   that were processed (at least once). Only an explicit commit, a seek or an offset reset can move `processedOffset`
- *   past such a record.
  * - After a seek, work that was in flight before the seek does not change `processedOffset`.
  * - `handlerTimeoutMs` applies to work until the work ends, even after a seek in its partition or the loss of that
  *   partition. Otherwise a member with a hung handler could be assigned the partition again, and keep it without making
@@ -19,7 +16,8 @@ import type { ClientError } from '../../client-error.ts'
 import type { Origin } from '../../consumer/assigned-partition.ts'
 import type { TopicPartition } from '../../cluster/topic-info.ts'
 import type { TimeSlice } from '../../time-slice.ts'
-import type { OwnedOffset, OwnedPartition } from './offsets.ts'
+import type { OwnedPartition } from './offsets.ts'
+import { noteFinished, noteSeek, noteTaken } from './processed-offset.ts'
 
 /** The member's state for one assigned partition. Each new assignment of the partition creates a new object. */
 export interface TopicPartitionState extends OwnedPartition {
@@ -98,14 +96,6 @@ export function isDeliverable({
   lost,
 }: TopicPartitionState): boolean {
   return !isPaused && !isAwaitingOnAssigned && !isRevoking && !lost.signal.aborted
-}
-
-/**
- * Whether an offset may differ from its partition's committed offset. Test this when the earlier commits have ended: after
- * a backward seek, one of them can move the group away from an offset that is committed now.
- */
-export function isUncommitted({ offset, owned }: OwnedOffset): boolean {
-  return offset !== owned.committed || owned.hasUnconfirmedCommit
 }
 
 /** The failed attempts of one record. */
@@ -239,7 +229,7 @@ export class Progress {
    */
   begin(owned: TopicPartitionState, offset: number, slice?: TimeSlice): InFlightWork | null {
     if (owned.isRevoking || this.#isEnded) return null
-    owned.processedOffset ??= offset
+    noteTaken(owned, offset)
     owned.inFlightId = ++this.#lastWorkId
     owned.inFlightSinceMs = slice === undefined ? this.#clock.monotonicMs() : slice.checkedAtMs
     this.#cancelTimer ??= this.#clock.after(this.#limitMs, this.#check)
@@ -274,8 +264,7 @@ export class Progress {
 
   /** Marks the work as processed, and advances the partition's processed offset to `nextOffset`. */
   finish({ owned, workId }: InFlightWork, nextOffset: number): void {
-    if (owned.inFlightId === workId && owned.staleInFlightId !== workId)
-      owned.processedOffset = Math.max(nextOffset, owned.manualCommitOffset)
+    if (owned.inFlightId === workId && owned.staleInFlightId !== workId) noteFinished(owned, nextOffset)
     this.release({ owned, workId })
   }
 
@@ -304,11 +293,9 @@ export class Progress {
    * @param offset - The target; null if it has not been resolved to an offset yet.
    */
   seek(owned: TopicPartitionState, offset: number | null): void {
-    if (offset === null || offset < (owned.processedOffset ?? Infinity)) owned.rewindCount++
+    noteSeek(owned, offset)
     owned.failure = null
     this.#detach(owned)
-    owned.manualCommitOffset = 0
-    owned.processedOffset = offset
     this.#wakeWaiters()
   }
 
@@ -316,46 +303,6 @@ export class Progress {
   async whenNoneInFlight(partitions: readonly TopicPartitionState[]): Promise<void> {
     if (partitions.every(this.#isIdle)) return
     await new Promise<void>((resolve) => this.#waiters.push({ partitions, resolve }))
-  }
-
-  /** Returns the known processed offsets of these partitions. Commit only those for which `isUncommitted` holds. */
-  toCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
-    return partitions.flatMap((owned) => {
-      const { topic, partition, processedOffset } = owned
-      return processedOffset === null ? [] : [{ topic, partition, offset: processedOffset, owned }]
-    })
-  }
-
-  /**
-   * Raises the processed offset to `origin`: the offset at which reading started, or the target of the last seek. No
-   * record below that offset remains to be processed.
-   *
-   * After an automatic offset reset, the processed offset is set to the new offset even if that is lower, because the
-   * old offset is no longer valid. Records may then be processed again.
-   *
-   * @param origin - The start position, seek target or reset target; null while it is unknown.
-   */
-  noteOrigin(owned: TopicPartitionState, origin: Origin | null): void {
-    if (origin === null || origin === owned.origin) return
-    owned.origin = origin
-    if (origin.isReset) {
-      if (origin.offset < (owned.processedOffset ?? Infinity)) owned.rewindCount++
-      owned.staleInFlightId = owned.inFlightId
-      owned.manualCommitOffset = 0
-      owned.processedOffset = origin.offset
-    } else owned.processedOffset = Math.max(owned.processedOffset ?? origin.offset, origin.offset)
-  }
-
-  /** Records offsets that the application commits explicitly, so that later automatic commits do not go below them. */
-  noteManualCommit(offsets: readonly OwnedOffset[]): void {
-    for (const { owned, offset } of offsets) {
-      owned.manualCommitOffset = Math.max(owned.manualCommitOffset, offset)
-      owned.processedOffset = Math.max(owned.processedOffset ?? 0, offset)
-    }
-  }
-
-  noteCommitted(offsets: readonly OwnedOffset[]): void {
-    for (const { owned, offset } of offsets) owned.committed = offset
   }
 
   /** Checks for work that has exceeded its time limit now, without waiting for the timer. */

@@ -1,6 +1,6 @@
 /**
- * Drops late commits: a handler that is still running after its partition was lost must not move the group's offset
- * back.
+ * Drops the commits of stale handlers: a handler that is still running after its partition was lost, or that was abandoned, must
+ * not move the group's offset back.
  *
  * For example, the handler of offset 0 hangs and is abandoned: after `handlerTimeoutMs` plus `handlerGraceMs`, the
  * member stops waiting for it. The member rejoins, is assigned the partition again, and commits offset 1,000. The old
@@ -22,17 +22,11 @@ import { runtime } from '../../runtime.ts'
 import type { OwnedOffset } from './offsets.ts'
 import type { TopicPartitionState } from './progress.ts'
 
-/** A turn: a series of handler calls, one after another, for fetched records of one partition (see workers.ts). */
+/** A series of handler calls, one after another. */
 export interface HandlerTurn {
-  readonly owned: TopicPartitionState
-  /** The offset of the record that was last passed to the handler; -1 before the first. */
-  offset: number
-}
-
-/** A series of handler calls, each of which may cover different partitions (see look-ahead-run.ts). */
-export interface MixedTurn {
-  /** The records of the last call. */
-  calls(): readonly HandlerTurn[]
+  readonly isAbandoned: boolean
+  /** The records of the last call. The offset is -1 before the first call. */
+  calls(): readonly { readonly owned: TopicPartitionState; readonly offset: number }[]
 }
 
 export class StaleHandlerCommits {
@@ -45,7 +39,7 @@ export class StaleHandlerCommits {
    * That value is an empty object, because every promise and timer that a handler leaves behind keeps it alive. The turn
    * itself would keep its fetched records alive.
    */
-  readonly #turns = new Map<HandlerTurn | MixedTurn, object | null>()
+  readonly #turns = new Map<HandlerTurn, object | null>()
 
   constructor(logger: Logger, group: string, isManual: boolean) {
     this.#logger = logger
@@ -54,14 +48,14 @@ export class StaleHandlerCommits {
   }
 
   /** Runs `work`, which makes the turn's handler calls, and tracks the turn. Call `forget` when `work` has ended. */
-  watch(turn: HandlerTurn | MixedTurn, mayBeAbandoned: boolean, work: () => Promise<void>): Promise<void> {
+  watch(turn: HandlerTurn, mayBeAbandoned: boolean, work: () => Promise<void>): Promise<void> {
     const context = this.#isManual && mayBeAbandoned ? runtime.handlerTurn : null
     const token = {}
     this.#turns.set(turn, context === null ? null : token)
     return context === null ? work() : context.runUnmarked(token, work)
   }
 
-  forget(turn: HandlerTurn | MixedTurn): void {
+  forget(turn: HandlerTurn): void {
     this.#turns.delete(turn)
   }
 
@@ -91,13 +85,15 @@ export class StaleHandlerCommits {
     if (offset >= (owned.processedOffset ?? 0)) return false
     const caller = runtime.handlerTurn?.get()
     return [...this.#turns].some(([running, token]) =>
-      ('calls' in running ? running.calls() : [running]).some(
-        (turn) =>
-          turn.owned.isUnassigned &&
-          turn.owned.topic === topic &&
-          turn.owned.partition === partition &&
-          (token === null ? turn.offset + 1 === offset : token === caller),
-      ),
+      running
+        .calls()
+        .some(
+          (turn) =>
+            (turn.owned.isUnassigned || running.isAbandoned) &&
+            turn.owned.topic === topic &&
+            turn.owned.partition === partition &&
+            (token === null ? turn.offset + 1 === offset : token === caller),
+        ),
     )
   }
 }

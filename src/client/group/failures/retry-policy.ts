@@ -24,7 +24,7 @@ import type { RetryConfig } from '../run-options.ts'
  * The object that holds a record's failed attempts. In plain `run`, it is the partition's state. With `orderByKey` or
  * `runBatches`, it is the record's own entry.
  */
-interface Attempts {
+export interface Attempts {
   failure: RecordFailure | null
 }
 

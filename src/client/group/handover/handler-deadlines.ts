@@ -22,7 +22,6 @@ export interface Deadline {
    * the handler's start. Infinity while no handler runs.
    */
   dueMs: number
-  readonly abandon: () => void
   /**
    * Raises the limit on hung handlers that the member has stopped waiting for (`ABANDONED_MAX`), for a run in which more can hang
    * at once.
@@ -33,7 +32,7 @@ export interface Deadline {
 export class HandlerDeadlines {
   readonly #clock: Clock
   readonly #timeoutMs: number
-  readonly #watched = new Set<Deadline>()
+  readonly #watched = new Map<Deadline, () => void>()
   readonly #abandoned = new Set<Deadline>()
   #cancelTimer: Cancel | null = null
 
@@ -42,9 +41,14 @@ export class HandlerDeadlines {
     this.#timeoutMs = handlerTimeoutMs
   }
 
-  watch(deadline: Deadline): void {
-    this.#watched.add(deadline)
+  watch(deadline: Deadline, abandon: () => void): void {
+    this.#watched.set(deadline, abandon)
     this.#cancelTimer ??= this.#clock.after(this.#timeoutMs, this.#check)
+  }
+
+  /** Whether this many further handlers of the deadline's run may be abandoned. */
+  mayAbandon({ abandonedMax = 0 }: Deadline, count: number): boolean {
+    return this.#abandoned.size + count <= Math.max(ABANDONED_MAX, abandonedMax)
   }
 
   /** Stops tracking a deadline, because its worker has ended. */
@@ -62,12 +66,12 @@ export class HandlerDeadlines {
   readonly #check = (): void => {
     const nowMs = this.#clock.monotonicMs()
     let waitMs = this.#timeoutMs
-    for (const deadline of this.#watched) {
+    for (const [deadline, abandon] of this.#watched) {
       if (deadline.dueMs > nowMs) waitMs = Math.min(waitMs, deadline.dueMs - nowMs)
-      else if (this.#abandoned.size < Math.max(ABANDONED_MAX, deadline.abandonedMax ?? 0)) {
+      else if (this.mayAbandon(deadline, 1)) {
         this.#watched.delete(deadline)
         this.#abandoned.add(deadline)
-        deadline.abandon()
+        abandon()
       }
     }
     this.#cancelTimer = this.#watched.size === 0 ? null : this.#clock.after(waitMs, this.#check)

@@ -5,16 +5,6 @@ import { onAbort } from '../../../base/on-abort.ts'
 import { PartitionSignal } from './partition-signal.ts'
 import type { TopicPartitionState } from '../commits/progress.ts'
 
-/** How many levels of an error's causes are examined. The limit is needed because the causes may form a cycle. */
-const CAUSES_MAX = 8
-
-interface ThrownObject {
-  readonly name?: unknown
-  readonly code?: unknown
-  readonly cause?: unknown
-  readonly constructor?: { readonly name?: unknown }
-}
-
 interface Entry {
   readonly signals: PartitionSignal
   readonly lost: AbortController
@@ -59,6 +49,13 @@ export class HandlerSignals {
     return signals
   }
 
+  /** Aborts the signals that a partition's handlers have got so far. Its later handlers get new signals. */
+  abort(owned: TopicPartitionState, reason: unknown): void {
+    const signals = this.#entries.get(owned)?.signals
+    this.#forget((one) => one === owned)
+    signals?.abort(reason)
+  }
+
   close(): void {
     this.#forget(() => true)
   }
@@ -70,23 +67,4 @@ export class HandlerSignals {
       this.#entries.delete(owned)
     }
   }
-}
-
-/**
- * Whether a handler threw because its signal was aborted. Libraries show that in three ways: `fetch` throws
- * `signal.reason` itself, Node's functions throw an error whose `cause` is that reason, and others only use an error
- * name or code such as `CanceledError`.
- */
-export function isCausedByAbort(signal: AbortSignal, thrown: unknown): boolean {
-  if (!signal.aborted) return false
-  let error = thrown
-  for (let depth = 0; depth < CAUSES_MAX; depth++) {
-    if (error === signal.reason) return true
-    if (typeof error !== 'object' || error === null) return false
-    const { name, code, cause, constructor } = error as ThrownObject
-    const labels = [name, code, constructor?.name]
-    if (labels.some((label) => typeof label === 'string' && /abort|cancel/i.test(label))) return true
-    error = cause
-  }
-  return false
 }

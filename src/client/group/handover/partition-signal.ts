@@ -41,6 +41,8 @@ interface Replaced {
 }
 
 export class PartitionSignal {
+  /** Cheaper to read than `aborted` of a combined signal. */
+  isAborted = false
   #source = new AbortController()
   #signal = runtime.signalListeners === null ? this.#source.signal : AbortSignal.any([this.#source.signal])
   #leftCount = RECORDS_MIN
@@ -66,6 +68,7 @@ export class PartitionSignal {
   }
 
   abort(reason: unknown): void {
+    this.isAborted = true
     this.#source.abort(reason)
     for (const { source } of this.#replaced) source.abort(reason)
   }
@@ -73,7 +76,7 @@ export class PartitionSignal {
   #replace(nowMs: number): void {
     const listeners = runtime.signalListeners
     this.#leftCount = RECORDS_MIN
-    if (listeners === null || nowMs < this.#replaceAtMs || this.#source.signal.aborted) return
+    if (listeners === null || nowMs < this.#replaceAtMs || this.isAborted) return
     this.#replaceAtMs = nowMs + USE_MS_MIN
     // A runtime that does not reveal a source's followers keeps one source for all signals.
     if (listeners.countFollowers !== null) this.#replaceSource(listeners.countFollowers)

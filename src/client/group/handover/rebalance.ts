@@ -23,7 +23,6 @@
  */
 import { pushAll } from '../../../base/arrays.ts'
 import { groupBy } from '../../../base/group-by.ts'
-import type { Origin } from '../../consumer/assigned-partition.ts'
 import { RETRY, retry } from '../../retry.ts'
 import { ClientError, errorAt } from '../../client-error.ts'
 import type { Cluster } from '../../cluster/cluster.ts'
@@ -39,18 +38,17 @@ import {
   type OwnedPartition,
 } from '../commits/offsets.ts'
 import type { PartitionBaseline } from '../commits/partition-baseline.ts'
+import { followReader, type Reader } from '../commits/processed-offset.ts'
 import { isDeliverable, type TopicPartitionState, type Progress } from '../commits/progress.ts'
 import { TopicNames } from '../membership/topic-names.ts'
 import type { RebalanceEvent } from '../../monitor-types.ts'
 
 /** The operations of the inner `Consumer` (the engine), which fetches and delivers the assigned partitions. */
-export interface AssignmentEngine {
+export interface AssignmentEngine extends Reader {
   assignMore(assignments: readonly TopicIdAssignment[]): void
   unassign(partitions: readonly TopicPartition[]): void
   pause(partitions: readonly TopicPartition[]): void
   resume(partitions: readonly TopicPartition[]): void
-  /** The partition's start position or last seek target; null while it is unknown. */
-  originOf(partition: TopicPartition): Origin | null
 }
 
 export interface RebalancePorts {
@@ -220,10 +218,7 @@ export class Rebalance {
     const { engine, progress, callListener, membership, commitProcessed } = this.#ports
     const { incarnation } = membership
     for (const owned of revoking) {
-      // Count the start offset as processed, so that it is committed even if no record was processed. Without a
-      // committed offset, the partition's next owner would apply `from: 'end'` again, and skip the records written in
-      // between.
-      progress.noteOrigin(owned, engine.originOf(owned))
+      followReader(owned, engine)
       owned.isRevoking = true
     }
     engine.unassign(revoking)

@@ -34,13 +34,16 @@ function createRunner(): Runner {
 }
 
 export class RunningHandlers {
+  /** The `drainTimeoutMs` of the current `run` or `transform`; null for the default. */
+  drainTimeoutMs: number | null = null
+  /** The current run's records in memory, or null. A shutdown also waits for those that will still start. */
+  backlog: { readonly isWaiting: boolean } | null = null
   readonly #cluster: Cluster
   readonly #group: string
   readonly #busy = new Set<Runner>()
   readonly #idle: Runner[] = []
   /** The wrappers (`Runner`) of the running handlers that are awaiting `close()`. A shutdown does not wait for those handlers. */
   readonly #excluded = new Set<Runner>()
-  #timeoutMs: number | null = null
   /**
    * The promise that `drain` returns during the current `run` or `transform`; null before the first call. All callers
    * share it, so that their timeouts do not add up.
@@ -54,7 +57,13 @@ export class RunningHandlers {
   }
 
   get isEmpty(): boolean {
-    return this.#busy.size === 0
+    return this.#busy.size === 0 && this.backlog?.isWaiting !== true
+  }
+
+  /** How long `close()` waits for handlers, in ms. */
+  get closeWaitMs(): number {
+    const defaultMs = runtime.heldLocks === null ? UNKNOWN_CALLER_TIMEOUT_MS : DRAIN_TIMEOUT_MS
+    return this.drainTimeoutMs ?? Math.min(defaultMs, (this.#cluster.config.closeTimeoutMs ?? Infinity) / 2)
   }
 
   /**
@@ -63,7 +72,7 @@ export class RunningHandlers {
    * @param timeoutMs - Its `drainTimeoutMs`; null for the default.
    */
   reset(timeoutMs: number | null): void {
-    this.#timeoutMs = timeoutMs
+    this.drainTimeoutMs = timeoutMs
     if (this.#onDrained === null) this.#draining = null
   }
 
@@ -76,7 +85,7 @@ export class RunningHandlers {
     const forget = (): void => {
       this.#busy.delete(runner)
       this.#excluded.delete(runner)
-      this.#check()
+      this.check()
     }
     this.#busy.add(runner)
     try {
@@ -98,12 +107,12 @@ export class RunningHandlers {
     for (const runner of [...this.#busy])
       if ((await runtime.heldLocks?.isAwaited(runner.name)) === true && this.#busy.has(runner))
         this.#excluded.add(runner)
-    this.#check()
+    this.check()
   }
 
   /**
-   * Resolves when the running handlers have ended, or after the drain timeout. The caller must ensure that no further
-   * handler starts.
+   * Resolves when the running handlers have ended, or after the drain timeout. The caller must ensure that only the
+   * backlog starts further handlers.
    */
   drain(): Promise<void> {
     return (this.#draining ??= this.#drain())
@@ -111,11 +120,9 @@ export class RunningHandlers {
 
   async #drain(): Promise<void> {
     const { clock, logger } = this.#cluster.ports
-    const defaultMs = runtime.heldLocks === null ? UNKNOWN_CALLER_TIMEOUT_MS : DRAIN_TIMEOUT_MS
-    const drainTimeoutMs =
-      this.#timeoutMs ?? Math.min(defaultMs, (this.#cluster.config.closeTimeoutMs ?? Infinity) / 2)
+    const drainTimeoutMs = this.closeWaitMs
     const drained = new Promise<void>((resolve) => (this.#onDrained = resolve))
-    this.#check()
+    this.check()
     await settledBy(clock, clock.monotonicMs() + drainTimeoutMs, drained)
     this.#onDrained = null
     if (this.#busy.size === this.#excluded.size) return
@@ -126,7 +133,9 @@ export class RunningHandlers {
     })
   }
 
-  #check(): void {
-    if (this.#busy.size === this.#excluded.size) this.#onDrained?.()
+  /** Ends the wait of `drain` if nothing is left to wait for. Call it when the backlog has changed. */
+  check(): void {
+    if (this.#onDrained === null || this.#busy.size > this.#excluded.size) return
+    if (this.backlog?.isWaiting !== true) this.#onDrained()
   }
 }

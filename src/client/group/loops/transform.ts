@@ -30,11 +30,11 @@ import type { Payload } from '../../serde.ts'
 import { describeUncommitted } from '../commits/auto-commit.ts'
 import { notAMember, type OwnedOffset } from '../commits/offsets.ts'
 import type { GroupMetadata } from '../../cluster/commit-types.ts'
-import { HandlerSignals, isCausedByAbort } from '../handover/handler-signals.ts'
+import { isCausedByAbort } from '../failures/call-outcomes.ts'
+import { Handover, type HandoverPorts } from '../handover/handover.ts'
 import { tracedHandler } from './process-tracing.ts'
 import type { InFlightWork, TopicPartitionState, Progress } from '../commits/progress.ts'
 import { drainTimeoutOf } from '../run-options.ts'
-import type { RunningHandlers } from '../handover/running-handlers.ts'
 
 /** The records to produce for one input record: one, several or none. */
 export type TransformOutput<K, V> = SendableRecord<K, V> | readonly SendableRecord<K, V>[] | null | undefined
@@ -61,15 +61,12 @@ export interface TransformOptions {
   readonly drainTimeoutMs?: number | undefined
 }
 
-interface TransformPorts<K, V> {
+interface TransformPorts<K, V> extends HandoverPorts {
   readonly cluster: Cluster
   readonly engine: Consumer<K, V>
   readonly progress: Progress
-  readonly handlers: RunningHandlers
   /** The record whose handler ended the previous loop with an error, or null. */
   readonly failedBefore: ConsumerRecord<K, V> | null
-  /** Aborted when the consumer begins to close. */
-  readonly closeSignal: AbortSignal
   groupMetadata(): GroupMetadata
   /** Retries joining the group, if the member stopped because the client had never reached a broker. */
   reconnect(): void
@@ -114,8 +111,7 @@ export class TransformLoop<K, V, OutK, OutV> {
   readonly #handler: TransformHandler<K, V, OutK, OutV>
   readonly #intervalMs: number
   readonly #signal: AbortSignal | undefined
-  readonly #stopping = new AbortController()
-  readonly #signals = new HandlerSignals(this.#stopping.signal)
+  readonly #handover: Handover
   /**
    * The record whose handler made the previous `transform` or `run` fail. If the handler fails on that record again,
    * the whole transaction aborts, including the output of earlier records. To keep that output, a round that already
@@ -152,33 +148,29 @@ export class TransformLoop<K, V, OutK, OutV> {
     this.#handler = handler
     this.#intervalMs = wholeNumber('commitIntervalMs', options.commitIntervalMs ?? 100, 1)
     this.#signal = options.signal
+    this.#handover = new Handover(ports, options.signal)
   }
 
   async run(): Promise<void> {
     if (this.#signal?.aborted === true) return
     const { closeSignal } = this.#ports
-    const listeners = [this.#signal, closeSignal].map((signal) =>
-      onAbort(signal, () => {
-        this.#stopping.abort(signal?.reason)
-        this.#limitShutdown()
-      }),
-    )
+    const forget = this.#handover.watch()
+    onAbort(this.#handover.stopSignal, () => this.#limitShutdown())
     try {
-      for (let failureCount = 0; !this.#stopping.signal.aborted;) {
+      for (let failureCount = 0; !this.#handover.isStopping;) {
         try {
           await this.#round()
           failureCount = 0
         } catch (error) {
           if (closeSignal.aborted && error instanceof ClientError) return
-          if (isAbortOf(this.#stopping.signal, error)) return
+          if (isAbortOf(this.#handover.stopSignal, error)) return
           if (this.#hasCloseTimedOut && error instanceof TransactionError && error.kind !== 'unknown') return
           if (!isRetriable(error, 'abortable')) throw error
           await this.#backOff(++failureCount, error)
         }
       }
     } finally {
-      for (const remove of listeners) remove()
-      this.#signals.close()
+      forget()
       this.#cancelCloseTimer?.()
     }
   }
@@ -188,7 +180,7 @@ export class TransformLoop<K, V, OutK, OutV> {
    * handler is running, because the timeout limits only the wait for brokers.
    */
   #limitShutdown(): void {
-    if (this.#isInHandler || !this.#stopping.signal.aborted) return
+    if (this.#isInHandler || !this.#handover.isStopping) return
     const { closeTimer, ports } = this.#ports.cluster
     this.#cancelCloseTimer ??= closeTimer.start(() => {
       this.#hasCloseTimedOut = true
@@ -207,7 +199,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     // Call `initTransactions` before reading. A crashed process with the same `transactionalId` may have left a
     // transaction open, and this call aborts it. While that transaction is open, its pending offsets block the fetch of
     // the group's committed offsets.
-    await abortable(this.#producer.initTransactions(), ATTEMPTED, this.#stopping.signal)
+    await abortable(this.#producer.initTransactions(), ATTEMPTED, this.#handover.stopSignal)
     this.#ports.reconnect()
     const transaction = await this.#producer.beginTransaction()
     try {
@@ -216,7 +208,7 @@ export class TransformLoop<K, V, OutK, OutV> {
       void transaction.sendOffsets(this.#ports.groupMetadata(), offsets)
       await this.#commit(transaction)
       for (const { inFlight, nextOffset } of this.#inputs.values()) progress.finish(inFlight, nextOffset)
-      progress.noteCommitted(offsets)
+      for (const { owned, offset } of offsets) owned.committed = offset
     } catch (error) {
       if (transaction.state === 'committing') this.#ports.onFailed(error)
       else {
@@ -236,7 +228,7 @@ export class TransformLoop<K, V, OutK, OutV> {
 
   async #process(transaction: Transaction<OutK, OutV>): Promise<void> {
     const { cluster, engine, progress } = this.#ports
-    if (this.#stopping.signal.aborted) return
+    if (this.#handover.isStopping) return
     const startMs = cluster.ports.clock.monotonicMs()
     const held: SendableRecord<OutK, OutV>[] | null = startMs < this.#holdBackUntilMs ? [] : null
     let heldBytes = 0
@@ -259,7 +251,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     )
     const interval = new AbortController()
     const cancelTimer = cluster.ports.clock.after(this.#intervalMs, () => interval.abort())
-    const removeListener = onAbort(this.#stopping.signal, () => interval.abort())
+    const removeListener = onAbort(this.#handover.stopSignal, () => interval.abort())
     try {
       for await (const record of engine.records({ signal: interval.signal })) {
         const owned = progress.get(record)
@@ -271,7 +263,7 @@ export class TransformLoop<K, V, OutK, OutV> {
         }
         const range = this.#hold(owned, record.offset)
         if (range === null) continue
-        const signal = this.#signals.of(owned)
+        const signal = this.#handover.signals.of(owned)
         this.#isInHandler = true
         try {
           await this.#ports.handlers.run<unknown>(() => handle(record, { signal }))
@@ -372,7 +364,7 @@ export class TransformLoop<K, V, OutK, OutV> {
         await transaction.commit()
         return
       } catch (error) {
-        if (!isRetriable(error, 'unknown') || this.#stopping.signal.aborted) throw error
+        if (!isRetriable(error, 'unknown') || this.#handover.isStopping) throw error
         await this.#backOff(attempt, error)
       }
     }
@@ -393,7 +385,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     monitor.retrying('coordinator', attempt, error)
     outageLog.warn('Cannot commit a transaction; retrying', { event: 'client.transaction_retry', error })
     const delayMs = backoffMs(config.backoff, attempt, ports.random)
-    await pause(ports.clock, delayMs, ATTEMPTED, this.#stopping.signal).catch(() => undefined)
+    await pause(ports.clock, delayMs, ATTEMPTED, this.#handover.stopSignal).catch(() => undefined)
   }
 }
 

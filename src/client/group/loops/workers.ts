@@ -1,13 +1,9 @@
 /**
- * Runs the handler of `run` on several partitions concurrently, and in order within each partition. A "worker" is an
- * async task that calls the handler for fetched records of one partition, one after another. That series of calls is
- * the worker's "turn". At most `concurrency` workers run at a time. Hot path: a record costs one clock reading, and no
- * promise, timer or signal.
+ * Schedules plain `run`: several partitions concurrently, and in order within each partition. A worker calls the handler for fetched
+ * records of one partition. That series of calls is the worker's "turn". At most `concurrency` workers run at a time. Hot path: a
+ * record costs one clock reading, and no promise, timer or signal.
  *
  * To retry a failed record, the worker seeks back to it, puts the partition into a backoff, and ends its turn.
- * `RetryPolicy` chooses between a retry, a dead letter and ending the run.
- *
- * A handler that is still running `handlerGraceMs` after its timeout is "abandoned": the run stops waiting for it.
  *
  * Invariants:
  * - The handler has at most one record of a partition at a time, in ascending offset order. This also holds if the
@@ -20,25 +16,19 @@
  * - Fetched but unprocessed records are delivered by a later turn or loop, unless the application seeks elsewhere.
  */
 import { onAbort } from '../../../base/on-abort.ts'
-import { ClientError, toError } from '../../client-error.ts'
 import type { DecodedRecords } from '../../consumer/assigned-partition.ts'
 import { TURN_MS } from '../../consumer/consumer-loops.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
-import type { WorkerSource } from '../../consumer/consumer.ts'
-import type { TimeSlice } from '../../time-slice.ts'
 import type { Unchecked } from '../../unchecked.ts'
-import type { Deadline, HandlerDeadlines } from '../handover/handler-deadlines.ts'
-import { HandlerSignals, isCausedByAbort } from '../handover/handler-signals.ts'
-import type { HandlerTurn, StaleHandlerCommits } from '../commits/stale-handler-commits.ts'
-import type { InFlightWork, TopicPartitionState, Progress } from '../commits/progress.ts'
-import type { NextStep, RetryPolicy } from '../failures/retry-policy.ts'
-import type { GroupRunConfig } from '../run-options.ts'
-import type { RunningHandlers } from '../handover/running-handlers.ts'
+import type { InFlightWork, TopicPartitionState } from '../commits/progress.ts'
+import { hasFinished, type Step, type UnfinishedCall } from '../failures/call-outcomes.ts'
+import { asDelivered, startWorker, type RunPorts, type Worker } from './start-worker.ts'
 
 /**
  * Processes one record for `run`. The handler's result is awaited and then ignored. The signal is aborted in three
  * cases: `run` is stopping, the partition is lost, or no heartbeat has succeeded for `sessionTimeoutMs`. An orderly
- * rebalance does not abort it.
+ * rebalance does not abort it. With `orderByKey`, a requested stop first gives running handlers up to 10 s, and a handler
+ * that has taken the signal and returns after its abort has not finished its record.
  */
 export type RecordHandler<K, V> = (
   record: ConsumerRecord<K, V>,
@@ -47,107 +37,63 @@ export type RecordHandler<K, V> = (
 
 /**
  * Processes one batch for `runBatches`. The array is never empty, and the handler may change or keep it. The result and
- * the signal are as for a `RecordHandler`.
+ * the signal are as for a `RecordHandler` with `orderByKey`.
  */
 export type BatchHandler<K, V> = (
   records: ConsumerRecord<K, V>[],
   context: { readonly signal: AbortSignal },
 ) => Unchecked
 
-/** @internal What the workers need from the group consumer. */
-export interface WorkerPorts<K, V> {
-  readonly slice: TimeSlice
-  readonly source: WorkerSource<K, V>
-  readonly progress: Progress
-  readonly handlers: RunningHandlers
-  readonly deadlines: HandlerDeadlines
-  readonly staleCommits: StaleHandlerCommits
-  readonly handlerTimeoutMs: number
-  readonly retries: RetryPolicy<K, V> | null
-  /** Aborting any of these signals stops the run. */
-  readonly signals: readonly (AbortSignal | undefined)[]
-  onReleased(inFlight: InFlightWork): void
-  /**
-   * Seeks back to `offset`, so that its record is read again. Returns false if the member no longer reads the
-   * partition.
-   */
-  rewind(owned: TopicPartitionState, offset: number): boolean
-  /** Called with the record whose failure ends the run. */
-  onRunFailed(record: ConsumerRecord<K, V>): void
-  onAbandoned(record: ConsumerRecord<K, V>): void
-}
-
 /** A turn: the period in which one worker processes the records of one partition. */
-interface Turn<K, V> extends Deadline, HandlerTurn {
+interface Turn<K, V> extends Worker {
   readonly current: DecodedRecords<K, V>
-  /** What `Progress.begin` returned for the record last passed to the handler; null before the first record. */
+  readonly owned: TopicPartitionState
+  /** The offset of the record that was last passed to the handler, and what `Progress.begin` returned for it. */
+  offset: number
   inFlight: InFlightWork | null
-  isAbandoned: boolean
 }
 
 /** The workers of one call of `run`. @internal */
 export class Workers<K, V> {
-  readonly #ports: WorkerPorts<K, V>
+  readonly #ports: RunPorts<K, V>
   readonly #handler: RecordHandler<K, V>
-  readonly #config: GroupRunConfig<K, V>
-  readonly #stop = new AbortController()
-  readonly #signals = new HandlerSignals(this.#stop.signal)
   readonly #active = new Set<Promise<void>>()
   /**
    * The latest running worker of each partition, by topic and partition. A new worker for the same partition waits
    * until this one has ended.
    */
   readonly #lastWorkers = new Map<string, Promise<void>>()
-  #isStopping = false
   #onChange: (() => void) | null = null
-  #failure: Error | null = null
 
-  constructor(ports: WorkerPorts<K, V>, handler: RecordHandler<K, V>, config: GroupRunConfig<K, V>) {
+  constructor(ports: RunPorts<K, V>, handler: RecordHandler<K, V>) {
     this.#ports = ports
     this.#handler = handler
-    this.#config = config
   }
 
-  /**
-   * Starts workers until a signal is aborted or the consumer closes, and then waits for the running handlers. The
-   * caller must have called `source.claim()`.
-   *
-   * @throws The error that ended the run.
-   */
-  async run(): Promise<void> {
-    const { source, signals, handlers } = this.#ports
-    const listeners = signals.map((signal) => onAbort(signal, () => this.#stopWith(signal?.reason)))
+  /** As `Handover.run`. The caller must have called `source.claim()`. */
+  run(): Promise<void> {
+    const whenIdle = (): Promise<unknown> => Promise.all(this.#active)
+    return this.#ports.handover.run({ backlog: null, read: () => this.#read(), whenIdle })
+  }
+
+  async #read(): Promise<void> {
+    const { source, handover } = this.#ports
+    onAbort(handover.stopSignal, () => this.#onChange?.())
     try {
-      while (await source.next(this.#stop.signal, () => false, this.#start))
-        while (this.#isFull && !this.#isStopping) await new Promise<void>((wake) => (this.#onChange = wake))
-    } catch (error) {
-      if (!this.#isStopping) this.#failure = toError(error)
+      while (await source.next(handover.stopSignal, () => false, this.#start))
+        while (this.#isFull && !handover.isStopping)
+          await new Promise<void>((wake) => (this.#onChange = wake))
+    } finally {
+      source.release()
     }
-    source.release()
-    this.#stopWith(undefined)
-    for (const forget of listeners) forget()
-    await (this.#config.drainTimeoutMs === null ? Promise.all(this.#active) : handlers.drain())
-    this.#signals.close()
-    if (this.#failure !== null) throw this.#failure
   }
 
   get #isFull(): boolean {
-    return this.#active.size >= this.#config.concurrency
-  }
-
-  #stopWith(reason: unknown): void {
-    this.#isStopping = true
-    this.#stop.abort(reason)
-    this.#onChange?.()
-  }
-
-  #fail(thrown: unknown): void {
-    this.#failure ??= toError(thrown)
-    this.#stopWith(this.#failure)
+    return this.#active.size >= this.#ports.config.concurrency
   }
 
   readonly #start = (current: DecodedRecords<K, V>): true => {
-    const { source, progress, handlers, deadlines, staleCommits } = this.#ports
+    const { source, progress } = this.#ports
     const owned = progress.get(current.batch)
     if (owned === null) return true
     current.partition.isHeldByWorker = true
@@ -155,19 +101,7 @@ export class Workers<K, V> {
     const previousWorker = this.#lastWorkers.get(key)
     let onEnded: () => void
     const worker = new Promise<void>((resolve) => (onEnded = resolve))
-    const end = (): void => {
-      this.#active.delete(worker)
-      if (this.#lastWorkers.get(key) === worker) this.#lastWorkers.delete(key)
-      source.endTurn(current)
-      this.#onChange?.()
-      onEnded()
-    }
-    let stopWaiting: () => void
-    const abandon = (): void => {
-      this.#abandon(turn)
-      stopWaiting()
-      end()
-    }
+    const calls = (): Turn<K, V>[] => [turn]
     const turn: Turn<K, V> = {
       current,
       owned,
@@ -175,21 +109,19 @@ export class Workers<K, V> {
       inFlight: null,
       isAbandoned: false,
       dueMs: Infinity,
-      abandon,
+      calls,
     }
-    const mayBeAbandoned = this.#config.handlerGraceMs !== Infinity
-    if (mayBeAbandoned) deadlines.watch(turn)
-    void handlers
-      .run((forget) => {
-        stopWaiting = forget
-        return staleCommits.watch(turn, mayBeAbandoned, () => this.#work(turn, previousWorker))
-      })
-      .catch((thrown: unknown) => this.#fail(thrown))
-      .finally(() => {
-        deadlines.forget(turn)
-        staleCommits.forget(turn)
-        if (!turn.isAbandoned) end()
-      })
+    startWorker(this.#ports, turn, {
+      work: () => this.#work(turn, previousWorker),
+      abandon: () => this.#abandon(turn),
+      end: () => {
+        this.#active.delete(worker)
+        if (this.#lastWorkers.get(key) === worker) this.#lastWorkers.delete(key)
+        source.endTurn(current)
+        this.#onChange?.()
+        onEnded()
+      },
+    })
     this.#lastWorkers.set(key, worker)
     this.#active.add(worker)
     return true
@@ -198,12 +130,12 @@ export class Workers<K, V> {
   async #work(turn: Turn<K, V>, previousWorker: Promise<void> | undefined): Promise<void> {
     const ports = this.#ports
     const { current, owned } = turn
-    const limitMs = ports.handlerTimeoutMs + this.#config.handlerGraceMs
-    const { slice, progress, retries } = ports
+    const limitMs = ports.handlerTimeoutMs + ports.config.handlerGraceMs
+    const { slice, progress, retries, handover, outcomes } = ports
     const { partition, generation, batch } = current
     const { records, nextOffset } = batch
     const handler = this.#handler
-    const signals = this.#signals.sourceOf(owned)
+    const signals = handover.signals.sourceOf(owned)
     const lost = owned.lost.signal
     if (previousWorker !== undefined) {
       // The partition was lost and assigned again, and a handler from the earlier assignment is still running. Wait for
@@ -219,7 +151,7 @@ export class Workers<K, V> {
     let turnEndMs = Infinity
     while (current.index < records.length) {
       if (slice.isOver()) await slice.pause()
-      if (this.#isStopping || partition.isPaused || partition.generation !== generation) return
+      if (handover.isStopping || partition.isPaused || partition.generation !== generation) return
       if (turnEndMs === Infinity) turnEndMs = slice.checkedAtMs + TURN_MS
       else if (slice.checkedAtMs >= turnEndMs && this.#isFull) return
       let record = records[current.index]!
@@ -229,7 +161,7 @@ export class Workers<K, V> {
       const followingOffset = records[++current.index]?.offset ?? nextOffset
       partition.position = followingOffset
       partition.inFlightOffset = offset
-      let step: NextStep | null = null
+      let step: Step | null = null
       if (owned.failure !== null && retries?.needsCopy(owned, record) === true) step = { kind: 'copy' }
       else {
         turn.inFlight = inFlight
@@ -241,17 +173,15 @@ export class Workers<K, V> {
           if (handled !== undefined) {
             await (handled as Promise<unknown>)
             if (turn.isAbandoned) return
-            // If the partition was lost, the handler may have returned early because of its signal, so the record does
-            // not count as processed.
-            if (lost.aborted) {
+            if (!hasFinished(lost, null)) {
               record = asDelivered(record, owned, offset, timestamp)
-              step = this.#afterAbort(owned, record)
+              step = outcomes.afterAbort(callOf(turn, record))
             }
           }
         } catch (thrown) {
           if (turn.isAbandoned) return
           record = asDelivered(record, owned, offset, timestamp)
-          step = this.#afterFailure(current, owned, record, signal, thrown)
+          step = outcomes.afterThrow(callOf(turn, record), signal, thrown)
         }
         turn.dueMs = Infinity
       }
@@ -262,65 +192,24 @@ export class Workers<K, V> {
     }
   }
 
-  /** Stops waiting for a hung handler, and treats the handler as aborted, so that its record is delivered again. */
   #abandon(turn: Turn<K, V>): void {
     const { current, owned, inFlight } = turn
     const last = current.batch.records[current.index - 1]!
-    turn.isAbandoned = true
     // The member must lose the partition before the worker is freed. Otherwise the next worker would continue after
     // this record, which was never processed. The handler timeout causes that loss, but the timer in `Progress` may not
     // have fired yet, so check the timeout now.
     this.#ports.progress.checkNow()
-    const record = asDelivered(last, owned, turn.offset, last.timestamp)
-    this.#ports.onAbandoned(record)
-    this.#afterAbort(owned, record)
+    this.#ports.outcomes.afterAbort(callOf(turn, asDelivered(last, owned, turn.offset, last.timestamp)))
     this.#release(inFlight!)
   }
 
-  #afterFailure(
-    { partition, generation }: DecodedRecords<K, V>,
-    owned: TopicPartitionState,
-    record: ConsumerRecord<K, V>,
-    signal: AbortSignal,
-    thrown: unknown,
-  ): NextStep {
-    const { retries } = this.#ports
-    if (isCausedByAbort(signal, thrown)) return this.#afterAbort(owned, record)
-    const hasMoved = partition.generation !== generation && !owned.isRevoking
-    if (retries === null || !(signal.aborted || hasMoved)) return this.#countFailure(owned, record, thrown)
-    if (!owned.isOverdue) retries.reportOnly(owned, record, thrown)
-    return this.#afterAbort(owned, record)
-  }
-
   /**
-   * Returns the next step after a handler was aborted: deliver the record again. An abort counts as a failed attempt
-   * only if the handler exceeded `handlerTimeoutMs`.
-   *
-   * Even if that was the record's last attempt, no dead letter is written now, because the timeout made the member
-   * leave its group. The member writes the dead letter when it is assigned the partition again.
-   */
-  #afterAbort(owned: TopicPartitionState, record: ConsumerRecord<K, V>): NextStep {
-    if (owned.isOverdue && this.#ports.retries !== null)
-      this.#countFailure(owned, record, timeoutError(record))
-    return { kind: 'wait', delayMs: 0 }
-  }
-
-  #countFailure(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
-    const step = this.#ports.retries?.failed(owned, record, thrown) ?? { kind: 'reject' }
-    if (step.kind === 'reject') {
-      if (this.#failure === null) this.#ports.onRunFailed(record)
-      this.#fail(thrown)
-    }
-    return step
-  }
-
-  /**
-   * Carries out the `NextStep` after a handler has failed or was aborted. Returns true if the record's dead letter is
+   * Carries out the step after a handler has failed or was aborted. Returns true if the record's dead letter is
    * stored, so that the partition may advance past the record. Otherwise the record stays unprocessed, and is read
    * again later.
    */
   async #applyStep(
-    first: NextStep,
+    first: Step,
     current: DecodedRecords<K, V>,
     inFlight: InFlightWork,
     record: ConsumerRecord<K, V>,
@@ -349,22 +238,7 @@ export class Workers<K, V> {
   }
 }
 
-export function timeoutError({ topic, partition, offset }: ConsumerRecord<unknown, unknown>): ClientError {
-  const message = `Cannot process the record at offset ${offset} of ${topic}-${partition}: the handler exceeded handlerTimeoutMs`
-  return new ClientError('CLIENT_TIMED_OUT', message, { topic, partition, offset })
-}
-
-/**
- * Returns the record, or a corrected copy if its handler has overwritten a field that identifies it. Those fields decide
- * where the partition continues, how attempts are counted, and which record becomes a dead letter.
- */
-export function asDelivered<K, V>(
-  record: ConsumerRecord<K, V>,
-  { topic, partition }: TopicPartitionState,
-  offset: number,
-  timestamp: number,
-): ConsumerRecord<K, V> {
-  const isSamePartition = record.topic === topic && record.partition === partition
-  if (isSamePartition && record.offset === offset && record.timestamp === timestamp) return record
-  return { ...record, topic, partition, offset, timestamp }
+function callOf<K, V>({ current, owned }: Turn<K, V>, record: ConsumerRecord<K, V>): UnfinishedCall<K, V> {
+  const hasMoved = current.partition.generation !== current.generation && !owned.isRevoking
+  return { record, attempts: owned, batch: null, isOverdue: owned.isOverdue, hasMoved }
 }

@@ -152,6 +152,7 @@ export class Membership {
   /** Wakes the heartbeat loop while it waits for the next heartbeat or for `resume`. */
   #wake: (() => void) | null = null
   #isUrgent = false
+  #isSending = false
   #isSuspended = false
   /** The callers of `awaitHeartbeat`. They are resolved when the running or next heartbeat has ended. */
   #waiters: (() => void)[] = []
@@ -202,6 +203,11 @@ export class Membership {
   get hasLiveSession(): boolean {
     if (this.#classic !== null) return this.#classic.hasLiveSession
     return !this.#mustSendAllFields && this.#coordinator.cluster.ports.clock.monotonicMs() < this.#liveUntilMs
+  }
+
+  /** Whether a heartbeat is in flight, or waits for its retry. */
+  get hasPendingHeartbeat(): boolean {
+    return this.#isSending || (this.#failureCount > 0 && !this.#isSuspended)
   }
 
   /**
@@ -278,9 +284,11 @@ export class Membership {
         continue
       }
       this.#isUrgent = false
+      this.#isSending = true
       const pauseMs = await (this.#classic === null
         ? this.#sendHeartbeat()
         : this.#stepClassic(this.#classic))
+      this.#isSending = false
       this.#settleWaiters()
       if (pauseMs === null) break
       await this.#waitForNextHeartbeat(pauseMs)

@@ -7,8 +7,8 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   {
     id: 'run-ignores-pause',
     file: 'src/client/group/loops/workers.ts',
-    find: 'this.#isStopping || partition.isPaused ||',
-    replace: 'this.#isStopping ||',
+    find: 'handover.isStopping || partition.isPaused ||',
+    replace: 'handover.isStopping ||',
     what: 'run finishes its batch although the partition is paused',
     breaks: ['G10'],
     scenarios: [],
@@ -57,8 +57,8 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   {
     id: 'run-counts-an-abort-as-done',
     file: 'src/client/group/loops/workers.ts',
-    find: 'if (isCausedByAbort(signal, thrown)) return this.#afterAbort(owned, record)',
-    replace: "if (isCausedByAbort(signal, thrown)) return { kind: 'pass' }",
+    find: 'step = outcomes.afterThrow(callOf(turn, record), signal, thrown)',
+    replace: 'if (!signal.aborted) step = outcomes.afterThrow(callOf(turn, record), signal, thrown)',
     what: 'a record whose handler a stop has aborted is committed',
     breaks: ['G4'],
     scenarios: [],

@@ -1,6 +1,6 @@
 /**
  * Seeded mixes of pauses, seeks, failures, hung handlers, rebalances, stops and crashes around `run` with `orderByKey`
- * and around `runBatches` (G11, G12). `SEED` replays one, and `SEEDS` runs that many.
+ * and around `runBatches` (G11 to G13). `SEED` replays one, and `SEEDS` runs that many.
  */
 import { expect, it } from 'vitest'
 import { Prng } from '../../../../src/env/sim/prng.ts'
@@ -11,9 +11,10 @@ const { SEED, SEEDS = '4' } = process.env
 const CASES = SEED === undefined ? range(Number(SEEDS)).map(String) : [SEED]
 const PARTITIONS = range(4)
 const RECORD_COUNT = 500
+const OFFSET_COUNT = PARTITIONS.length * (RECORD_COUNT + 2)
 const CONCURRENCY = 6
 const RECORDS_MAX = 12
-const STEP_COUNT = 80
+const STEP_COUNT = 120
 const TIMEOUT_MS = 1_500
 const GRACE_MS = 200
 
@@ -29,7 +30,16 @@ class History {
   copied = new Set()
   /** The records that have failed in a call of their own. */
   failedAlone = new Set()
-  counts = { pauses: 0, seeks: 0, failures: 0, aborts: 0, hangs: 0, revocations: 0, crashes: 0 }
+  counts = {
+    pauses: 0,
+    seeks: 0,
+    failures: 0,
+    aborts: 0,
+    hangs: 0,
+    revocations: 0,
+    crashes: 0,
+    cleanStops: 0,
+  }
 
   /** @param keys - By partition and offset. */
   constructor(keys) {
@@ -58,7 +68,13 @@ class Member {
   #running = new Set()
   /** By partition and key: the offset that the key has reached since its partition last began to be delivered. */
   #reached = new Map()
+  /** By partition: the highest offset that this run has finished since the partition last began to be delivered. */
+  #highest = new Map()
   #stop = new AbortController()
+  #stoppedAtMs = null
+  /** Whether a hung handler, a loss, or a pause during the stop may have kept this run from filling its gaps. */
+  #isDisturbed = false
+  #round = 0
 
   constructor(name, scene, history, random, mode, options) {
     Object.assign(this, { name, history, random, mode, clock: scene.world.machine(name).clock })
@@ -68,6 +84,7 @@ class Member {
         for (const { partition } of partitions) {
           this.owned.set(partition, { isPaused: false })
           this.#reached.delete(partition)
+          this.#highest.delete(partition)
         }
       },
       onRevoked: (partitions) => {
@@ -83,7 +100,10 @@ class Member {
           this.owned.delete(partition)
         }
       },
-      onLost: (partitions) => partitions.forEach(({ partition }) => this.owned.delete(partition)),
+      onLost: (partitions) => {
+        this.#isDisturbed = true
+        for (const { partition } of partitions) this.owned.delete(partition)
+      },
     }
     const timing = { commitIntervalMs: 20, handlerTimeoutMs: TIMEOUT_MS, sessionTimeoutMs: 2_000 }
     this.consumer = scene.member({ ...options, ...listeners, ...timing, key: text }, this.client)
@@ -91,6 +111,7 @@ class Member {
   }
 
   stopRun() {
+    this.#stoppedAtMs ??= this.clock.now()
     this.#stop.abort()
   }
 
@@ -99,6 +120,7 @@ class Member {
       return
     this.consumer[isPaused ? 'pause' : 'resume']([{ topic: 't', partition }])
     this.owned.get(partition).isPaused = isPaused
+    if (this.#stoppedAtMs !== null) this.#isDisturbed = true
     this.history.counts.pauses++
   }
 
@@ -109,6 +131,7 @@ class Member {
     if (oldest === undefined) return
     this.consumer.seek({ topic: 't', partition }, Math.max(0, oldest.offset - this.random.below(10)))
     this.#reached.delete(partition)
+    this.#isDisturbed = true
     this.history.counts.seeks++
   }
 
@@ -117,11 +140,15 @@ class Member {
     for (let round = 0; !this.consumer.isClosed; round++) {
       this.#stop = new AbortController()
       this.#reached.clear()
+      this.#highest.clear()
+      ;[this.#stoppedAtMs, this.#isDisturbed, this.#round] = [null, false, round]
       // Some runs have no retries, and end with the first failure.
       const options = {
         signal: this.#stop.signal,
         handlerGraceMs: GRACE_MS,
         ...(round % 3 === 1 ? {} : retries),
+        // A grace of 5 ms, which most calls outlast.
+        ...(round % 3 === 2 && { drainTimeoutMs: 1_005 }),
       }
       const running =
         this.mode === 'orderByKey'
@@ -138,6 +165,20 @@ class Member {
       await running.catch((error) =>
         this.history.check(round % 3 === 1 && error.message === 'failed', `run ended: ${error}`),
       )
+      if (round % 3 === 0) this.#checkGapsFilled()
+    }
+  }
+
+  #checkGapsFilled() {
+    if (this.consumer.isClosed || this.#isDisturbed || this.clock.now() - this.#stoppedAtMs > 9_000) return
+    for (const one of this.consumer.assignment) {
+      if (this.owned.get(one.partition)?.isPaused !== false || !this.#highest.has(one.partition)) continue
+      const position = this.consumer.position(one)
+      this.history.check(
+        position > this.#highest.get(one.partition),
+        `G13: ${this.name} left a gap at ${one.partition}@${position}`,
+      )
+      this.history.counts.cleanStops++
     }
   }
 
@@ -167,13 +208,16 @@ class Member {
       if (!this.#reached.has(partition)) this.#reached.set(partition, new Map())
     const calls = records.map((record) => ({
       ...record,
+      round: this.#round,
       state: this.owned.get(record.partition),
       reached: this.#reached.get(record.partition),
     }))
     for (const call of calls) this.#running.add(call)
     const limit = this.mode === 'orderByKey' ? CONCURRENCY : RECORDS_MAX
-    history.check(this.#running.size <= limit, `${this.name} has ${this.#running.size} records`)
+    const count = [...this.#running].filter(({ round }) => round === this.#round).length
+    history.check(count <= limit, `${this.name} has ${count} records`)
     const hangs = !history.isCalm && random.chance(0.001 * records.length)
+    this.#isDisturbed ||= hangs
     try {
       const work = this.clock.sleep(hangs ? TIMEOUT_MS + GRACE_MS - 1 : random.pick([2, 10, 30, 150]))
       await (!hangs && random.chance(0.5) && !signal.aborted
@@ -181,6 +225,8 @@ class Member {
         : work)
     } catch (error) {
       history.counts.aborts++
+      // Some handlers return when their signal aborts.
+      if (random.chance(0.5)) return
       throw error
     } finally {
       for (const call of calls) this.#running.delete(call)
@@ -198,7 +244,10 @@ class Member {
     for (const call of calls) {
       history.handled.add(nameOf(call))
       // A handler whose signal is aborted may have lost its partition, and its record is then delivered again.
-      if (!signal.aborted) call.reached.set(call.key, call.offset)
+      if (signal.aborted) continue
+      call.reached.set(call.key, call.offset)
+      if (call.round === this.#round)
+        this.#highest.set(call.partition, Math.max(call.offset, this.#highest.get(call.partition) ?? 0))
     }
   }
 }
@@ -230,8 +279,15 @@ async function play(mode, seed) {
   for (let offset = 0; offset < RECORD_COUNT; offset += 25)
     for (const partition of PARTITIONS)
       await scene.sendKeys(keys[partition].slice(offset, offset + 25), partition)
+  // Each partition ends with an aborted record and its marker, which the last commit must pass.
+  await world.run(async () => {
+    const transaction = await scene.driver.producer({ transactionalId: 'aborted' }).beginTransaction()
+    await Promise.all(PARTITIONS.map((partition) => transaction.send({ topic: 't', partition, value: 'x' })))
+    await transaction.abort()
+  })
   const history = new History(keys)
   const options = {
+    isolation: 'read_committed',
     protocol: Number(seed) % 2 === 0 ? 'classic' : 'consumer',
     // A partition's backlog comes in one fetch, or in many that reach the limit of the look-ahead.
     ...(Number(seed) % 4 < 2 ? {} : { partitionBytesMax: 256, prefetchBytesMax: 1_024 }),
@@ -240,7 +296,8 @@ async function play(mode, seed) {
   const join = () => new Member(`m${joinCount++}`, scene, history, random, mode, options)
   const members = [join()]
   const leaving = []
-  const isFinished = (record) => history.handled.has(nameOf(record)) || history.copied.has(nameOf(record))
+  const isFinished = (record) =>
+    record.offset >= RECORD_COUNT || history.handled.has(nameOf(record)) || history.copied.has(nameOf(record))
   const pass = async (ms) => {
     await world.clock.advance(ms)
     const [{ offsets }] = await world.run(scene.admin.listGroupOffsets(['g']))
@@ -263,7 +320,9 @@ async function play(mode, seed) {
     (member, partition) => member.setPaused(partition, false),
     (member, partition) => member.setPaused(partition, false),
     (member, partition) => member.seekBack(partition),
-    (member) => random.chance(0.5) && member.stopRun(),
+    (member, partition) => member.seekBack(partition),
+    (member) => member.stopRun(),
+    (member) => member.stopRun(),
     (member) => {
       if (members.length < 3 && (members.length === 1 || random.chance(0.5))) return members.push(join())
       members.splice(members.indexOf(member), 1)
@@ -278,12 +337,12 @@ async function play(mode, seed) {
   }
   history.isCalm = true
   let committedCount = 0
-  for (let count = 0; count < 200 && committedCount < PARTITIONS.length * RECORD_COUNT; count++) {
+  for (let count = 0; count < 200 && committedCount < OFFSET_COUNT; count++) {
     for (const member of members) for (const partition of PARTITIONS) member.setPaused(partition, false)
     committedCount = await pass(500)
   }
 
-  expect(committedCount, 'G10: every record is finished').toBe(PARTITIONS.length * RECORD_COUNT)
+  expect(committedCount, 'G10, G13: every offset is committed').toBe(OFFSET_COUNT)
   await world.run(
     Promise.all([...leaving, ...members.flatMap(({ client, ended }) => [client.close(), ended])]),
   )

@@ -1,11 +1,11 @@
 /**
  * Schedules the batches of `runBatches`. One batch runs at a time, and the next one is collected meanwhile. A partition
- * is "blocked" while it is paused, or has records in a failed batch. The other partitions continue.
+ * is "blocked" while it is paused, has records in a failed batch, or waits after a timeout. The other partitions continue.
  *
  * Invariant: a record starts only with or after all earlier records of its window.
  */
 import { pushAll } from '../../../../base/arrays.ts'
-import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
+import type { Call, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { BatchConfig } from '../../run-options.ts'
 import type { BatchHandler } from '../workers.ts'
@@ -17,6 +17,12 @@ const COLLECT_MS = 1
  * Otherwise, in an outage, every partition would end up holding a Fetch response in memory.
  */
 const FAILED_BYTES_FACTOR = 4
+
+/**
+ * After a batch of one partition has timed out, that partition waits until the others have had no record for this long, in ms, or
+ * for `handlerTimeoutMs`. Its next batch may hang too, and no other batch runs meanwhile.
+ */
+const QUIET_MS = 1_000
 
 /** The records of one partition that have not been in a batch yet. */
 interface Collected<K, V> {
@@ -35,9 +41,11 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
    * The failed batches, and the halves into which failed batches were split. Each partition's records are in offset order across
    * the list.
    */
-  #failed: Job<K, V>[] = []
+  #failed: Call<K, V>[] = []
   /** When the scheduler first saw that the last batch had finished; null until then. */
   #idleSinceMs: number | null = null
+  /** When a batch of a partition that has not timed out last finished, on the monotonic clock. */
+  #othersFinishedAtMs = -Infinity
 
   constructor(ports: SchedulerPorts<K, V>, handler: BatchHandler<K, V>, config: BatchConfig) {
     this.#ports = ports
@@ -45,12 +53,13 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
     this.#config = config
   }
 
-  next(runningCount: number): Job<K, V> | null {
+  next(runningCount: number): Call<K, V> | null {
     const { slice, source, alarm } = this.#ports
     const { recordsMax, lingerMs } = this.#config
     const blocked = new Set<PartitionWindow<K, V>>()
     const retry = this.#takeFailed(runningCount === 0, blocked)
     if (retry !== null) return retry
+    if (!this.#ports.timedOut.isEmpty) this.#blockTimedOut(blocked)
     const isFree = (window: PartitionWindow<K, V>): boolean => !window.isPaused && !blocked.has(window)
     let failedBytes = 0
     for (const window of blocked) if (!window.isPaused) failedBytes += window.heldBytes
@@ -70,39 +79,42 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
         return null
       }
     }
-    return { entries: this.#takeCollected(free), failureCount: 0, isHalf: false }
+    return { entries: this.#takeCollected(free), failureCount: 0, cut: null }
   }
 
-  call({ entries }: Job<K, V>, context: { readonly signal: AbortSignal }): unknown {
+  start({ entries }: Call<K, V>, context: { readonly signal: AbortSignal }): unknown {
     return this.#handler(
       entries.map(({ record }) => record),
       context,
     )
   }
 
-  finished(): void {
+  finished({ entries }: Call<K, V>): void {
+    const { timedOut, clock } = this.#ports
     this.#idleSinceMs = null
+    if (!timedOut.isEmpty && timedOut.findLimits(entries[0]!)?.deferredUntilMs === undefined)
+      this.#othersFinishedAtMs = clock.monotonicMs()
   }
 
-  retry(jobs: readonly Job<K, V>[]): void {
-    this.#failed = [...jobs, ...this.#failed]
+  retry(calls: readonly Call<K, V>[]): void {
+    this.#failed = [...calls, ...this.#failed]
   }
 
   /**
    * Returns the first failed batch that is due for a retry, leaving out its records of partitions that must wait (`blocked`). If
    * no batch is due, it returns null, having added all partitions with failed records to `blocked`.
    */
-  #takeFailed(mayStart: boolean, blocked: Set<PartitionWindow<K, V>>): Job<K, V> | null {
+  #takeFailed(mayStart: boolean, blocked: Set<PartitionWindow<K, V>>): Call<K, V> | null {
     const { slice, alarm } = this.#ports
-    const remaining: Job<K, V>[] = []
-    let found: Job<K, V> | null = null
-    for (const job of this.#failed) {
-      const { dueMs } = job.entries[0]!
+    const remaining: Call<K, V>[] = []
+    let found: Call<K, V> | null = null
+    for (const call of this.#failed) {
+      const { dueMs } = call.entries[0]!
       const isDue: boolean = mayStart && found === null && dueMs <= slice.checkedAtMs
       if (dueMs > slice.checkedAtMs) alarm.set(dueMs)
       const starting: Entry<K, V>[] = []
       const waiting: Entry<K, V>[] = []
-      for (const entry of job.entries) {
+      for (const entry of call.entries) {
         const { window } = entry
         if (window.isGivenUp(entry)) continue
         if (isDue && !window.isPaused && !blocked.has(window)) starting.push(entry)
@@ -111,11 +123,22 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
           blocked.add(window)
         }
       }
-      if (starting.length > 0) found = { ...job, entries: starting }
-      if (waiting.length > 0) remaining.push({ ...job, entries: waiting })
+      if (starting.length > 0) found = { ...call, entries: starting }
+      if (waiting.length > 0) remaining.push({ ...call, entries: waiting })
     }
     this.#failed = remaining
     return found
+  }
+
+  #blockTimedOut(blocked: Set<PartitionWindow<K, V>>): void {
+    const { timedOut, slice, alarm } = this.#ports
+    for (const [window, { entries, sinceMs }] of this.#collected) {
+      const quietMs = Math.max(sinceMs, this.#othersFinishedAtMs) + QUIET_MS
+      const dueMs = Math.min(quietMs, timedOut.findLimits(entries[0]!)?.deferredUntilMs ?? 0)
+      if (dueMs <= slice.checkedAtMs) continue
+      blocked.add(window)
+      alarm.set(dueMs)
+    }
   }
 
   /**
@@ -141,13 +164,13 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
 
   #takeCollected(free: readonly (readonly [PartitionWindow<K, V>, Collected<K, V>])[]): Entry<K, V>[] {
     const batch: Entry<K, V>[] = []
-    let { recordsMax } = this.#config
     for (const [window, { entries }] of free) {
-      // Retry the records of a timed-out batch in ever smaller batches, until the record that hangs is alone.
-      recordsMax = Math.min(recordsMax, this.#ports.timedOut.findRecordsMax(entries[0]!) ?? Infinity)
-      if (batch.length >= recordsMax) break
-      pushAll(batch, entries.splice(0, recordsMax - batch.length))
+      // Retry the records of a timed-out batch for each partition separately, in ever smaller batches.
+      const limits = this.#ports.timedOut.findLimits(entries[0]!)
+      if (limits !== null && batch.length > 0) continue
+      pushAll(batch, entries.splice(0, (limits ?? this.#config).recordsMax - batch.length))
       if (entries.length === 0) this.#collected.delete(window)
+      if (limits !== null || batch.length === this.#config.recordsMax) break
     }
     return batch
   }

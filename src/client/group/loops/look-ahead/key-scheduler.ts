@@ -12,7 +12,7 @@
 import { Deque } from '../../../../base/deque.ts'
 import { murmur2 } from '../../../producer/partitioner.ts'
 import type { ConsumerRecord } from '../../../consumer/consumer-options.ts'
-import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
+import type { Call, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { RecordHandler } from '../workers.ts'
 
@@ -28,14 +28,14 @@ const KEY_LENGTH_MAX = 256
 /** The queue of one key's unfinished records. `newest` is the last of them, or null while the key has none. */
 interface KeyQueue<K, V> {
   readonly keyId: unknown
-  newest: KeyJob<K, V> | null
+  newest: KeyCall<K, V> | null
 }
 
-interface KeyJob<K, V> extends Job<K, V> {
+interface KeyCall<K, V> extends Call<K, V> {
   /** The queue of the record's key. Null for a record without a key. */
   readonly queue: KeyQueue<K, V> | null
   /** The next record of the key, which waits for this one. */
-  successor: KeyJob<K, V> | null
+  successor: KeyCall<K, V> | null
 }
 
 export class KeyScheduler<K, V> implements Scheduler<K, V> {
@@ -51,9 +51,9 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   #queues: KeyQueue<K, V>[] = []
   #queuesMax = FREE_KEYS_MAX
   /** The records that may start, because the previous record of their key has finished. */
-  readonly #ready = new Deque<KeyJob<K, V>>()
+  readonly #ready = new Deque<KeyCall<K, V>>()
   /** The records that wait for a retry, or that could start but whose partition is paused. Grouped by partition. */
-  readonly #waiting = new Map<PartitionWindow<K, V>, Set<KeyJob<K, V>>>()
+  readonly #waiting = new Map<PartitionWindow<K, V>, Set<KeyCall<K, V>>>()
   /** The raw key bytes of the most recently decoded records, by offset. They are needed when the deserialized keys are objects. */
   #rawKeys: { readonly inflated: object; readonly records: Map<number, ConsumerRecord> } | null = null
 
@@ -63,55 +63,55 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
     this.#concurrency = concurrency
   }
 
-  next(runningCount: number): Job<K, V> | null {
+  next(runningCount: number): Call<K, V> | null {
     const { slice, alarm } = this.#ports
     let busyCount = runningCount
     if (busyCount >= this.#concurrency) return null
-    for (const [window, jobs] of this.#waiting) {
+    for (const [window, calls] of this.#waiting) {
       if (window.isPaused && window.isOpen) continue
-      for (const job of jobs) {
-        const entry = job.entries[0]!
+      for (const call of calls) {
+        const entry = call.entries[0]!
         if (window.isGivenUp(entry)) {
-          jobs.delete(job)
-          discard(job)
+          calls.delete(call)
+          discard(call)
         } else if (window.isPaused) continue
         else if (entry.dueMs > slice.checkedAtMs) {
           alarm.set(entry.dueMs)
           busyCount++
         } else {
-          jobs.delete(job)
-          return job
+          calls.delete(call)
+          return call
         }
       }
-      if (jobs.size === 0) this.#waiting.delete(window)
+      if (calls.size === 0) this.#waiting.delete(window)
     }
     return busyCount >= this.#concurrency ? null : (this.#takeReady() ?? this.#takeNew())
   }
 
-  call({ entries }: Job<K, V>, context: { readonly signal: AbortSignal }): unknown {
+  start({ entries }: Call<K, V>, context: { readonly signal: AbortSignal }): unknown {
     return this.#handler(entries[0]!.record, context)
   }
 
-  finished(job: Job<K, V>): void {
-    const own = job as KeyJob<K, V>
+  finished(call: Call<K, V>): void {
+    const own = call as KeyCall<K, V>
     if (own.successor !== null) this.#ready.push(own.successor)
     else if (own.queue !== null) own.queue.newest = null
     own.successor = null
   }
 
-  retry(jobs: readonly Job<K, V>[]): void {
-    for (const job of jobs as readonly KeyJob<K, V>[]) {
-      const { window } = job.entries[0]!
-      this.#waiting.set(window, (this.#waiting.get(window) ?? new Set<KeyJob<K, V>>()).add(job))
+  retry(calls: readonly Call<K, V>[]): void {
+    for (const call of calls as readonly KeyCall<K, V>[]) {
+      const { window } = call.entries[0]!
+      this.#waiting.set(window, (this.#waiting.get(window) ?? new Set<KeyCall<K, V>>()).add(call))
     }
   }
 
-  #takeReady(): Job<K, V> | null {
-    for (let job = this.#ready.shift(); job !== undefined; job = this.#ready.shift()) {
-      const entry = job.entries[0]!
-      if (entry.window.isGivenUp(entry)) discard(job)
-      else if (!entry.window.isPaused) return job
-      else this.retry([job])
+  #takeReady(): Call<K, V> | null {
+    for (let call = this.#ready.shift(); call !== undefined; call = this.#ready.shift()) {
+      const entry = call.entries[0]!
+      if (entry.window.isGivenUp(entry)) discard(call)
+      else if (!entry.window.isPaused) return call
+      else this.retry([call])
     }
     return null
   }
@@ -120,17 +120,17 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
    * Takes fetched records until one can start, because no earlier record of its key is unfinished. The other records join their
    * keys' queues.
    */
-  #takeNew(): Job<K, V> | null {
+  #takeNew(): Call<K, V> | null {
     const { lookAhead } = this.#ports
     for (let window = lookAhead.peek(); window !== null; window = lookAhead.peek()) {
       const entry = lookAhead.take()
       const keyId = this.#keyIdOf(entry)
       const queue = keyId === null ? null : this.#queueOf(window, keyId)
-      const job: KeyJob<K, V> = { entries: [entry], failureCount: 0, isHalf: false, queue, successor: null }
+      const call: KeyCall<K, V> = { entries: [entry], failureCount: 0, cut: null, queue, successor: null }
       const predecessor = queue?.newest ?? null
-      if (queue !== null) queue.newest = job
-      if (predecessor === null) return job
-      predecessor.successor = job
+      if (queue !== null) queue.newest = call
+      if (predecessor === null) return call
+      predecessor.successor = call
     }
     return null
   }
@@ -178,7 +178,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
  * Unlinks the records queued behind a discarded record. Otherwise `#queues`, or a hung handler that is still running, would keep
  * them in memory.
  */
-function discard<K, V>(job: KeyJob<K, V>): void {
-  job.successor = null
-  if (job.queue !== null) job.queue.newest = null
+function discard<K, V>(call: KeyCall<K, V>): void {
+  call.successor = null
+  if (call.queue !== null) call.queue.newest = null
 }

@@ -8,11 +8,11 @@
 import { nameOf } from '../../../cluster/leader-calls.ts'
 import type { DecodedRecords } from '../../../consumer/assigned-partition.ts'
 import { TURN_MS } from '../../../consumer/consumer-loops.ts'
-import type { TimeSlice } from '../../../time-slice.ts'
+import { revocationFillMs, type Backlog } from '../../handover/handover.ts'
+import type { RunPorts } from '../start-worker.ts'
 import { PartitionWindow, type Entry, type WindowPorts } from './partition-window.ts'
 
-export interface LookAheadPorts<K, V> extends Omit<WindowPorts<K, V>, 'total' | 'onEnded'> {
-  readonly slice: TimeSlice
+export interface LookAheadPorts<K, V> extends RunPorts<K, V> {
   /**
    * The unfinished records of each partition (its window), by topic and partition. The windows of an earlier run remain while
    * their handlers are running.
@@ -28,27 +28,49 @@ interface Turn<K, V> {
   readonly endMs: number
 }
 
-export class LookAhead<K, V> {
+export class LookAhead<K, V> implements Backlog {
   readonly #ports: LookAheadPorts<K, V> & WindowPorts<K, V>
+  /** The windows of this run that have not ended. */
+  readonly #own = new Set<PartitionWindow<K, V>>()
   #turn: Turn<K, V> | null = null
   #onTurnEnded: (() => void) | null = null
+  /** The finished records that ended windows have left to be delivered again, and that no warning has reported yet. */
+  #repeatCount = 0
 
-  constructor(ports: LookAheadPorts<K, V>) {
+  /** @param recordsMax - How many records a partition may be ahead. @param onChanged - As in `WindowPorts`. */
+  constructor(ports: LookAheadPorts<K, V>, recordsMax: number, onChanged: () => void) {
     this.#ports = {
       ...ports,
+      recordsMax,
+      bytesMax: ports.source.prefetchBytesMax,
+      fillMs: revocationFillMs(ports.handlerTimeoutMs),
       total: { count: 0, bytes: 0, held: new Set() },
-      onEnded: ({ owned }) => ports.windows.delete(nameOf(owned)),
+      onChanged,
+      onEnded: (window, repeatCount) => this.#windowEnded(window, repeatCount),
     }
   }
 
+  get isWaiting(): boolean {
+    return [...this.#own].some(({ isWaiting }) => isWaiting)
+  }
+
+  get hasGaps(): boolean {
+    return [...this.#own].some((window) => window.countRepeats() > 0)
+  }
+
   /**
-   * Offers the consumer's records to `peek` until the signal is aborted or the consumer closes.
+   * Offers the consumer's records to `peek` until the run stops.
    *
    * @throws The same errors as a loop over the consumer.
    */
-  async read(signal: AbortSignal): Promise<void> {
-    while (await this.#ports.source.next(signal, () => false, this.#beginTurn))
-      if (this.#turn !== null) await new Promise<void>((wake) => (this.#onTurnEnded = wake))
+  async read(): Promise<void> {
+    const { source, handover } = this.#ports
+    try {
+      while (await source.next(handover.stopSignal, () => false, this.#beginTurn))
+        if (this.#turn !== null) await new Promise<void>((wake) => (this.#onTurnEnded = wake))
+    } finally {
+      source.release()
+    }
   }
 
   /**
@@ -73,9 +95,44 @@ export class LookAhead<K, V> {
     return window.take(decoded)
   }
 
+  fillGaps(endMs: number): void {
+    this.#endTurn()
+    for (const window of this.#own) window.fillGaps(endMs)
+    this.#ports.onChanged()
+  }
+
   close(): void {
     this.#endTurn()
-    for (const window of this.#ports.windows.values()) window.close()
+    for (const window of this.#own) window.close()
+    this.#ports.onChanged()
+  }
+
+  warnOfRepeats(): void {
+    const { logger, group } = this.#ports
+    let count = this.#repeatCount
+    this.#repeatCount = 0
+    for (const window of this.#own) if (!window.isOpen) count += window.countRepeats()
+    if (count === 0) return
+    logger.warn(
+      'Cannot commit finished records, because older records are unfinished; they will be delivered again',
+      {
+        event: 'client.records_repeated',
+        group,
+        count,
+      },
+    )
+  }
+
+  #windowEnded(window: PartitionWindow<K, V>, repeatCount: number): void {
+    const { windows, clock, handover } = this.#ports
+    windows.delete(nameOf(window.owned))
+    this.#own.delete(window)
+    this.#repeatCount += repeatCount
+    if (this.#repeatCount === 0) return
+    // Give one warning for all partitions of a revocation. A stop gives its own.
+    clock.endOfTurn(() => {
+      if (!handover.isStopping && [...this.#own].every(({ isOpen }) => isOpen)) this.warnOfRepeats()
+    })
   }
 
   readonly #beginTurn = (decoded: DecodedRecords<K, V>): true => {
@@ -90,6 +147,7 @@ export class LookAhead<K, V> {
     const window = ports.windows.get(name) ?? new PartitionWindow(ports, owned, partition)
     ports.windows.set(name, window)
     if (window.isOpen) {
+      this.#own.add(window)
       this.#turn = { decoded, window, firstIndex: index, endMs: ports.slice.checkedAtMs + TURN_MS }
       ports.onChanged()
     } else {

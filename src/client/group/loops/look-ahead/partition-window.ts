@@ -5,14 +5,16 @@
  * Invariants:
  * - The partition's processed offset is that of the oldest unfinished record, unless the application has committed more.
  * - After a seek, an offset reset or the loss of the partition, no record starts, and none changes the processed offset.
- * - A revocation waits for the running records. For a bounded time it also lets the gaps start.
+ * - In a handover, only gaps start, and only until its deadline. handover.ts says when there is one.
  * - A closed window holds its partition until its running records have ended, so that no later window overlaps them.
  */
-import type { Cancel, Clock } from '../../../../env/index.ts'
+import { Alarm } from '../../../../base/alarm.ts'
+import type { Clock } from '../../../../env/index.ts'
 import type { AssignedPartition, DecodedRecords, TakenRecords } from '../../../consumer/assigned-partition.ts'
 import type { ConsumerRecord } from '../../../consumer/consumer-options.ts'
 import type { WorkerSource } from '../../../consumer/consumer.ts'
 import type { UnfinishedRecord } from '../../../monitor-types.ts'
+import { noteFinished, noteTaken } from '../../commits/processed-offset.ts'
 import type { Progress, RecordFailure, TopicPartitionState } from '../../commits/progress.ts'
 
 /**
@@ -78,7 +80,8 @@ export interface WindowPorts<K, V> {
   rewind(owned: TopicPartitionState, offset: number): boolean
   /** Called when records may have become startable, or can no longer start. */
   onChanged(): void
-  onEnded(window: PartitionWindow<K, V>): void
+  /** @param repeatCount - The last result of `countRepeats`. */
+  onEnded(window: PartitionWindow<K, V>, repeatCount: number): void
 }
 
 export class PartitionWindow<K, V> implements TakenRecords {
@@ -97,10 +100,14 @@ export class PartitionWindow<K, V> implements TakenRecords {
   #takenCount = 0
   #runningCount = 0
   #highestFinishedOffset = -1
-  /** Only records below this offset may start. It is Infinity until the partition is revoked or the window is closed. */
+  /** Only records below this offset may start. It is Infinity until a handover begins or the window is closed. */
   #startEndOffset = Infinity
-  /** Set when the partition is revoked: its last position, and until when unfinished records below a finished one may still start. */
-  #revocation: { readonly position: number; readonly endMs: number; readonly cancel: Cancel } | null = null
+  /**
+   * Set when a revocation or a stop begins: the partition's last position and its `lost` signal, and the alarm for the time until
+   * which gaps may start.
+   */
+  #handover: { readonly position: number; readonly lost: AbortSignal; readonly alarm: Alarm } | null = null
+  #fillEndMs = Infinity
   /** Set while delivery from the partition is suspended because of its unfinished records. `isOver` tells when delivery may resume. */
   #hold: { readonly partition: AssignedPartition; readonly isOver: () => boolean } | null = null
   #isEnded = false
@@ -120,6 +127,11 @@ export class PartitionWindow<K, V> implements TakenRecords {
     return this.#oldest === null
   }
 
+  /** Whether the window is in a handover that waits for a gap to start. */
+  get isWaiting(): boolean {
+    return !this.isOpen && !this.#isEnded && this.#runningCount === 0
+  }
+
   /** Whether no new record is taken from the partition until one of its unfinished records has finished. */
   get isHeld(): boolean {
     return this.#hold !== null
@@ -130,9 +142,9 @@ export class PartitionWindow<K, V> implements TakenRecords {
    * may have expired.
    */
   get isPaused(): boolean {
-    return this.#revocation === null
+    return this.#handover === null
       ? this.partition.isPaused
-      : this.owned.isPaused || this.owned.lost.signal.aborted
+      : this.owned.isPaused || this.#handover.lost.aborted
   }
 
   /**
@@ -181,7 +193,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.#newest = entry
     part.unfinishedCount++
     this.#ports.total.count++
-    this.owned.processedOffset ??= offset
+    noteTaken(this.owned, offset)
     this.partition.position = records[++decoded.index]?.offset ?? nextOffset
     return entry
   }
@@ -208,8 +220,8 @@ export class PartitionWindow<K, V> implements TakenRecords {
     entry.older = entry.newer = null
     if (entry.offset > this.#highestFinishedOffset) this.#highestFinishedOffset = entry.offset
     if (older === null && !this.isStale) {
-      const nextOffset = newer?.offset ?? this.#revocation?.position ?? this.partition.position
-      this.owned.processedOffset = Math.max(nextOffset, this.owned.manualCommitOffset)
+      const nextOffset = newer?.offset ?? this.#handover?.position ?? this.partition.position
+      noteFinished(this.owned, nextOffset)
     }
     this.#ports.total.count--
     if (--part.unfinishedCount === 0) this.#count(part, -1)
@@ -222,6 +234,25 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.#hold = { partition, isOver }
     partition.isHeldByWorker = true
     this.#ports.total.held.add(this)
+  }
+
+  /**
+   * Begins a handover, or shortens it. Records above the newest one that has finished or is running are left to the next owner.
+   *
+   * @param endMs - Until when gaps may start, on the monotonic clock.
+   */
+  fillGaps(endMs: number): void {
+    let running = this.#newest
+    while (running !== null && !running.isRunning) running = running.older
+    const gapsEndOffset = Math.max(this.#highestFinishedOffset, running?.offset ?? -1)
+    this.#startEndOffset = Math.min(this.#startEndOffset, gapsEndOffset)
+    const alarm = new Alarm(this.#ports.clock, () => this.close())
+    this.#handover ??= { position: this.partition.position, lost: this.owned.lost.signal, alarm }
+    this.#fillEndMs = Math.min(this.#fillEndMs, endMs)
+    this.#handover.alarm.set(endMs)
+    this.hold(this.#hold?.partition ?? this.partition)
+    this.#endIfIdle()
+    this.#ports.onChanged()
   }
 
   /** Lets no further record start. When the running records have ended, the partition seeks back to the oldest unfinished record. */
@@ -238,13 +269,16 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.#ports.onChanged()
   }
 
-  onResume(): void {
+  onPauseChanged(): void {
+    if (!this.isOpen) this.#endIfIdle()
     this.#ports.onChanged()
   }
 
   onJump(): void {
-    if (this.owned.isRevoking) this.#fillGaps()
-    else {
+    if (this.owned.isRevoking) {
+      this.owned.isDraining = true
+      this.fillGaps(this.#ports.clock.monotonicMs() + this.#ports.fillMs)
+    } else {
       this.isStale = true
       this.close()
     }
@@ -260,6 +294,13 @@ export class PartitionWindow<K, V> implements TakenRecords {
     if (this.#oldest === null || this.isStale) return null
     const { offset, timestamp, deliveryCount } = this.#oldest
     return { offset, timestamp, deliveryCount }
+  }
+
+  /** Counts the finished records above the oldest unfinished one, which a restart at the processed offset would repeat. */
+  countRepeats(): number {
+    let count = this.isStale ? 0 : this.#span
+    for (let entry = this.#oldest; entry !== null && count > 0; entry = entry.newer) count--
+    return count
   }
 
   get #span(): number {
@@ -313,35 +354,21 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.#hold = null
   }
 
-  /** Begins the revocation. Records above the newest one that has finished or is running are left to the next owner. */
-  #fillGaps(): void {
-    const { clock, fillMs } = this.#ports
-    let running = this.#newest
-    while (running !== null && !running.isRunning) running = running.older
-    const gapsEndOffset = Math.max(this.#highestFinishedOffset, running?.offset ?? -1)
-    this.#startEndOffset = Math.min(this.#startEndOffset, gapsEndOffset)
-    const cancel = clock.after(fillMs, () => this.close())
-    this.#revocation = { position: this.partition.position, endMs: clock.monotonicMs() + fillMs, cancel }
-    this.owned.isDraining = true
-    this.#endIfIdle()
-    this.#ports.onChanged()
-  }
-
   #endIfIdle(): void {
     const oldest = this.#oldest
     // Once no handler is running, only records below the highest finished offset may still start. A failed record above that
     // offset is left to the partition's next owner.
     if (this.#runningCount === 0)
       this.#startEndOffset = Math.min(this.#startEndOffset, this.#highestFinishedOffset)
-    // Start no further record if the oldest unfinished one cannot finish before the revocation ends. The partition's next owner
+    // Start no further record if the oldest unfinished one cannot finish before the handover ends. The partition's next owner
     // will repeat all later records anyway.
-    const endMs = this.#revocation?.endMs ?? -Infinity
-    if (oldest === null || this.isGivenUp(oldest) || this.isPaused || oldest.dueMs > endMs)
+    if (oldest === null || this.isGivenUp(oldest) || this.isPaused || oldest.dueMs > this.#fillEndMs)
       this.#startEndOffset = -1
     if (this.#startEndOffset >= 0) return
-    this.#revocation?.cancel()
+    this.#handover?.alarm.clear()
     if (this.#runningCount > 0 || this.#isEnded) return
     const ports = this.#ports
+    const repeatCount = this.countRepeats()
     this.#isEnded = true
     this.partition.taken = null
     // Unlink the records, because a hung handler may still refer to one of them, and would keep all of them in memory.
@@ -357,7 +384,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
     const isRewound = oldest !== null && !this.isStale && ports.rewind(this.owned, oldest.offset)
     if (isRewound && this.failedOffset !== null) this.partition.deferral.begin(this.failedOffset)
     ports.progress.endDraining(this.owned)
-    ports.onEnded(this)
+    ports.onEnded(this, repeatCount)
     ports.onChanged()
   }
 }

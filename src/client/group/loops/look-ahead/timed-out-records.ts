@@ -3,29 +3,42 @@
  * state of the unfinished records. Without this history, a record that always hangs would never end up alone in a batch, or reach
  * `deliveryLimit`.
  */
+import { groupBy } from '../../../../base/group-by.ts'
 import { nameOf } from '../../../cluster/leader-calls.ts'
 import type { Entry } from './partition-window.ts'
 import type { RecordFailure } from '../../commits/progress.ts'
 
-interface TimedOut {
+/** How `runBatches` retries one partition's records of a call that timed out. They share no batch with other partitions. */
+interface BatchLimits {
+  /** All of the records if the call had other partitions too, and otherwise half of them. */
+  readonly recordsMax: number
+  /** Until when other partitions go first, on the monotonic clock. Undefined if the call had other partitions too. */
+  readonly deferredUntilMs: number | undefined
+}
+
+interface TimedOut extends BatchLimits {
   /** The failed attempts of records that timed out alone, by offset. */
   readonly failures: Map<number, RecordFailure>
   /** The partition's last offset in the latest call that timed out. */
-  lastOffset: number
-  /** The size limit of a batch that retries those records: half the size of the call that timed out. */
-  recordsMax: number
+  readonly lastOffset: number
 }
 
 export class TimedOutRecords {
   readonly #partitions = new Map<string, TimedOut>()
 
-  add<K, V>(entries: readonly Entry<K, V>[]): void {
-    for (const { window, offset, failure } of entries) {
-      const failures =
-        this.#partitions.get(nameOf(window.owned))?.failures ?? new Map<number, RecordFailure>()
-      if (failure !== null) failures.set(offset, failure)
-      const recordsMax = Math.ceil(entries.length / 2)
-      this.#partitions.set(nameOf(window.owned), { failures, lastOffset: offset, recordsMax })
+  get isEmpty(): boolean {
+    return this.#partitions.size === 0
+  }
+
+  add<K, V>(entries: readonly Entry<K, V>[], deferredUntilMs: number): void {
+    for (const [name, own] of groupBy(entries, ({ window }) => nameOf(window.owned))) {
+      const failures = this.#partitions.get(name)?.failures ?? new Map<number, RecordFailure>()
+      for (const { offset, failure } of own) if (failure !== null) failures.set(offset, failure)
+      const limits: BatchLimits =
+        own.length < entries.length
+          ? { recordsMax: own.length, deferredUntilMs: undefined }
+          : { recordsMax: Math.ceil(own.length / 2), deferredUntilMs }
+      this.#partitions.set(name, { failures, lastOffset: own.at(-1)!.offset, ...limits })
     }
   }
 
@@ -34,15 +47,15 @@ export class TimedOutRecords {
     if (entry.deliveryCount === 0) entry.failure ??= this.#find(entry)?.failures.get(entry.offset) ?? null
   }
 
-  /** Returns the size limit of a batch that begins with this record, or null if the record was in no call that timed out. */
-  findRecordsMax<K, V>(entry: Entry<K, V>): number | null {
+  /** Returns the limits of a batch that begins with this record, or null if the record was in no call that timed out. */
+  findLimits<K, V>(entry: Entry<K, V>): BatchLimits | null {
     const found = this.#find(entry)
-    return found !== null && entry.offset <= found.lastOffset ? found.recordsMax : null
+    return found !== null && entry.offset <= found.lastOffset ? found : null
   }
 
   /** Returns the timeout history of the record's partition, after dropping the entries below the committed offset. */
   #find<K, V>({ window: { owned } }: Entry<K, V>): TimedOut | null {
-    const found = this.#partitions.size === 0 ? undefined : this.#partitions.get(nameOf(owned))
+    const found = this.isEmpty ? undefined : this.#partitions.get(nameOf(owned))
     if (found === undefined) return null
     const committed = owned.committed ?? 0
     for (const offset of found.failures.keys()) if (offset < committed) found.failures.delete(offset)
