@@ -45,7 +45,10 @@ const LOGIN_SLICE_MS = 2
 export const HELD_BYTES_MAX = 32 * 1024 * 1024
 /** One connection's part of `heldBudget`. Most producers have at most five requests of 1 MiB in flight. */
 const CONNECTION_HELD_BYTES_MAX = 8 * 1024 * 1024
-/** The same for requests that start when their connection closes, and so exceed the quota: as much as one usual request. */
+/**
+ * The same for requests that start when their connection closes, and so exceed the quota: as much as one usual request. The client's
+ * excess is subtracted, because it would otherwise gain this much with each new connection.
+ */
 const UNAWAITED_HELD_BYTES_MAX = 1024 * 1024
 /** The memory of a held request besides its frame, so that `heldBudget` also bounds their number. */
 const HELD_OVERHEAD_BYTES = 512
@@ -140,6 +143,7 @@ export class ServerChannel {
   #heldBytes = 0
   #heldCount = 0
   #heldBytesMax = CONNECTION_HELD_BYTES_MAX
+  #unawaitedBytesMax = UNAWAITED_HELD_BYTES_MAX
   /** This connection's share of `responseBudget`; 0 unless it is congested. */
   #congestedBytes = 0
   #account: WaitingAccount | null = null
@@ -260,8 +264,9 @@ export class ServerChannel {
    * Starts no further request for `durationMs`, because the client has exceeded a quota. Responses are still sent.
    *
    * @param isLifted - Ends the mute early if it returns true. It is called once a second.
+   * @param excessBytes - How far the client is over its producer quota, on all of its connections.
    */
-  mute(clock: Clock, durationMs: number, isLifted?: () => boolean): void {
+  mute(clock: Clock, durationMs: number, isLifted?: () => boolean, excessBytes = 0): void {
     const untilMs = clock.monotonicMs() + durationMs
     if (this.isEnding || (this.#muted !== null && this.#muted.untilMs >= untilMs)) return
     this.#muted?.cancel()
@@ -275,6 +280,7 @@ export class ServerChannel {
     }
     wait(durationMs)
     this.#wasMuted = true
+    this.#unawaitedBytesMax = Math.max(1, UNAWAITED_HELD_BYTES_MAX - excessBytes)
     if (isLifted !== undefined) this.#heldWindow = 1
     if (this.#waiting.count > this.#heldCount) this.#holdWaiting()
     this.#regulate()
@@ -302,8 +308,8 @@ export class ServerChannel {
     this.#heldCount++
     this.#heldBytes += bytes
     this.#options.heldBudget?.take(bytes)
-    if (this.#heldBytes < UNAWAITED_HELD_BYTES_MAX) return
-    this.#heldBytesMax = this.#isAwaitedWrite(exchange) ? CONNECTION_HELD_BYTES_MAX : UNAWAITED_HELD_BYTES_MAX
+    const isLimited = this.#heldBytes >= this.#unawaitedBytesMax && !this.#isAwaitedWrite(exchange)
+    this.#heldBytesMax = isLimited ? this.#unawaitedBytesMax : CONNECTION_HELD_BYTES_MAX
   }
 
   /** Moves the requests that arrived before the mute out of the shared budgets. They may fill `heldBudget` to twice its limit. */

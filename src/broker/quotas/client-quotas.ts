@@ -112,7 +112,10 @@ export class ClientQuotas {
       Math.min(this.#charge(time, chargedMs - startMs + REQUEST_OVERHEAD_MS), this.#windowMs),
     )
     // Mute the connection before the response is ready, because pipelined requests do not wait for that response.
-    if (requestDelayMs > 0) context.connection.mute(this.#clock, requestDelayMs, this.#reliefFrom(rates))
+    if (requestDelayMs > 0) {
+      const excessBytes = (this.#charge(produce, 0) * (produce?.perSecond ?? 0)) / 1000
+      context.connection.mute(this.#clock, requestDelayMs, this.#reliefFrom(rates), excessBytes)
+    }
 
     const finish = (handled: Response): Response => {
       let response = handled

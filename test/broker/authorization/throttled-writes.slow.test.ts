@@ -23,7 +23,7 @@ async function start(scheme, producerByteRate) {
     const metrics = await (await fetch(`http://${cluster.bootstrap}/metrics`)).text()
     return Number(/^millrace_connections (\d+)/m.exec(metrics)[1])
   }
-  return { raw, send, storedCount, connectionCount }
+  return { raw, send, storedCount, connectionCount, url: `${scheme}://${cluster.bootstrap}` }
 }
 
 describe.each(['tcp', 'ws'])('a throttled producer over %s', (scheme) => {
@@ -61,6 +61,19 @@ describe.each(['tcp', 'ws'])('a throttled producer over %s', (scheme) => {
     for (let index = 0; index < 16; index++) await raw.receive()
     expect(await storedCount()).toBe(16)
     raw.close()
+  })
+
+  it('gains no allowance for acks=0 with each new connection', async () => {
+    const { raw, storedCount, url } = await start(scheme, 1000)
+    raw.close()
+    const body = { ...produceBody(['t'], recordsOf(10_000)), acks: 0 }
+    for (let round = 0; round < 8; round++) {
+      const next = await connect(url)
+      for (let index = 0; index < 60; index++) next.tell('Produce', 12, body)
+      next.close()
+      for (let index = 0; index < 20; index++) await storedCount()
+    }
+    expect(await storedCount()).toSatisfy((count) => count >= 60 && count < 180)
   })
 
   it('stores large records with acks=0 after an orderly close', async () => {
