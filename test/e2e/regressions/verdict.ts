@@ -60,7 +60,8 @@ export interface Finding {
 
 export interface AcceptedChange {
   readonly measure: Finding['measure']
-  readonly covers: (program: Program) => boolean
+  /** @param key - That of the finding, which names its client or topic. */
+  readonly covers: (program: Program, key: string) => boolean
   readonly reason: string
   /** Part of its line in docs/operations/upgrade.md. */
   readonly note: string
@@ -130,6 +131,6 @@ export function selectChanges(
   return unreleased
 }
 
-export function findChange(changes: readonly AcceptedChange[], program: Program, { measure }: Finding) {
-  return changes.find((change) => change.measure === measure && change.covers(program)) ?? null
+export function findChange(changes: readonly AcceptedChange[], program: Program, { measure, key }: Finding) {
+  return changes.find((change) => change.measure === measure && change.covers(program, key)) ?? null
 }
