@@ -118,19 +118,12 @@ export class ClientQuotas {
     }
 
     const finish = (handled: Response): Response => {
-      let response = handled
-      let fetchDelayMs =
+      const isRejected = lookup !== null && !this.#admitLookup(lookup, byteFieldsSize(handled))
+      const response = isRejected ? errorResponse(api, context.apiVersion, null, OVER_FETCH_QUOTA) : handled
+      const fetchDelayMs =
         fetch === null
           ? 0
           : this.#charge(fetch, fetchedBytes(response as ResponseInputOf<'Fetch' | 'ShareFetch'>))
-      const lookedUpBytes = lookup === null ? 0 : byteFieldsSize(response)
-      if (lookedUpBytes > 0) {
-        // A client that is more than one window in debt gets no records, even on a new connection. One that has waited for its
-        // throttle time is usually within that margin.
-        const isRejected = this.#charge(lookup, 0) > this.#windowMs
-        if (isRejected) response = errorResponse(api, context.apiVersion, null, OVER_FETCH_QUOTA)
-        fetchDelayMs = this.#charge(lookup, isRejected ? 0 : lookedUpBytes)
-      }
       const delayMs = mutates ? (this.#mutationDelaysMs.get(context.channel) ?? 0) : fetchDelayMs
       if (delayMs > 0) context.connection.mute(this.#clock, delayMs, this.#reliefFrom(rates))
       const elapsedMs = Math.floor(this.#clock.monotonicMs() - chargedMs)
@@ -139,6 +132,23 @@ export class ClientQuotas {
       return isReported ? { ...response, throttleTimeMs } : response
     }
     return served instanceof Promise ? served.then(finish) : finish(served)
+  }
+
+  /**
+   * Charges the records of a lookup to the fetch quota, unless lookups alone have exceeded it. A consumer keeps the quota used up, and
+   * must not starve them. A lookup is rejected instead of muted, because it shares its connection with the client's writes.
+   */
+  #admitLookup(rate: Rate, bytes: number): boolean {
+    if (bytes === 0) return true
+    const own = {
+      ...rate,
+      account: `lookups ${rate.account}`,
+      overflowAccount: `lookups ${rate.overflowAccount}`,
+    }
+    if (this.#charge(own, 0) > 0) return false
+    this.#charge(own, bytes)
+    this.#charge(rate, bytes)
+    return true
   }
 
   /** Returns a function that reports whether one of the client's current quotas has since been raised or removed. @internal */

@@ -262,7 +262,6 @@ async function readPage(
   const request = { groupId, topicName: location.topic, partition: location.partition, ...query }
   const page = await callLeader(requests, location, attempted, options, async (link, timeoutMs) => {
     const response = await link.request('ListJobs', request, { signal: options.signal, timeoutMs })
-    if (response.throttleTimeMs > 0) link.carriesRecords = true
     if (response.errorCode !== 0)
       throw brokerError(attempted, response.errorCode, response.errorMessage, location)
     return response

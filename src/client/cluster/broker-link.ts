@@ -111,7 +111,7 @@ export class BrokerLink {
   readonly address: Address
   /** The cluster that created the link. @internal */
   owner: LinkOwner | null = null
-  /** Whether a producer uses the link, or a quota has throttled its job lookups, so that other requests could wait behind records. @internal */
+  /** Whether a producer uses the link, so that other requests could wait behind its records. @internal */
   carriesRecords = false
   readonly #ports: ClientPorts
   readonly #config: ClientConfig

@@ -50,7 +50,6 @@ export function findOutcome(
   return callLeader(requests, location, attempted, options, async (link, timeoutMs) => {
     const request = { groupId, sinceMs: 0, endOffset: -1, includesProgress: true, ...query }
     const response = await link.request('FindOutcome', request, { signal: options.signal, timeoutMs })
-    if (response.throttleTimeMs > 0) link.carriesRecords = true
     if (response.errorCode !== 0)
       throw brokerError(attempted, response.errorCode, response.errorMessage, location)
     const progress = parseOutcome(response.progress)

@@ -49,7 +49,6 @@ export const ListJobsResponse = message('ListJobsResponse', VERSION_0, {
       acquiredMs: int64({ tag: OWN_TAG_FIRST + 2 }), // wall-clock time; 0 unless the job is running, and 0 after a leader change
     }),
   ),
-  throttleTimeMs: int32({ tag: OWN_TAG_FIRST }),
 })
 
 export const CancelJobRequest = message('CancelJobRequest', VERSION_0, { ...queuePartition, offset: int64() })
@@ -105,5 +104,4 @@ export const FindOutcomeResponse = message('FindOutcomeResponse', VERSION_0, {
   outcomeOffset: int64({ fallback: -1 }), // the offset of the newest outcome; -1 if there is none
   outcome: bytes({ nullable: '0+', fallback: null }),
   progress: bytes({ nullable: '0+', fallback: null }),
-  throttleTimeMs: int32({ tag: OWN_TAG_FIRST }),
 })

@@ -156,7 +156,7 @@ describe('quotas (A6)', () => {
       const request = { groupId: 'q', topicName: 'q', partition: 0, fromOffset: 0, states: 15, limit: 10 }
       return (await connect('alice', 1, 'websocket'))('ListJobs', request, 0)
     }
-    expect((await list()).throttleTimeMs).toBeGreaterThan(5000)
+    expect(errorsOf(await list())).toEqual([])
     expect(errorsOf(await list())).toEqual(['THROTTLING_QUOTA_EXCEEDED'])
   })
 
@@ -278,6 +278,21 @@ describe('quotas (A6)', () => {
     })
     expect(seconds).toBeGreaterThan(7.5)
     expect(seconds).toBeLessThan(12)
+  })
+
+  it('delay neither the lookups nor the sends of a client whose consumer has used its quota', async () => {
+    const { cluster, admin, connect, secondsOf } = await start('consumer_byte_rate')
+    const reports = cluster.client('worker', { sasl: saslOf('bob') }).jobs('reports', { outcomes: true })
+    reports.run(async () => 'ok').catch(() => undefined)
+    await cluster.run(reports.add({}, { name: 'monthly' }).then((job) => job.result()))
+    await produce(admin, ['t'], recordsOf(20 * RATE))
+    expect((await fetchFrom(await connect('alice'), ['t'])).throttleTimeMs).toBeGreaterThan(10_000)
+    const client = cluster.client('app', { sasl: saslOf('alice') })
+    const seconds = await secondsOf(async () => {
+      expect((await cluster.run(client.jobs('reports').get('monthly'))).result).toBe('ok')
+      await cluster.run(client.producer().send({ topic: 't', value: 'x' }))
+    })
+    expect(seconds).toBeLessThan(1)
   })
 
   it('store only valid changes, and keep them in snapshots', async () => {
