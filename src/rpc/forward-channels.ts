@@ -18,7 +18,7 @@
  * - An unreachable node is dialled by one channel at a time, with exponential backoff. Each failure fails the queued
  *   requests.
  * - Channels leave `CLIENT_DESCRIPTORS` to new clients, at both ends. Only `SCARCE_CHANNELS` per node are opened regardless. While
- *   channels are scarce, long polls are shortened, so that they take turns.
+ *   channels are scarce, long polls are shortened, so that they take turns. A `fixed-wait` cannot, and may use those descriptors.
  */
 import { backoffMs } from '../base/backoff.ts'
 import { onAbort } from '../base/on-abort.ts'
@@ -28,8 +28,11 @@ import type { PeerChannel } from './peer-channel.ts'
 import { PeerError } from './peer-error.ts'
 import type { PeerLimits } from './peer-limits.ts'
 
-/** Whether a request may wait for an event (Fetch), or completes as soon as possible. */
-export type ForwardKind = 'long-poll' | 'short'
+/**
+ * Whether a request may wait for an event (Fetch), or completes as soon as possible. A `fixed-wait` counts as a long poll, but cannot
+ * be shortened: the members of a classic group must all wait in JoinGroup at the same time.
+ */
+export type ForwardKind = 'long-poll' | 'fixed-wait' | 'short'
 
 /**
  * The fraction of the available channels that the long polls of one user may take, if ACLs or a token's scope restrict that user.
@@ -43,7 +46,7 @@ const USER_SHARE = 0.9
  */
 const CLIENT_DESCRIPTORS = 32
 /** The channels to one node that may use the reserve of file descriptors, so that connected clients are always served. */
-const SCARCE_CHANNELS: Readonly<Record<ForwardKind, number>> = { 'long-poll': 4, short: 2 }
+const SCARCE_CHANNELS: Readonly<Record<ForwardKind, number>> = { 'long-poll': 4, 'fixed-wait': 4, short: 2 }
 const SCARCE_CHANNELS_MAX = SCARCE_CHANNELS['long-poll'] + SCARCE_CHANNELS.short
 /** While channels are scarce, each long poll gets a turn about this often. It is well below `forwardWaitMs`. */
 const TURN_MS = 1000
@@ -267,19 +270,22 @@ export class ForwardChannels {
   }
 
   #countLongPoll({ kind, node, user }: PooledChannel, change: 1 | -1): void {
-    if (kind !== 'long-poll') return
+    if (kind === 'short') return
     node.longPolls.add(user, change)
     this.#longPolls.add(user, change)
   }
 
   /** Leases an idle or new channel; null if none is available now. */
   #tryLease(node: NodePool, kind: ForwardKind, user: string | null): PooledChannel | null {
-    if (kind === 'long-poll' && node.longPolls.total >= this.#limits.forwardLongPollsMax) return null
-    const isScarce = this.#isScarce(node, node.openingCount)
+    if (kind !== 'short' && node.longPolls.total >= this.#limits.forwardLongPollsMax) return null
+    const isScarce = this.#isScarce(
+      node,
+      node.openingCount - (kind === 'fixed-wait' ? CLIENT_DESCRIPTORS : 0),
+    )
     const shortCount = node.channels.size - node.longPolls.total
     const hasMinimum = (kind === 'short' ? shortCount : node.longPolls.total) >= SCARCE_CHANNELS[kind]
     // Leave a few channels to short requests, which would otherwise wait behind long polls.
-    if (isScarce && hasMinimum && kind === 'long-poll' && shortCount <= SCARCE_CHANNELS.short) return null
+    if (isScarce && hasMinimum && kind !== 'short' && shortCount <= SCARCE_CHANNELS.short) return null
     const pooled =
       node.idle.pop() ?? (!(isScarce && hasMinimum) && this.#mayOpen(node) ? this.#add(node) : null)
     if (pooled === null) return null
@@ -396,7 +402,7 @@ export class ForwardChannels {
     pooled.node.idle.push(pooled)
     // Serve the requests that wait for channels to other nodes too. This user may have some queued there, because it had reached
     // its share of the channels to all nodes together.
-    if (pooled.kind === 'long-poll' && pooled.user !== null)
+    if (pooled.kind !== 'short' && pooled.user !== null)
       for (const other of this.#nodes.values()) if (other !== pooled.node) this.#serveQueue(other)
     this.#serveQueue(pooled.node)
     this.#scheduleSweep()
@@ -404,7 +410,7 @@ export class ForwardChannels {
 
   /** Assigns available channels to queued requests, long polls last. */
   #serveQueue(node: NodePool): void {
-    for (const kind of ['short', 'long-poll'] as const) {
+    for (const kind of ['short', 'fixed-wait', 'long-poll'] as const) {
       for (const waiter of [...node.queue]) {
         // Skip a waiter that has already been served: `#tryLease` may close an idle channel, which re-enters this method.
         if (waiter.kind !== kind || !node.queue.has(waiter) || this.#isAtShare(node, waiter)) continue

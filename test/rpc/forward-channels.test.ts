@@ -249,6 +249,23 @@ describe('ForwardChannels that are short of file descriptors', () => {
     },
   )
 
+  it.each([
+    [52, 30],
+    [20, 16],
+  ])('with %d spare ones, open %d for joins, which cannot take turns', async (descriptors, count) => {
+    const world = Object.assign(new World(), { descriptors: descriptors })
+    await crowd(world)
+    let grantedCount = 0
+    for (let index = 0; index < 30; index++)
+      world.acquire(2, 'fixed-wait').then(
+        () => grantedCount++,
+        () => undefined,
+      )
+    for (const way of world.ways) world.up(way)
+    await world.pass(1)
+    expect(grantedCount).toBe(count)
+  })
+
   it('close released ones when new clients need the descriptors', async () => {
     const world = Object.assign(new World(), { descriptors: 52 })
     const granted = await crowd(world)

@@ -240,7 +240,7 @@ export class ForwardingClient {
     const forwarding = forwardingOf(call)
     const { recordBytesMax } = forwarding
     const waitMs = Math.max(0, forwarding.maxWaitMs(body))
-    const kind = forwarding.isLongPoll ? 'long-poll' : 'short'
+    const kind = forwarding.isLongPoll ? ('maxWaitMs' in body ? 'long-poll' : 'fixed-wait') : 'short'
     if (recordBytesMax !== undefined && services.responseBudget.isExhausted)
       await responseBudgetAvailable(services, clock.monotonicMs() + waitMs)
     const answerBytesMax = recordBytesMax === undefined ? 0 : fetchBudget.take(recordBytesMax(body))
@@ -353,7 +353,7 @@ export class ForwardingClient {
     this.#channel.watchEnd(() => {
       const link = this.#link
       if (link !== null && this.#channel.isClosed) this.#finishOrAbandon(link)
-      else if (link?.kind === 'long-poll') this.#abandon(link)
+      else if (link !== null && link.kind !== 'short') this.#abandon(link)
       if (!this.#channel.isClosed) this.#watchEnd()
     })
   }
