@@ -5,6 +5,8 @@ export interface SignalListeners {
    * not reveal them.
    */
   readonly countFollowers: ((source: AbortSignal) => number) | null
+  hasAny(signal: AbortSignal): boolean
+  removeAll(signal: AbortSignal): void
   /** Sets the number of listeners above which the runtime warns of a leak. */
   setLimit(signal: AbortSignal, count: number): void
 }

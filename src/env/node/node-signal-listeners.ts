@@ -1,5 +1,5 @@
 /** The listeners of an abort signal on Node, and the combined signals that follow it. */
-import { setMaxListeners } from 'node:events'
+import { getEventListeners, setMaxListeners } from 'node:events'
 import type { SignalListeners } from '../signal-listeners.ts'
 
 /** Node stores weak references to a signal's followers under a private symbol. */
@@ -12,13 +12,21 @@ export function findSignalListeners(): SignalListeners | null {
     const follower = AbortSignal.any([signal])
     const countFollowers = findFollowerCounter(signal)
     setMaxListeners(1, follower)
+    removeAll(follower)
     return {
       countFollowers,
+      hasAny: (one) => getEventListeners(one, 'abort').length > 0,
+      removeAll,
       setLimit: (one, count) => setMaxListeners(count, one),
     }
   } catch {
     return null
   }
+}
+
+function removeAll(signal: AbortSignal): void {
+  for (const listener of getEventListeners(signal, 'abort') as (() => void)[])
+    for (const capture of [false, true]) signal.removeEventListener('abort', listener, { capture })
 }
 
 /** @param source - Has one follower, without a listener. Node 24.16 lists only the followers that have one, so it gets null. */

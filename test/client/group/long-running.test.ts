@@ -92,6 +92,25 @@ it('forgets the replaced signals to which nothing is attached any more', async (
   expect(source.next(Infinity).reason).toBe('stop')
 })
 
+it('keeps a signal aborted after its run, and frees its listeners', async () => {
+  await using scene = await startScene({ t: 2 })
+  for (const partition of [0, 1]) await scene.send(['v'], partition)
+  const [stop, polled, listeners] = [new AbortController(), [], []]
+  const handler = ({ partition }, { signal }) => {
+    if (partition === 0) return polled.push(signal)
+    const listener = () => undefined
+    signal.addEventListener('abort', listener)
+    listeners.push(new WeakRef(listener))
+  }
+  const member = scene.member()
+  void member.run(handler, { signal: stop.signal })
+  await scene.world.run(() => polled.length + listeners.length === 2)
+  await scene.world.run(member.close())
+  await scene.world.clock.advance(60_000)
+  await collectInTurns()
+  expect([polled[0].aborted, listeners[0].deref()]).toEqual([true, undefined])
+})
+
 async function collectInTurns() {
   for (let round = 0; round < 2; round++) {
     await nextTurn()

@@ -44,6 +44,7 @@ export class HandlerSignals {
     })
     const forget = (): void => {
       for (const remove of listeners) remove()
+      signals.release()
     }
     this.#entries.set(owned, { signals, lost: owned.lost, forget })
     return signals
@@ -51,9 +52,8 @@ export class HandlerSignals {
 
   /** Aborts the signals that a partition's handlers have got so far. Its later handlers get new signals. */
   abort(owned: TopicPartitionState, reason: unknown): void {
-    const signals = this.#entries.get(owned)?.signals
+    this.#entries.get(owned)?.signals.abort(reason)
     this.#forget((one) => one === owned)
-    signals?.abort(reason)
   }
 
   close(): void {

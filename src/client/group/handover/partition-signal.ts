@@ -9,6 +9,7 @@
  *
  * Invariant: `abort` reaches every listener of a replaced signal, and every signal that was combined from one.
  */
+import type { SignalListeners } from '../../../env/signal-listeners.ts'
 import { runtime } from '../../runtime.ts'
 
 /**
@@ -31,10 +32,13 @@ const LISTENERS_PER_HANDLER = 10
 /** The fewest replaced sources at which those without followers are removed. For fewer, the scan is not worthwhile. */
 const SWEEP_COUNT_MIN = 16
 
+/** Keeps each signal's source alive. Node 24.16 reads `aborted` from the source, through a weak reference. */
+const sources = new WeakMap<AbortSignal, AbortController>()
+
 interface Replaced {
   readonly source: AbortController
   /**
-   * The handlers' signal, until no other signal follows the source. Node 22 detaches a combined signal from the source when the
+   * The handlers' signal, until it has no listener and no other signal follows the source. Node 22 detaches a combined signal from the source when the
    * signal that it was combined from is collected.
    */
   signal: AbortSignal | null
@@ -44,7 +48,7 @@ export class PartitionSignal {
   /** Cheaper to read than `aborted` of a combined signal. */
   isAborted = false
   #source = new AbortController()
-  #signal = runtime.signalListeners === null ? this.#source.signal : AbortSignal.any([this.#source.signal])
+  #signal = runtime.signalListeners === null ? this.#source.signal : this.#follow()
   #leftCount = RECORDS_MIN
   #replaceAtMs = -Infinity
   /** The replaced signals whose sources may still have followers. */
@@ -73,22 +77,34 @@ export class PartitionSignal {
     for (const { source } of this.#replaced) source.abort(reason)
   }
 
+  /** Call it when no further abort can come. Node 20 would keep a combined signal that has a listener until the process ends. */
+  release(): void {
+    for (const signal of [this.#signal, ...this.#replaced.map((one) => one.signal)])
+      if (signal !== null) runtime.signalListeners?.removeAll(signal)
+  }
+
+  #follow(): AbortSignal {
+    const signal = AbortSignal.any([this.#source.signal])
+    sources.set(signal, this.#source)
+    return signal
+  }
+
   #replace(nowMs: number): void {
     const listeners = runtime.signalListeners
     this.#leftCount = RECORDS_MIN
     if (listeners === null || nowMs < this.#replaceAtMs || this.isAborted) return
     this.#replaceAtMs = nowMs + USE_MS_MIN
     // A runtime that does not reveal a source's followers keeps one source for all signals.
-    if (listeners.countFollowers !== null) this.#replaceSource(listeners.countFollowers)
-    this.#signal = AbortSignal.any([this.#source.signal])
+    if (listeners.countFollowers !== null) this.#replaceSource(listeners)
+    this.#signal = this.#follow()
     listeners.setLimit(this.#signal, this.#listenersMax)
   }
 
-  #replaceSource(countFollowers: (source: AbortSignal) => number): void {
+  #replaceSource(listeners: SignalListeners): void {
     if (this.#replaced.length >= this.#sweepAtCount) {
       this.#replaced = this.#replaced.filter((one) => {
-        const count = countFollowers(one.source.signal)
-        if (count === 1) one.signal = null
+        const count = listeners.countFollowers!(one.source.signal)
+        if (count === 1 && one.signal !== null && !listeners.hasAny(one.signal)) one.signal = null
         return count > 0
       })
       // Followers disappear only at a full garbage collection. If the count doubled, it would grow between any two collections.
