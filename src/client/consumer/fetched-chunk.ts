@@ -321,7 +321,10 @@ export class FetchedChunk {
   #openBatch(codecs: CodecSet, checksCrc: boolean, keptBytesMax: number): void {
     const size = batchSizeAt(this.bytes, this.#position)
     const batch = this.bytes.subarray(this.#position, this.#position + size)
-    if (this.#isSkipped(batch)) return this.#endBatch()
+    if (this.#isSkipped(batch)) {
+      this.#endBatch()
+      return
+    }
     const whole = readRecords(batch, codecs, { checksCrc, Bytes: runtime.Bytes })
     const wholeBytes = whole.unreadBytes
     if (baseOffsetAt(batch, 0) < this.#nextOffset) whole.skipTo(this.#nextOffset)

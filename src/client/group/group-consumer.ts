@@ -382,13 +382,14 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    * of wider types.
    */
   async #run(
-    config: GroupRunConfig<Unchecked, Unchecked>,
+    given: GroupRunConfig<Unchecked, Unchecked>,
     options: ReadOptions,
     create: (ports: LookAheadRunPorts<Unchecked, Unchecked>) => { run(): Promise<void> },
   ): Promise<void> {
     const cluster = this.#cluster
     this.#checkSubscribed()
     this.#checkNotTransforming()
+    const config = given as GroupRunConfig<K, V>
     const { retry } = config
     const retries = retry === null ? null : new RetryPolicy<K, V>(cluster.ports, this.group, retry)
     const handover = new Handover(

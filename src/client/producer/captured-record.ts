@@ -123,7 +123,10 @@ export class CapturedRecord<K, V> {
       const twin = findAsyncTwin(serialize)
       const result = (twin ?? serialize)(given)
       if (twin !== null && isPending(result)) this.#await(part, result.then(keep))
-      else this.#store(part, result === given ? (result as Payload) : keep(result as Payload))
+      else {
+        const payload = result as Payload
+        this.#store(part, result === given ? payload : keep(payload))
+      }
     } catch (thrown) {
       this.fail(serializerError(part, this.topic, thrown))
     }

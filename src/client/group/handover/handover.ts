@@ -129,8 +129,10 @@ export class Handover {
   /** Begins a requested stop, or shortens its grace. @param waitMs - How long the stop waits for running calls. */
   #stopWithin(waitMs: number, reason: unknown): void {
     const graceMs = Math.min(FILL_MS_MAX, waitMs - ABORT_MARGIN_MS)
-    if (this.#backlog === null || graceMs <= 0 || this.isAborted || this.#ports.hasFailed())
-      return this.#abortAll(reason)
+    if (this.#backlog === null || graceMs <= 0 || this.isAborted || this.#ports.hasFailed()) {
+      this.#abortAll(reason)
+      return
+    }
     const endMs = this.#ports.clock.monotonicMs() + graceMs
     this.isStopping = true
     this.#graceAlarm.set(endMs)
