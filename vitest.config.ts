@@ -40,7 +40,11 @@ const NETWORK_FAULTS = ['test/e2e/cluster-faults.slow.test.ts']
 const LONG = ['test/**/*.long.test.ts']
 const COMPAT = ['test/compat/**/*.test.ts']
 /** Quick tests that mock a module or a global that the product uses. They run on the source instead of the build. */
-const MOCKED = ['test/env/node/sync-without-room.test.ts', 'test/protocol/schema/interpreter.test.ts']
+const MOCKED = [
+  'test/client/queue/redrive-progress.test.ts',
+  'test/env/node/sync-without-room.test.ts',
+  'test/protocol/schema/interpreter.test.ts',
+]
 /** The files that .ci/run leaves to another job. The flag `--exclude` does not reach projects. */
 const EXCLUDED = process.env['EXCLUDED_TESTS']?.split(' ') ?? []
 /** Simulated clusters allocate many short-lived objects; with the default size, collection takes a tenth of the time. */

@@ -91,9 +91,9 @@ export class LogCore {
   #producers: ProducerState
   #areTransactionIndexesStale: boolean
   #fencedEpoch = -1
-  /** The monotonic time until which a leader's appends are rejected after a full disk, or 0. */
-  /** What had run out at the last rollback, for messages. */
+  /** What had run out at the last rollback, for messages. @internal */
   shortage = 'the disk is full'
+  /** The monotonic time until which a leader's appends are rejected after a full disk, or 0. */
   #backoffUntilMs = 0
   /** At most one index flush is queued at a time. */
   #isIndexFlushQueued = false
