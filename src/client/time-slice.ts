@@ -35,7 +35,10 @@ export class TimeSlice {
   #frozenCount = 0
   #callsUntilSample = 0
   readonly #hasPendingRequest: (() => boolean) | null
-  /** When the timer that detects a blocked event loop is due; Infinity if none is set. Each slice sets it. */
+  /**
+   * When the timer that detects a blocked event loop is due; Infinity if none is set. Each slice sets it, and so does a pause, during which
+   * another member's handler may block.
+   */
   #probeDueMs = Infinity
   #catchUpEndMs = -Infinity
 
@@ -76,8 +79,12 @@ export class TimeSlice {
     this.#startMs = this.#clock.monotonicMs()
     this.checkedAtMs = this.#startMs
     this.#frozenCount = 0
+    this.#probe()
+  }
+
+  #probe(): void {
     if (this.#hasPendingRequest === null || this.#probeDueMs !== Infinity) return
-    this.#probeDueMs = this.#startMs + PROBE_MS
+    this.#probeDueMs = this.#clock.monotonicMs() + PROBE_MS
     backgroundClock(this.#clock).after(PROBE_MS, () => {
       const nowMs = this.#clock.monotonicMs()
       const lateMs = nowMs - this.#probeDueMs
@@ -94,12 +101,17 @@ export class TimeSlice {
   }
 
   #schedule(): void {
+    this.#probe()
     if (this.#clock.nextTurn === undefined) this.#clock.endOfTurn(this.#resumeOne)
     else this.#clock.nextTurn(this.#resumeOne)
   }
 
   readonly #resumeOne = (): void => {
-    if (this.#mustCatchUp()) return void this.#clock.after(1, this.#resumeOne)
+    if (this.#mustCatchUp()) {
+      this.#probe()
+      this.#clock.after(1, this.#resumeOne)
+      return
+    }
     this.restart()
     this.#waiters.shift()!()
     if (this.#waiters.count > 0) this.#schedule()

@@ -52,6 +52,8 @@ export interface DecodedRecords<K, V> {
 export interface TakenRecords {
   readonly heldBytes: number
   readonly isEmpty: boolean
+  /** Whether there are records, and they are not held up by one that may fail forever. */
+  readonly isFinishing: boolean
   /** The offset of the first record that waits for the handler, or null. */
   findUndeliveredOffset(): number | null
   findOldest(): UnfinishedRecord | null

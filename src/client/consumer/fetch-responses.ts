@@ -228,7 +228,7 @@ export class FetchResponses {
         )
         return false
       }
-      const hasRecords = partition.position < partition.fetchOffset || partition.taken?.isEmpty === false
+      const hasRecords = partition.position < partition.fetchOffset || partition.taken?.isFinishing === true
       if (this.#config.onOutOfRange !== 'error' && hasRecords) {
         // Let the application finish the fetched records before resetting the offset, because the broker no longer has them.
         this.backOff(partition, nowMs)

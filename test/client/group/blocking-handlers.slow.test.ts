@@ -1,5 +1,6 @@
-/** Handlers that block the event loop, with a broker in another process. */
+/** Handlers that block the event loop or hang, with a broker in another process. */
 import { execFileSync } from 'node:child_process'
+import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
 import { Client, silentLogger } from '../../../src/index.ts'
 import { BrokerProcess, MAIN } from '../../support/broker-process.ts'
@@ -42,4 +43,23 @@ it.each(Object.keys(LOOPS))('%s completes a commit between two blocking calls', 
   }
   await LOOPS[loop](client.consumer({ group: 'g', topics: ['t'], from: 'beginning' }), call, stop.signal)
   expect(committed).toEqual([0, 1, 2, 3])
+})
+
+it('lets the process exit after close(), although a call that began during the grace hangs', async () => {
+  const settings = { 'offsets.topic.num.partitions': '1' }
+  const { bootstrap } = await BrokerProcess.forTest({ directory: temporaryDirectory('exit'), settings })
+  const program = `
+    const { Client, silentLogger } = await import(process.argv[1])
+    const client = new Client({ bootstrap: '${bootstrap}', logger: silentLogger })
+    await client.admin().createTopics([{ name: 't', partitions: 1 }])
+    await client.producer().sendAll(['a', 'a', 'b'].map((key) => ({ topic: 't', key })))
+    const handler = ({ offset }) => {
+      if (offset === 2) void client.close()
+      return new Promise((resolve) => offset !== 1 && setTimeout(resolve, 100))
+    }
+    const member = client.consumer({ group: 'g', topics: ['t'], from: 'beginning' })
+    void member.run(handler, { orderByKey: true, drainTimeoutMs: 2000 }).then(() => console.log('ended'))`
+  const library = new URL('../lib/index.js', pathToFileURL(MAIN)).href
+  const args = ['--input-type=module', '--eval', program, library]
+  expect(execFileSync(process.execPath, args, { encoding: 'utf8', timeout: 25_000 })).toBe('ended\n')
 })

@@ -8,6 +8,7 @@
  */
 import { ClientError } from '../../client-error.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
+import { RejectError } from '../../consumer/reject-error.ts'
 import type { Handover } from '../handover/handover.ts'
 import type { PartitionSignal } from '../handover/partition-signal.ts'
 import type { Attempts, NextStep, RetryPolicy } from './retry-policy.ts'
@@ -16,10 +17,17 @@ import type { Attempts, NextStep, RetryPolicy } from './retry-policy.ts'
 const CAUSES_MAX = 8
 /** After this many failures, a batch is retried for each of its partitions separately, so that one bad record holds up only its own. */
 const MIXED_FAILURES_MAX = 2
+/**
+ * An application may close its database when a stop begins, which would turn a whole backlog into dead letters. So during a grace,
+ * each dead letter needs a call that has succeeded, and at most this many successes are saved up.
+ */
+const GRACE_CREDITS_MAX = 3
+/** How long a record without such a success waits for one, in ms. */
+const GRACE_RETRY_MS = 250
 
 /**
  * - `again`: deliver the records again, without a backoff.
- * - `separate`: repeat the batch's attempt at once, for each of its partitions separately.
+ * - `separate`: retry the batch at once for each of its partitions separately, with all attempts.
  * - `split`: divide the batch into halves.
  */
 export type Step = NextStep | { readonly kind: 'again' | 'separate' | 'split' }
@@ -76,13 +84,16 @@ export class WatchedContext {
  * @param watched - Null in a loop without a grace. There, a call that returns after a stop has finished.
  */
 export function hasFinished(lost: AbortSignal, watched: WatchedContext | null): boolean {
-  return !lost.aborted && !(watched?.isTaken === true && watched.source.isAborted)
+  return !lost.aborted && !(watched?.isTaken === true && watched.source.hasAborted && watched.signal.aborted)
 }
 
 export class CallOutcomes<K, V> {
   readonly #retries: RetryPolicy<K, V> | null
   readonly #handover: Handover
   readonly #onRunFailed: (record: ConsumerRecord<K, V>) => void
+  #graceCredits = 0
+  /** The records whose last attempt has failed once during the grace, without a credit. */
+  readonly #excused = new WeakSet<Attempts>()
 
   /** @param onRunFailed - Called with the record whose failure ends the run. */
   constructor(
@@ -95,13 +106,32 @@ export class CallOutcomes<K, V> {
     this.#onRunFailed = onRunFailed
   }
 
+  /** Called when a call that began during a grace has succeeded. */
+  succeededInGrace(): void {
+    this.#graceCredits = Math.min(GRACE_CREDITS_MAX, this.#graceCredits + 1)
+  }
+
   afterThrow(call: UnfinishedCall<K, V>, signal: AbortSignal, thrown: unknown): Step {
     // During a grace, a handler may have been aborted by the application's own signal for the run.
     if (isCausedByAbort(signal, thrown) || isCausedByAbort(this.#handover.stopSignal, thrown))
       return this.afterAbort(call)
-    if (this.#retries === null || !(signal.aborted || call.hasMoved)) return this.#countFailure(call, thrown)
-    if (!call.isOverdue) this.#retries.reportOnly(call.attempts, call.record, thrown)
-    return this.afterAbort(call)
+    const retries = this.#retries
+    const { attempts, record } = call
+    if (retries === null) return this.#countFailure(call, thrown)
+    if (signal.aborted || call.hasMoved) {
+      if (!call.isOverdue) retries.reportOnly(attempts, record, thrown)
+      return this.afterAbort(call)
+    }
+    const needsCredit =
+      this.#handover.isStopping && !(thrown instanceof RejectError) && retries.isLastAttempt(attempts, record)
+    if (needsCredit && this.#graceCredits === 0) {
+      retries.reportOnly(attempts, record, thrown)
+      if (this.#excused.has(attempts)) return AGAIN
+      this.#excused.add(attempts)
+      return { kind: 'wait', delayMs: GRACE_RETRY_MS }
+    }
+    if (needsCredit) this.#graceCredits--
+    return this.#countFailure(call, thrown)
   }
 
   /**

@@ -74,6 +74,14 @@ export class RetryPolicy<K, V> {
     this.#report(errorOf(thrown), record, (failureOf(attempts, record)?.count ?? 0) + 1)
   }
 
+  isLastAttempt(attempts: Attempts, record: ConsumerRecord<K, V>): boolean {
+    return (failureOf(attempts, record)?.count ?? 0) + 1 >= this.#limitFor(record)
+  }
+
+  isUnlimited(record: ConsumerRecord<K, V>): boolean {
+    return this.#limitFor(record) === Infinity
+  }
+
   /** Counts and reports a failed attempt, and returns the next step. */
   failed(attempts: Attempts, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
     const { offset, timestamp } = record

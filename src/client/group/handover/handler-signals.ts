@@ -50,12 +50,6 @@ export class HandlerSignals {
     return signals
   }
 
-  /** Aborts the signals that a partition's handlers have got so far. Its later handlers get new signals. */
-  abort(owned: TopicPartitionState, reason: unknown): void {
-    this.#entries.get(owned)?.signals.abort(reason)
-    this.#forget((one) => one === owned)
-  }
-
   close(): void {
     this.#forget(() => true)
   }

@@ -45,10 +45,10 @@ interface Replaced {
 }
 
 export class PartitionSignal {
-  /** Cheaper to read than `aborted` of a combined signal. */
-  isAborted = false
+  /** Whether any of the signals has aborted. It is cheaper to read than `aborted` of a combined signal. */
+  hasAborted = false
   #source = new AbortController()
-  #signal = runtime.signalListeners === null ? this.#source.signal : this.#follow()
+  #signal = this.#follow()
   #leftCount = RECORDS_MIN
   #replaceAtMs = -Infinity
   /** The replaced signals whose sources may still have followers. */
@@ -72,9 +72,23 @@ export class PartitionSignal {
   }
 
   abort(reason: unknown): void {
-    this.isAborted = true
+    this.hasAborted = true
     this.#source.abort(reason)
     for (const { source } of this.#replaced) source.abort(reason)
+  }
+
+  /** Aborts one signal, and any that shares its source. Later records get a signal that has not aborted. */
+  abortOne(signal: AbortSignal, reason: unknown): void {
+    const source = sources.get(signal)!
+    if (source.signal.aborted) return
+    this.hasAborted = true
+    if (source === this.#source) {
+      this.#source = new AbortController()
+      this.#signal = this.#follow()
+      runtime.signalListeners?.setLimit(this.#signal, this.#listenersMax)
+    }
+    source.abort(reason)
+    runtime.signalListeners?.removeAll(signal)
   }
 
   /** Call it when no further abort can come. Node 20 would keep a combined signal that has a listener until the process ends. */
@@ -84,7 +98,8 @@ export class PartitionSignal {
   }
 
   #follow(): AbortSignal {
-    const signal = AbortSignal.any([this.#source.signal])
+    const signal =
+      runtime.signalListeners === null ? this.#source.signal : AbortSignal.any([this.#source.signal])
     sources.set(signal, this.#source)
     return signal
   }
@@ -92,7 +107,7 @@ export class PartitionSignal {
   #replace(nowMs: number): void {
     const listeners = runtime.signalListeners
     this.#leftCount = RECORDS_MIN
-    if (listeners === null || nowMs < this.#replaceAtMs || this.isAborted) return
+    if (listeners === null || nowMs < this.#replaceAtMs || this.#source.signal.aborted) return
     this.#replaceAtMs = nowMs + USE_MS_MIN
     // A runtime that does not reveal a source's followers keeps one source for all signals.
     if (listeners.countFollowers !== null) this.#replaceSource(listeners)

@@ -89,8 +89,8 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   {
     id: 'halves-change-places',
     file: 'src/client/group/loops/look-ahead/batch-scheduler.ts',
-    find: '[...calls, ...this.#failed]',
-    replace: '[...this.#failed, ...calls]',
+    find: '...calls, ...later]',
+    replace: '...later, ...calls]',
     what: 'a failed half is retried after the second half',
     breaks: ['G12'],
     scenarios: [],

@@ -42,6 +42,8 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
    * the list.
    */
   #failed: Call<K, V>[] = []
+  /** Whether the last call has failed, and the next one has not been chosen yet. */
+  #hasFailed = false
   /** When the scheduler first saw that the last batch had finished; null until then. */
   #idleSinceMs: number | null = null
   /** When a batch of a partition that has not timed out last finished, on the monotonic clock. */
@@ -54,10 +56,17 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
   }
 
   next(runningCount: number): Call<K, V> | null {
+    // After a failure, a new batch goes first. Retries that take longer than their backoff would otherwise leave it no turn.
+    const fresh = this.#hasFailed && runningCount === 0 ? this.#next(0, false) : null
+    if (runningCount === 0) this.#hasFailed = false
+    return fresh ?? this.#next(runningCount, runningCount === 0)
+  }
+
+  #next(runningCount: number, mayRetry: boolean): Call<K, V> | null {
     const { slice, source, alarm } = this.#ports
     const { recordsMax, lingerMs } = this.#config
     const blocked = new Set<PartitionWindow<K, V>>()
-    const retry = this.#takeFailed(runningCount === 0, blocked)
+    const retry = this.#takeFailed(mayRetry, blocked)
     if (retry !== null) return retry
     if (!this.#ports.timedOut.isEmpty) this.#blockTimedOut(blocked)
     const isFree = (window: PartitionWindow<K, V>): boolean => !window.isPaused && !blocked.has(window)
@@ -97,7 +106,12 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
   }
 
   retry(calls: readonly Call<K, V>[]): void {
-    this.#failed = [...calls, ...this.#failed]
+    // Failed batches take turns, but each precedes the later records of its partitions.
+    const windows = new Set(calls.flatMap(({ entries }) => entries.map(({ window }) => window)))
+    const index = this.#failed.findIndex(({ entries }) => entries.some(({ window }) => windows.has(window)))
+    const later = index < 0 ? [] : this.#failed.splice(index)
+    this.#failed = [...this.#failed, ...calls, ...later]
+    this.#hasFailed = true
   }
 
   /**

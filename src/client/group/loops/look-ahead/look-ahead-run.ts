@@ -39,8 +39,8 @@ export interface Call<K, V> {
   /** The number of failed attempts of this batch. A record that is alone counts its attempts in `Entry.failure` instead. */
   failureCount: number
   /**
-   * How the records were taken from a failed batch, or null. A `half` gets a single attempt. One `partition` continues the batch's
-   * attempts, even with a single record.
+   * How the records were taken from a failed batch, or null. A `half` gets a single attempt. One `partition` is retried as a
+   * batch, even with a single record.
    */
   readonly cut: 'half' | 'partition' | null
 }
@@ -71,6 +71,8 @@ export interface LookAheadRunPorts<K, V> extends RunPorts<K, V> {
 
 interface CallWorker<K, V> extends Worker {
   call: Call<K, V>
+  /** The context of the last call. Calls with the same signal share it, because creating one costs more than scheduling a record. */
+  watched: WatchedContext | null
   /** When the running call times out, on the monotonic clock; Infinity while none runs. */
   timeoutAtMs: number
   isOverdue: boolean
@@ -155,6 +157,7 @@ export class LookAheadRun<K, V> {
   #start(call: Call<K, V>): void {
     const worker: CallWorker<K, V> = {
       call,
+      watched: null,
       timeoutAtMs: Infinity,
       dueMs: Infinity,
       isOverdue: false,
@@ -181,8 +184,6 @@ export class LookAheadRun<K, V> {
   /** The loop of one worker, which makes one handler call after another. Hot path. */
   async #work(worker: CallWorker<K, V>): Promise<void> {
     const { slice, source, retries, handlerTimeoutMs, config, handover, outcomes } = this.#ports
-    // Calls with the same signal share a context, because creating one costs more than scheduling a record.
-    let watched: WatchedContext | null = null
     for (let call: Call<K, V> | null = worker.call; call !== null;) {
       const { entries } = call
       const first = entries[0]!
@@ -198,11 +199,14 @@ export class LookAheadRun<K, V> {
         const lost = owned.lost.signal
         const signals = handover.signals.sourceOf(owned)
         const signal = signals.next(slice.checkedAtMs)
-        if (watched?.signal !== signal || watched.isReplaced) watched = new WatchedContext(signal, signals)
+        if (worker.watched?.signal !== signal || worker.watched.isReplaced)
+          worker.watched = new WatchedContext(signal, signals)
+        const { watched } = worker
         watched.isTaken = false
         worker.timeoutAtMs = slice.checkedAtMs + handlerTimeoutMs
         worker.dueMs = worker.timeoutAtMs + config.handlerGraceMs
-        this.#timeoutAlarm.set(worker.timeoutAtMs)
+        const { isStopping } = handover
+        if (!(isStopping && this.#ports.closeSignal.aborted)) this.#timeoutAlarm.set(worker.timeoutAtMs)
         try {
           if (first.deliveryCount > 0 && !(await this.#decodeAgain(entries))) step = AGAIN
           else {
@@ -213,6 +217,7 @@ export class LookAheadRun<K, V> {
           if (worker.isAbandoned) return
           if (worker.isOverdue || !hasFinished(lost, watched))
             step = outcomes.afterAbort(unfinishedCallOf(worker))
+          else if (isStopping && step === PASS) outcomes.succeededInGrace()
         } catch (thrown) {
           if (worker.isAbandoned) return
           step = outcomes.afterThrow(unfinishedCallOf(worker), signal, thrown)
@@ -272,12 +277,11 @@ export class LookAheadRun<K, V> {
 
   /**
    * A timeout makes the member leave its group, unless that would repeat finished records and the call can be retried here. Only the
-   * calls of the record's partition are then aborted. Remembering the finished records across a loss would not be safe, because
+   * call's signal is then aborted. Remembering the finished records across a loss would not be safe, because
    * another member may have repeated an older record of their keys meanwhile.
    */
   readonly #checkTimeouts = (): void => {
-    const { clock, logger, group, config, retries, deadlines, progress, handover, handlerTimeoutMs } =
-      this.#ports
+    const { clock, logger, group, config, retries, deadlines, progress, handlerTimeoutMs } = this.#ports
     if (this.#ports.closeSignal.aborted) return
     const nowMs = clock.monotonicMs()
     const overdue: CallWorker<K, V>[] = []
@@ -293,7 +297,7 @@ export class LookAheadRun<K, V> {
     const stays = mayRetry && this.#lookAhead.hasGaps
     if (stays) {
       const { topic, partition, offset } = recordOf(overdue[0]!.call.entries[0]!)
-      logger.warn("Cannot process a record within handlerTimeoutMs; aborting its partition's handlers", {
+      logger.warn('Cannot process a record within handlerTimeoutMs; aborting its handler', {
         event: 'client.handler_timeout',
         group,
         topic,
@@ -305,7 +309,7 @@ export class LookAheadRun<K, V> {
     for (const worker of overdue) {
       const first = worker.call.entries[0]!
       worker.isOverdue = true
-      if (stays) handover.signals.abort(first.window.owned, timeoutError(recordOf(first)))
+      if (stays) worker.watched!.source.abortOne(worker.watched!.signal, timeoutError(recordOf(first)))
       else this.#ports.onTimedOut((worker.overdueId = progress.nextWorkId()), first.window.owned)
     }
   }
@@ -326,11 +330,11 @@ function unfinishedCallOf<K, V>({ call, isOverdue }: CallWorker<K, V>): Unfinish
 }
 
 function retriesOf<K, V>(call: Call<K, V>, { kind }: Step): Call<K, V>[] {
-  const { entries, failureCount } = call
+  const { entries } = call
   if (kind === 'separate')
     return Array.from(groupBy(entries, ({ window }) => window).values(), (own) => ({
       entries: own,
-      failureCount,
+      failureCount: 0,
       cut: 'partition',
     }))
   if (kind !== 'split') return [call]

@@ -16,6 +16,7 @@ import type { WorkerSource } from '../../../consumer/consumer.ts'
 import type { UnfinishedRecord } from '../../../monitor-types.ts'
 import { noteFinished, noteTaken } from '../../commits/processed-offset.ts'
 import type { Progress, RecordFailure, TopicPartitionState } from '../../commits/progress.ts'
+import type { RetryPolicy } from '../../failures/retry-policy.ts'
 
 /**
  * A partition that has reached its limit on unfinished records takes new ones only when it has room for this many. The consumer
@@ -26,6 +27,9 @@ const ROOM_RECORDS_MIN = 100
 const MEMBER_RECORDS_FACTOR = 10
 /** The limit on the bytes of unfinished records in all of a member's partitions, as a multiple of the limit for one partition. */
 const MEMBER_BYTES_FACTOR = 2
+
+/** After this many attempts, an offset reset no longer waits for a record that has no limit on its attempts. */
+const STUCK_ATTEMPTS = 3
 
 /** An unfinished record. */
 export interface Entry<K, V> {
@@ -64,6 +68,7 @@ export interface WindowPorts<K, V> {
   readonly clock: Clock
   readonly source: WorkerSource<K, V>
   readonly progress: Progress
+  readonly retries: RetryPolicy<K, V> | null
   /**
    * The limits for one partition: the number of records from its oldest unfinished one on, and the bytes that its unfinished
    * records keep in memory.
@@ -125,6 +130,13 @@ export class PartitionWindow<K, V> implements TakenRecords {
 
   get isEmpty(): boolean {
     return this.#oldest === null
+  }
+
+  get isFinishing(): boolean {
+    const oldest = this.#oldest
+    if (oldest === null) return false
+    const isStuck = this.#runningCount === 0 && oldest.deliveryCount >= STUCK_ATTEMPTS
+    return !isStuck || this.#ports.retries?.isUnlimited(oldest.record) !== true
   }
 
   /** Whether the window is in a handover that waits for a gap to start. */
