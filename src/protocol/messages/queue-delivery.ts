@@ -2,7 +2,7 @@
 import { OffsetRuns } from '../../bytes/offset-runs.ts'
 import { array, bool, bytes, int16, int64, int8, struct, type Infer } from '../schema/fields.ts'
 
-/** Delayed records that are tracked together; see src/services/groups/state/delivery/delay-spans.ts. */
+/** Delayed records that are tracked together; see src/services/queues/delivery/delay-spans.ts. */
 export const delaySpan = struct({
   startOffset: int64(),
   endOffset: int64(),

@@ -37,7 +37,7 @@ export const recordRanges = array(
 /** The ranges of a share partition's delayed records. Needs `millrace.version` 3. */
 export const delaySpans = array(delaySpan, { tag: 0 })
 
-/** See src/services/groups/state/delivery/job-counts.ts. */
+/** See src/services/groups/state/share/stored-types.ts. */
 export const jobCountsShape = {
   droppedCount: int64(),
   expiredCount: int64(),

@@ -11,7 +11,7 @@ import type { NamedRecord } from '../../records/job-names.ts'
 import type { Original } from '../../records/record-ids.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
-import { SharePartition } from './share-partition.ts'
+import { SharePartition } from './partition/share-partition.ts'
 
 /**
  * How long an append waits for the job names to load, in ms. Later batches of the same connection wait with it. After that, the

@@ -14,7 +14,7 @@ import { decodeRecords, type RecordView } from '../../records/record-reader.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { Fingerprints } from '../deduplication/fingerprints.ts'
 import { IdTable } from '../deduplication/id-table.ts'
-import { batchesOf, hasRecordsToDeliver, loadCodecs } from './acquisition.ts'
+import { batchesOf, hasRecordsToDeliver, loadCodecs } from './partition/acquisition.ts'
 
 /**
  * The memory limit for the indexes of all outcome topics on a broker, outside the JavaScript heap: 8.4 million records. Beyond

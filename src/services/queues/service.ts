@@ -13,7 +13,7 @@ import { OutcomeIndex } from './outcome-index.ts'
 import { queueStateKinds, type QueueParts } from './parts.ts'
 import { QueueHolds } from './queue-holds.ts'
 import { releaseHolds } from './release-holds.ts'
-import { shareApis } from './share-apis.ts'
+import { shareApis } from './requests/share-apis.ts'
 import {
   DESCRIBE_QUEUE,
   FIND_TRUNCATION,

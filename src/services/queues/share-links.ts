@@ -18,17 +18,6 @@ import type { StoredState } from '../groups/state/share/stored-state.ts'
 
 const ACKS_ALL = -1
 
-const TRANSIENT_ERRORS: ReadonlySet<ErrorName> = new Set([
-  'NOT_COORDINATOR',
-  'COORDINATOR_LOAD_IN_PROGRESS',
-  'COORDINATOR_NOT_AVAILABLE',
-])
-
-/** Whether the coordinator is moving or cannot write at the moment. */
-export function isTransient(error: ErrorName): boolean {
-  return TRANSIENT_ERRORS.has(error)
-}
-
 export class ShareLinks {
   readonly #calls: Calls
   readonly #image: () => ClusterImage

@@ -3,7 +3,7 @@
  * consumer is running. The caller bounds the series.
  */
 import type { SharePosition } from '../groups/group-metrics.ts'
-import { RecordState } from '../groups/state/delivery/record-ranges.ts'
+import { RecordState } from '../groups/state/share/record-ranges.ts'
 import { labelsOf, type MetricFamily } from '../../base/metric-family.ts'
 
 export function shareFamilies(

@@ -7,7 +7,7 @@
  */
 import type { RequestContext } from '../../broker/services.ts'
 import { DeadlineQueue } from '../../coordinator/deadline-queue.ts'
-import type { ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
+import type { ShareFailure } from './delivery/acknowledgements.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 

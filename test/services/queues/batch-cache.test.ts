@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { BatchBuilder } from '../../../src/records/batch-builder.ts'
 import { assignOffsets } from '../../../src/records/batch-header.ts'
-import { BatchCache } from '../../../src/services/queues/batch-cache.ts'
+import { BatchCache } from '../../../src/services/queues/partition/batch-cache.ts'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { decodeRecords } from '../../../src/records/record-reader.ts'
 

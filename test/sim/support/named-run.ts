@@ -2,7 +2,7 @@
 import { vi } from 'vitest'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { JobError, RejectError, RetryError } from '../../../src/index.ts'
-import { SharePartition } from '../../../src/services/queues/share-partition.ts'
+import { SharePartition } from '../../../src/services/queues/partition/share-partition.ts'
 import { findViolations } from './named-history.ts'
 import { OFFSETS_TOPIC, readTopic, wallMs } from './raw-share.ts'
 import { SESSION_MS, SimCluster } from './sim-cluster.ts'

@@ -8,7 +8,7 @@ const scenario = (file: string, name: string) => ({
 export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   {
     id: 'replaced-before-commit',
-    file: 'src/services/queues/job-names.ts',
+    file: 'src/services/queues/partition/job-names.ts',
     find: 'replacementOffset < partition.visibleEndOffset',
     replace: 'true',
     what: 'a job is cancelled before its replacement is committed',
@@ -31,7 +31,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'names-outlast-rollback',
-    file: 'src/services/queues/job-names.ts',
+    file: 'src/services/queues/partition/job-names.ts',
     find: 'this.#table.batchCount === this.#owner.partition.leaderState?.dataBatchCount',
     replace: 'true',
     what: 'the names of records that a full disk has rolled back stay in the table',
@@ -41,7 +41,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'locks-before-names',
-    file: 'src/services/queues/job-names.ts',
+    file: 'src/services/queues/partition/job-names.ts',
     find: 'hasNames() && this.load() !== null',
     replace: 'hasNames() && this.load() !== null && false',
     what: 'named records are locked while the names are being read',
@@ -51,7 +51,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'replaced-lock-unmarked',
-    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    file: 'src/services/queues/delivery/delivery-window.ts',
     find: '...spanOf(offset), isMoved: true })',
     replace: '...spanOf(offset) })',
     what: "only the leader's memory knows that a running job was replaced",
@@ -71,7 +71,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'replaced-while-locked',
-    file: 'src/services/queues/job-names.ts',
+    file: 'src/services/queues/partition/job-names.ts',
     find: 'isCommitted && !isLocked && window.cancelJob(offset)',
     replace: 'isCommitted && window.cancelJob(offset)',
     what: 'a replaced job is cancelled while it is locked',
@@ -81,7 +81,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'replacement-not-withheld',
-    file: 'src/services/queues/job-names.ts',
+    file: 'src/services/queues/partition/job-names.ts',
     find: 'waiting.add(offset).add(this.#newest.get(name)?.offset ?? offset)',
     replace: 'waiting.add(offset)',
     what: 'a replacement is delivered while the job that it replaces is running',
@@ -101,7 +101,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'every-name-may-replace',
-    file: 'src/services/queues/job-names.ts',
+    file: 'src/services/queues/partition/job-names.ts',
     find: 'isReplacement(headers) ? 0 : offset',
     replace: '0',
     what: 'a new leader takes every job for a replacement of the earlier jobs of its name',
@@ -121,7 +121,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'retry-delay-as-backoff',
-    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    file: 'src/services/queues/delivery/delivery-window.ts',
     find: 'this.#retryAfter(available, retryAfterMs)',
     replace: 'this.#backOff(available, retryAfterMs)',
     what: 'the delay of a RetryError is stored as a backoff, which a new leader shortens',
@@ -141,7 +141,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'fetch-ignores-priorities',
-    file: 'src/services/queues/share-fetch.ts',
+    file: 'src/services/queues/requests/share-fetch.ts',
     find: 'targetsByPriority(call, targets)[index] ?? []',
     replace: 'targets',
     what: 'a broker serves the topics of all priorities in turn',
@@ -171,7 +171,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'names-never-swept',
-    file: 'src/services/queues/job-names.ts',
+    file: 'src/services/queues/partition/job-names.ts',
     find: 'if (this.find(name) !== null) continue',
     replace: 'continue',
     what: 'the names of finished jobs stay in memory',

@@ -18,7 +18,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'marks-split-without-bound',
-    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    file: 'src/services/queues/delivery/delivery-window.ts',
     find: 'Math.max(0, SPLIT_RANGES_MAX - this.#ranges.availableRangeCount)',
     replace: 'Infinity',
     what: 'the cancelled jobs of one batch make any number of ranges',
@@ -28,7 +28,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'turn-ignores-distance',
-    file: 'src/services/queues/delivery-gate.ts',
+    file: 'src/services/queues/partition/delivery-gate.ts',
     find: 'Math.min(before, this.#lastCycleMs)',
     replace: '0',
     what: 'a distant worker gets a fraction of the rate limit',
@@ -68,7 +68,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'packed-marks-not-loaded',
-    file: 'src/services/queues/share-partition.ts',
+    file: 'src/services/queues/partition/share-partition.ts',
     find: 'OffsetRuns.unpack(options.marks)',
     replace: 'new OffsetRuns()',
     what: 'a new leader ignores packed cancellations',
@@ -88,7 +88,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'cancel-stops-at-open-transaction',
-    file: 'src/services/queues/job-changes.ts',
+    file: 'src/services/queues/partition/job-changes.ts',
     find: 'offset >= partition.log.logEndOffset',
     replace: 'offset >= stableEndOffset()',
     what: 'a job behind an open transaction is reported as missing',
@@ -98,7 +98,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'cancel-stops-at-high-watermark',
-    file: 'src/services/queues/job-changes.ts',
+    file: 'src/services/queues/partition/job-changes.ts',
     find: "notYet('its record is not yet replicated')",
     replace: 'MISSING',
     what: 'a job that is not yet replicated is reported as missing',
@@ -108,7 +108,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'moved-job-stays-in-span',
-    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    file: 'src/services/queues/delivery/delivery-window.ts',
     find: 'this.spans.splitAt(offset, countBefore, this.#nextOffset)',
     replace: 'void countBefore',
     what: 'a moved job also runs at its first time',
@@ -118,7 +118,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'moved-retry-keeps-backoff',
-    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    file: 'src/services/queues/delivery/delivery-window.ts',
     find: '(deliveryCount === 0 || isMoved)',
     replace: 'deliveryCount === 0',
     what: 'a postponed retry is taken for a backoff',
@@ -128,7 +128,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'pause-ignored',
-    file: 'src/services/queues/delivery-gate.ts',
+    file: 'src/services/queues/partition/delivery-gate.ts',
     find: 'return !isPaused &&',
     replace: 'return',
     what: 'a paused queue delivers',
@@ -148,7 +148,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'permit-spent-twice',
-    file: 'src/services/queues/share-partition.ts',
+    file: 'src/services/queues/partition/share-partition.ts',
     find: 'this.#gate.spend(acquisition.recordCount)',
     replace: 'this.#gate.spend(0)',
     what: 'a lock spends no permit',

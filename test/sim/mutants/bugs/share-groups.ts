@@ -1,7 +1,7 @@
 /** Mistakes in share groups. The invariants are those of docs/development/share-design.md. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const WINDOW = 'src/services/groups/state/delivery/delivery-window.ts'
+const WINDOW = 'src/services/queues/delivery/delivery-window.ts'
 const FAILOVER = 'test/sim/scenarios/services/queues/share-failover.test.ts'
 const COPIES = 'test/sim/scenarios/services/queues/share-copies.test.ts'
 const randomRuns = {
@@ -11,7 +11,7 @@ const randomRuns = {
   },
 }
 const orderedRuns = { test: { ...randomRuns.test, name: 'accounts for every job' } }
-const ORDER = 'src/services/groups/state/delivery/key-order.ts'
+const ORDER = 'src/services/queues/delivery/key-order.ts'
 const JOBS = 'test/sim/scenarios/services/queues/share-jobs.test.ts'
 
 export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
@@ -47,7 +47,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-archived-without-copy',
-    file: 'src/services/queues/dead-letters.ts',
+    file: 'src/services/queues/partition/dead-letters.ts',
     find: "if (error === 'NONE') {\n      for (const span",
     replace: 'if (true) {\n      for (const span',
     what: 'a record is archived although its dead letter was not written',
@@ -122,7 +122,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-confirmed-before-commit',
-    file: 'src/services/queues/share-acknowledge.ts',
+    file: 'src/services/queues/requests/share-acknowledge.ts',
     find: 'const error = await outcome.commit()',
     replace: "const error = (outcome.commit(), 'NONE')",
     what: 'an acknowledgement is confirmed before it is stored',
@@ -132,7 +132,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-delivered-before-commit',
-    file: 'src/services/queues/share-fetch.ts',
+    file: 'src/services/queues/requests/share-fetch.ts',
     find: "(await source.commit()) === 'NONE'",
     replace: '(source.commit(), true)',
     what: 'records are delivered before their locks are stored, so a replaced leader still delivers',
@@ -142,7 +142,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-failed-write-not-repeated',
-    file: 'src/services/queues/state-writer.ts',
+    file: 'src/services/queues/partition/state-writer.ts',
     find: 'this.#window.restoreChanges(ranges)',
     replace: '',
     what: 'the retry of a failed state write omits its changes',
@@ -196,7 +196,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-span-cut-not-moved',
-    file: 'src/services/groups/state/delivery/delay-spans.ts',
+    file: 'src/services/queues/delivery/delay-spans.ts',
     find: '{ cutMs: record.dueMs, cutOffset: record.offset + 1 }',
     replace: '{}',
     what: 'a delay span hands over the same records again',
@@ -251,7 +251,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-aborted-delivered',
-    file: 'src/services/queues/acquisition.ts',
+    file: 'src/services/queues/partition/acquisition.ts',
     find: 'if (!isTransactional(attributes)) return true',
     replace: 'return true',
     what: 'a read_committed group receives aborted records',

@@ -72,5 +72,5 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
   resetEpoch: int32({ tag: OWN_TAG_FIRST, fallback: -1 }), // for a state without an owner: the leader epoch in which it was reset
   counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST + 1 }),
   keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 2 }),
-  marks: bytes({ tag: OWN_TAG_FIRST + 3 }), // run-length encoded cancelled offsets, used in snapshots instead of cancelled ranges; see ../delivery/offset-runs.ts
+  marks: bytes({ tag: OWN_TAG_FIRST + 3 }), // run-length encoded cancelled offsets, used in snapshots instead of cancelled ranges; see src/bytes/offset-runs.ts
 })

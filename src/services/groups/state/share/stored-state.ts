@@ -15,10 +15,8 @@ import {
   type QueueDelivery,
 } from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
-import type { DelaySpan } from '../delivery/delay-spans.ts'
-import { isReplaced, RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
-import { NO_COUNTS, type JobCounts } from '../delivery/job-counts.ts'
-import { NOTHING_BLOCKED } from '../delivery/key-order.ts'
+import { isReplaced, RecordRanges, RecordState, withStorableReasons } from './record-ranges.ts'
+import { NO_COUNTS, NOTHING_BLOCKED, type DelaySpan, type JobCounts } from './stored-types.ts'
 
 type StateRecord = CoordinatorRecordOf<'ShareState'>
 export type StateValue = CoordinatorValueOf<'ShareState'>

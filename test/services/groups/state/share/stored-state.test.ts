@@ -5,12 +5,12 @@ import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
 } from '../../../../../src/services/groups/state/records/coordinator-record.ts'
-import { DeliveryWindow } from '../../../../../src/services/groups/state/delivery/delivery-window.ts'
+import { DeliveryWindow } from '../../../../../src/services/queues/delivery/delivery-window.ts'
 import {
   plainRange,
   RecordRanges,
   RecordState,
-} from '../../../../../src/services/groups/state/delivery/record-ranges.ts'
+} from '../../../../../src/services/groups/state/share/record-ranges.ts'
 import { assignShares } from '../../../../../src/services/groups/state/share/share-assignor.ts'
 import { StoredState } from '../../../../../src/services/groups/state/share/stored-state.ts'
 import { Prng } from '../../../../../src/env/sim/prng.ts'

@@ -1,6 +1,6 @@
 /** The limits of names and outcomes: memory, marks, a full disk, and feature levels below 8. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { PACKED_MARKS_MAX } from '../../../../../src/services/groups/state/delivery/record-ranges.ts'
+import { PACKED_MARKS_MAX } from '../../../../../src/services/groups/state/share/record-ranges.ts'
 import { OutcomeIndex } from '../../../../../src/services/queues/outcome-index.ts'
 import { queueService } from '../../../../../src/services/queues/service.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'

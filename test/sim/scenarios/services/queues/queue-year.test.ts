@@ -5,7 +5,7 @@ import { Prng } from '../../../../../src/env/sim/prng.ts'
 import { DEDUPLICATION_ID_HEADER, RejectError, text } from '../../../../../src/index.ts'
 import { CANCELLED_STATE } from '../../../../../src/protocol/messages/queue-delivery.ts'
 import { IdTable } from '../../../../../src/services/deduplication/id-table.ts'
-import { JobNames } from '../../../../../src/services/queues/job-names.ts'
+import { JobNames } from '../../../../../src/services/queues/partition/job-names.ts'
 import { seedFromEnv } from '../../../../support/seed.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
 

@@ -1,0 +1,892 @@
+/**
+ * The delivery state of one share partition on its leader (KIP-932): which records are locked by which member, which wait, and
+ * how often each was delivered. Synchronous; the caller reads the log and stores the changes.
+ *
+ *   log ─ admit ─► available ─ acquire ─► acquired ─ accept ──────────────────────────────────► finished
+ *            │      ▲     ▲                │ │  └─── reject ──────────► rejected ──┐               ▲
+ *            ▼      │     └────────────────┘ └────── at the limit ────► exhausted ─┴─ dead letter ─┘
+ *           delayed ┘ ◄─ with backoff ── release, lock expiry
+ *
+ * Invariants:
+ * - Every offset below `nextOffset` is in one range, waits in a delay span or is finished, and a finished offset never returns.
+ * - Only an available record is acquired, and only the holder of an unexpired lock acknowledges it.
+ * - With a dead-letter topic, a failed record is finished only by `deadLettered`.
+ * - A record whose delivery is lost, by lock expiry or the end of a session, is marked as a suspect (a possible cause of crashes)
+ *   before its last delivery.
+ * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
+ */
+import type { OffsetRuns } from '../../../bytes/offset-runs.ts'
+import type { Clock, Random } from '../../../env/index.ts'
+import type { ShareConfig } from '../../../metadata/config-share.ts'
+import { ACKNOWLEDGE_TYPES } from '../../../protocol/messages/share-acknowledge.ts'
+import {
+  cannotAcknowledge,
+  runsOf,
+  type Acknowledgement,
+  type AcknowledgementBatch,
+  type ShareFailure,
+} from './acknowledgements.ts'
+import { DelaySpans, isWaitingIn, type SpanPorts } from './delay-spans.ts'
+import {
+  CANCELLED_RECORDS_MAX,
+  findSpan,
+  gapsOf,
+  isBackoff,
+  isReplaced,
+  kindOf,
+  plainRange,
+  RecordRanges,
+  RecordState,
+  sizeOf,
+  spanOf,
+  SUSPECT,
+  withStorableReasons,
+  type OffsetSpan,
+  type RecordRange,
+} from '../../groups/state/share/record-ranges.ts'
+import type { DelayedRecord } from './due-times.ts'
+import { NO_COUNTS, type DelaySpan, type JobCounts } from '../../groups/state/share/stored-types.ts'
+import { KeyOrder } from './key-order.ts'
+
+const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState
+
+/** The list `#acquisitions` is not pruned of ended locks until it has at least this many entries. */
+const ACQUISITIONS_MIN = 16
+
+/**
+ * The limit on records that are delayed outside delay spans or await dead-lettering. A range in retry backoff counts as one
+ * record. At the limit, no new record is taken from the log, which bounds the size of a snapshot.
+ */
+export const WAITING_RECORDS_MAX = 10_000
+/**
+ * The most ranges of available records that cancellations may create. Each cancelled record splits a range in two. At this limit,
+ * the partition pauses taking new records that surround cancelled ones.
+ */
+const SPLIT_RANGES_MAX = 5000
+/**
+ * The most ranges for which retry backoffs are exact. With more ranges, a backoff's end is rounded to a multiple of
+ * 1/`BACKOFF_STEPS` of its duration, so that neighbouring ranges merge.
+ */
+const EXACT_BACKOFFS_MAX = 1000
+const BACKOFF_STEPS = 16
+/** The most delayed records tracked individually in ranges. Further delayed records wait in delay spans. */
+const TRACKED_DELAYS_MAX = 2000
+/**
+ * The bounds on how many due records are made available at once (a round) from the delay spans. Within these bounds, a round
+ * normally has as many records as the last fetch requested. Each round is delivered before the next begins, so the earliest
+ * records go first.
+ */
+const ROUND_RECORDS = { min: 256, max: 4096 }
+/**
+ * While there are delay spans, not-before times are rounded up to multiples of this, in ms, so that records share fetches and
+ * writes. Rounding delays a record by at most this much.
+ */
+const SPAN_STEP_MS = 125
+/**
+ * Rescheduling a record to a later time is rejected once this many records wait outside delay spans. This leaves capacity for new
+ * records and retries.
+ */
+const MOVED_RECORDS_MAX = 7000
+/**
+ * The delay before redelivering a record that a worker returned without starting it, in ms. Without it, the same request would
+ * acquire the record again.
+ */
+const UNSTARTED_BACKOFF_MS = 1000
+/** Failure reasons are kept for this many records that await dead-lettering. */
+const REASONS_MAX = 2048
+/**
+ * The most characters of the last error that are kept for a record until its retry. No error is kept once there are
+ * `EXACT_BACKOFFS_MAX` ranges.
+ */
+const LAST_ERROR_LENGTH_MAX = 256
+/** The longest interval between checks of the wall clock while records are delayed, in ms, so that a clock jump is noticed. */
+const WALL_CHECK_MS = 1000
+
+const LOCK_EXPIRED = 'The lock expired before the worker acknowledged the record.'
+const SESSION_ENDED = 'The worker crashed or disconnected while it held the record.'
+
+/** Locks expire at multiples of this, in ms, so that those of consecutive batches merge into one range. */
+const LOCK_STEP_MS = 50
+
+export interface WindowPorts {
+  readonly clock: Pick<Clock, 'monotonicMs' | 'wallTimeMs'>
+  readonly config: () => ShareConfig
+  /** Whether delay spans may be stored. Default false. */
+  readonly allowsSpans?: () => boolean
+  /**
+   * Whether the stored state may use two newer features: run-length encoded cancelled offsets, and retries with their own due
+   * time. Default false.
+   */
+  readonly allowsPacking?: () => boolean
+  /** The random source for backoff jitter. Without it, backoffs have no jitter. */
+  readonly random?: Pick<Random, 'below'>
+  /** The memory budget for the cached due times of delay spans. Default: no limit. */
+  readonly timesBudget?: SpanPorts['budget']
+}
+
+export class DeliveryWindow {
+  readonly #ports: WindowPorts
+  readonly #ranges: RecordRanges
+  readonly spans: DelaySpans
+  #nextOffset: number
+  /** Offsets that changed since the last `takeChanges`. */
+  #changed: OffsetSpan[] = []
+  /** A lower bound on when the next lock or backoff ends, on the monotonic clock. */
+  #lockDueMs = Infinity
+  /** A lower bound on the next not-before time, on the wall clock. */
+  #delayDueMs = Infinity
+  readonly #counts: JobCounts
+  #order: KeyOrder | null = null
+  /** The offsets of the due records that were last made available from the delay spans. Some may not have been delivered yet. */
+  #round: number[] = []
+  /** Whether the delay spans still hold records that were already due at the last call of `expire`. */
+  #hasOverdue = false
+  /** When the locks of disconnected members end, on the monotonic clock. */
+  readonly #disconnected = new Map<string, number>()
+  /** The wall-clock time at which each lock was taken; not stored. Entries for ended locks are dropped whenever the list has doubled. */
+  #acquisitions: { readonly lock: RecordRange; readonly timeMs: number }[] = []
+  #acquisitionsMax = ACQUISITIONS_MIN
+  /** How many records the last fetch asked for. */
+  fetchRecordsMax = 0
+
+  /**
+   * Restores the window from stored state. Stored locks restart with the full lock duration, so they outlast the expiry that the
+   * previous leader promised on its own clock.
+   */
+  constructor(
+    ports: WindowPorts,
+    nextOffset: number,
+    stored: readonly RecordRange[],
+    spans: readonly DelaySpan[] = [],
+    counts: JobCounts = NO_COUNTS,
+    marks?: OffsetRuns,
+  ) {
+    this.#ports = ports
+    this.#ranges = new RecordRanges(marks)
+    this.spans = new DelaySpans(spans, {
+      budget: ports.timesBudget ?? { freeBytes: Infinity },
+      isCancelled: (offset) => this.isCancelled(offset),
+      onRemoved: ({ startOffset, endOffset }) =>
+        this.#unmark({ startOffset, endOffset: Math.min(endOffset, this.#nextOffset) }),
+    })
+    this.#counts = { ...counts }
+    this.#nextOffset = nextOffset
+    const dueMs = this.#lockExpiryMs()
+    for (const range of stored)
+      this.#place(range.state === ACQUIRED ? { ...range, dueMs } : this.#loaded(range))
+  }
+
+  /** The first offset that has not been admitted to the window, that is, read from the log and tracked. */
+  get nextOffset(): number {
+    return this.#nextOffset
+  }
+
+  /** The first unfinished offset: Kafka's share-partition start offset. */
+  get startOffset(): number {
+    return Math.min(
+      this.#nextOffset,
+      this.#ranges.all[0]?.startOffset ?? Infinity,
+      this.spans.all[0]?.startOffset ?? Infinity,
+    )
+  }
+
+  get ranges(): Omit<RecordRanges, 'set'> {
+    return this.#ranges
+  }
+
+  get counts(): JobCounts {
+    return { ...this.#counts }
+  }
+
+  /** The per-key delivery order, or null unless the group orders by key. The getter creates or drops it when that setting has changed. */
+  get order(): KeyOrder | null {
+    this.#order = this.#ports.config().ordersByKey ? (this.#order ?? new KeyOrder(this.#ranges.all)) : null
+    return this.#order
+  }
+
+  /**
+   * The ranges from which available records may be delivered. With key ordering, they hold only each key's first record, and the
+   * value is null until all missing keys have been read.
+   */
+  get deliverable(): Omit<RecordRanges, 'set'> | null {
+    const { order } = this
+    if (order === null) return this.#ranges
+    return order.unkeyedOffset === null ? order.heads : null
+  }
+
+  get hasChanges(): boolean {
+    return this.#changed.length > 0 || this.spans.hasChanges
+  }
+
+  /** How many more records may be locked. */
+  get freeLockCount(): number {
+    return Math.max(0, this.#ports.config().recordLocksMax - this.#ranges.count(ACQUIRED))
+  }
+
+  /**
+   * Whether new records must not be taken from the log yet, because due records are still in delay spans. With key ordering, a
+   * new record must not overtake them.
+   */
+  get awaitsOverdue(): boolean {
+    return this.#order !== null && this.#hasOverdue
+  }
+
+  /** How many more delayed or failed records the window can hold. */
+  get freeWaitingCount(): number {
+    if (this.spans.isFull || this.awaitsOverdue) return 0
+    return this.#freeSplitCount() === 0 ? 0 : Math.max(0, this.#freeCount())
+  }
+
+  /** The offset up to which new records may be taken from the log for delivery in one step. It is at most `endOffset`. */
+  admissionEnd(endOffset: number): number {
+    const freeCount = this.#freeSplitCount()
+    if (freeCount === Infinity) return endOffset
+    return (
+      this.#ranges.marks.within({ startOffset: this.#nextOffset, endOffset })[freeCount]?.startOffset ??
+      endOffset
+    )
+  }
+
+  /**
+   * No record from this offset on may be delivered now. Acknowledgements can split a range into one per record, so with many
+   * ranges only the oldest records are delivered. This limit does not apply with key ordering, which has its own bound and may
+   * block all the oldest records.
+   */
+  get deliveryEndOffset(): number {
+    if (this.#ranges.all.length < WAITING_RECORDS_MAX || this.#order !== null) return Infinity
+    let leftCount = WAITING_RECORDS_MAX
+    for (const range of this.#ranges.all) {
+      if (range.state !== AVAILABLE && range.state !== ACQUIRED && !isBackoff(range)) continue
+      if (sizeOf(range) >= leftCount) return range.startOffset + leftCount
+      leftCount -= sizeOf(range)
+    }
+    return Infinity
+  }
+
+  /** The time until `expire` may have work; Infinity if it has none. */
+  get dueInMs(): number {
+    const { clock } = this.#ports
+    const lockMs = this.#lockDueMs - clock.monotonicMs()
+    const wallDueMs = Math.min(this.#delayDueMs, this.#canPromote() ? this.spans.dueMs : Infinity)
+    const stepMs = this.#delayStepMs()
+    return wallDueMs === Infinity
+      ? lockMs
+      : Math.min(lockMs, Math.ceil(wallDueMs / stepMs) * stepMs - clock.wallTimeMs(), WALL_CHECK_MS)
+  }
+
+  /** Where to read the log for deliverable records from `fromOffset` on; null if there can be none. */
+  findReadOffset(fromOffset: number): number | null {
+    if (this.freeLockCount === 0) return null
+    const { deliverable } = this
+    if (deliverable === null) return this.#order!.unkeyedOffset
+    const available = deliverable.findFirst(AVAILABLE, fromOffset)
+    const offset = available ?? (this.freeWaitingCount > 0 ? this.#nextOffset : null)
+    return offset !== null && offset < this.deliveryEndOffset ? offset : null
+  }
+
+  findSuspect(fromOffset: number): number | null {
+    return this.#ranges.suspectCount === 0 ? null : (this.deliverable?.findFirst(SUSPECT, fromOffset) ?? null)
+  }
+
+  isCancelled(offset: number): boolean {
+    return this.#ranges.marks.has(offset)
+  }
+
+  /**
+   * Whether a record of the log is neither finished nor cancelled.
+   *
+   * @param dueMs - The record's not-before time, or 0.
+   */
+  isUnfinished(offset: number, dueMs: number): boolean {
+    if (this.isCancelled(offset)) return false
+    if (findSpan(this.#ranges.all, offset) !== null) return true
+    const span = findSpan(this.spans.all, offset)
+    return offset >= this.#nextOffset || (span !== null && isWaitingIn(span, { offset, dueMs }))
+  }
+
+  /** The delivery state of a record of the log, with any delay expressed in wall-clock time; null if the record is finished. */
+  findJob(offset: number, dueMs: number): RecordRange | null {
+    if (!this.isUnfinished(offset, dueMs)) return null
+    const range = findSpan(this.#ranges.all, offset)
+    if (range !== null) return this.#stored(range)
+    const { clock, config } = this.#ports
+    const isDelayed = dueMs > clock.wallTimeMs() && (offset < this.#nextOffset || config().honorsNotBefore)
+    return isDelayed
+      ? { ...plainRange(spanOf(offset), DELAYED), dueMs }
+      : plainRange(spanOf(offset), AVAILABLE)
+  }
+
+  /**
+   * Cancels an unfinished record that is not locked. A record that is in no range (it waits in a delay span, or is not admitted
+   * yet) needs a cancellation mark, which records its offset as cancelled.
+   *
+   * @returns False if the record needs a mark and there are too many marks.
+   */
+  cancelJob(offset: number): boolean {
+    const needsMark = findSpan(this.#ranges.all, offset) === null
+    if (needsMark && !this.#canMark()) return false
+    this.#set(plainRange(spanOf(offset), needsMark ? CANCELLED : FINISHED))
+    if (needsMark && offset < this.#nextOffset) this.spans.noteCancelled(findSpan(this.spans.all, offset)!)
+    this.#counts.cancelledCount++
+    // If the cancelled record is the next one to admit, advance the window past it now. Only a worker's fetch would do that
+    // otherwise, so without workers the record would hold back the start offset.
+    if (offset === this.#nextOffset) this.admit(this.#ranges.marks.skip(offset))
+    return true
+  }
+
+  /** Makes a locked record's current delivery its last: if the delivery fails, the record is cancelled instead of retried. */
+  replaceLocked(offset: number): void {
+    this.#set({ ...this.#ranges.at(offset), ...spanOf(offset), isMoved: true })
+  }
+
+  /**
+   * Gives a new due time to a record below `nextOffset` that is available or delayed.
+   *
+   * @param dueMs - Wall clock.
+   * @param countBefore - If the record waits in a delay span: the number of that span's waiting records with lower offsets.
+   * @returns False if too many records have been moved.
+   */
+  moveJob(offset: number, dueMs: number, countBefore: number): boolean {
+    const known = findSpan(this.#ranges.all, offset)
+    const isDue = dueMs <= this.#ports.clock.wallTimeMs()
+    if (isDue && known?.state === AVAILABLE) return true
+    const addsWaiting = !isDue && known?.state !== DELAYED
+    const addsRange = known === null || sizeOf(known) > 1
+    if (addsWaiting && this.#waitingCount() >= MOVED_RECORDS_MAX) return false
+    if (addsRange && this.#ranges.all.length >= WAITING_RECORDS_MAX) return false
+    if (known === null && !this.spans.canSplit) return false
+    if (known === null) this.spans.splitAt(offset, countBefore, this.#nextOffset)
+    this.delayJob(offset, isDue ? 0 : dueMs)
+    return true
+  }
+
+  /**
+   * Like `moveJob`, but without its limits, and only for a record that is in no delay span.
+   *
+   * @param dueMs - Wall-clock time; 0 means now.
+   */
+  delayJob(offset: number, dueMs: number): void {
+    const known = findSpan(this.#ranges.all, offset) ?? plainRange(spanOf(offset), AVAILABLE)
+    const range = availableAgain({ ...known, ...spanOf(offset) })
+    this.#set(dueMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: range.deliveryCount > 0 })
+  }
+
+  /**
+   * Merges delay spans if there are too many for `moveJob` to split one. The finished records between two merged spans are
+   * recorded as cancelled, so that they do not count as waiting.
+   */
+  joinSpans(): void {
+    if (this.spans.canSplit) return
+    this.spans.join((gap) => {
+      if (this.#ranges.within(gap).length > 0 || !this.#canMark()) return false
+      this.#set(plainRange(gap, CANCELLED))
+      return true
+    })
+  }
+
+  /** Starts tracking the records from `nextOffset` up to `endOffset` for delivery. @param notBeforeMs - Wall clock; 0 for no delay. */
+  admit(endOffset: number, notBeforeMs = 0): void {
+    if (endOffset <= this.#nextOffset) return
+    const admitted = { startOffset: this.#nextOffset, endOffset }
+    const marks = this.#ranges.marks.within(admitted)
+    this.#nextOffset = endOffset
+    if (marks.length > 0) {
+      // Keep the cancelled offsets that lie inside a delay span. Otherwise the next read of that span from the log would treat
+      // their records as waiting.
+      const startOffset = findSpan(this.spans.all, admitted.startOffset)?.endOffset ?? admitted.startOffset
+      this.#unmark({ startOffset, endOffset })
+    }
+    for (const gap of gapsOf(admitted, marks)) {
+      const range = plainRange(gap, AVAILABLE)
+      this.#set(notBeforeMs > 0 ? { ...range, state: DELAYED, dueMs: notBeforeMs } : range)
+    }
+  }
+
+  /**
+   * Call this for each new record that has a not-before time. If the record is delayed, the window starts tracking it and all
+   * records before it.
+   */
+  offer(record: DelayedRecord, nowMs: number): void {
+    const { offset, dueMs } = record
+    if (offset < this.#nextOffset || this.isCancelled(offset)) return
+    const mayStartSpan =
+      this.#ranges.count(DELAYED) >= TRACKED_DELAYS_MAX && this.#ports.allowsSpans?.() === true
+    const isInSpan = this.spans.offer(record, nowMs, mayStartSpan)
+    if (!isInSpan && dueMs <= nowMs) return
+    this.admit(offset)
+    if (isInSpan) this.#nextOffset = offset + 1
+    else this.admit(offset + 1, dueMs)
+  }
+
+  /** Finishes the records that the log has deleted. */
+  skipBelow(logStartOffset: number): void {
+    if (logStartOffset <= this.startOffset) return
+    this.countLoss('expiredCount', this.#ranges.countExpired(logStartOffset, this.#nextOffset))
+    this.skip({ startOffset: 0, endOffset: logStartOffset })
+    this.countLoss('expiredCount', this.spans.dropBelow(logStartOffset, this.#nextOffset))
+  }
+
+  countLoss(kind: 'droppedCount' | 'expiredCount', count: number): void {
+    if (count <= 0) return
+    this.#counts[kind] += count
+    this.#counts.lastLossMs = Math.floor(this.#ports.clock.wallTimeMs())
+  }
+
+  /**
+   * Finishes offsets that hold nothing to deliver: gaps, markers, aborted or deleted records. Locked records and records that
+   * await dead-lettering are left unchanged.
+   */
+  skip(span: OffsetSpan): void {
+    for (const range of this.#ranges.within(span))
+      if (range.state === AVAILABLE || range.state === DELAYED) this.#finish(range)
+    if (span.startOffset > this.#nextOffset || span.endOffset <= this.#nextOffset) return
+    this.#finish({ startOffset: this.#nextOffset, endOffset: span.endOffset })
+    this.#nextOffset = span.endOffset
+  }
+
+  /** Forgets the offsets from `endOffset` on, because the log ends there and will reuse them. */
+  truncate(endOffset: number): void {
+    this.#unmark({ startOffset: endOffset, endOffset: this.#ranges.marks.endOffset })
+    if (endOffset >= this.#nextOffset) return
+    this.spans.endAt(endOffset)
+    this.#finish({ startOffset: endOffset, endOffset: this.#nextOffset })
+    this.#nextOffset = endOffset
+  }
+
+  /** Locks up to `countMax` available records of the span. */
+  acquire(memberId: string, span: OffsetSpan, countMax: number): RecordRange[] {
+    const acquired: RecordRange[] = []
+    const dueMs = this.#lockExpiryMs()
+    let leftCount = Math.min(countMax, this.freeLockCount)
+    for (const range of this.#ranges.within(span)) {
+      if (leftCount <= 0) break
+      if (range.state !== AVAILABLE) continue
+      const locked: RecordRange = {
+        startOffset: range.startOffset,
+        endOffset: Math.min(range.endOffset, range.startOffset + leftCount),
+        state: ACQUIRED,
+        deliveryCount: range.deliveryCount + 1,
+        memberId,
+        dueMs,
+        isSuspect: range.isSuspect,
+        reason: range.reason,
+        isMoved: false,
+      }
+      this.#set(locked)
+      this.#noteAcquisition(locked)
+      acquired.push(locked)
+      leftCount -= sizeOf(locked)
+    }
+    return acquired
+  }
+
+  /** When the current holder acquired the record, by the wall clock. Null if the record is not locked, or was locked by an earlier leader. */
+  findAcquiredMs(offset: number): number | null {
+    if (findSpan(this.#ranges.all, offset)?.state !== ACQUIRED) return null
+    const found = this.#acquisitions.findLast(
+      ({ lock }) => lock.startOffset <= offset && offset < lock.endOffset,
+    )
+    return found?.timeMs ?? null
+  }
+
+  /**
+   * Restarts the locks of acquired records when their response is sent.
+   *
+   * @returns The parts of `acquired` that are still locked.
+   */
+  confirm(acquired: readonly RecordRange[]): RecordRange[] {
+    const dueMs = this.#lockExpiryMs()
+    const held = this.#stillHeld(acquired)
+    for (const range of held) this.#place({ ...range, dueMs })
+    return held
+  }
+
+  /** Undoes an acquisition that was never sent, so that it does not count as a delivery. */
+  cancel(acquired: readonly RecordRange[]): void {
+    for (const range of this.#stillHeld(acquired))
+      if (isReplaced(range)) this.#cancelReplaced(range)
+      else this.#set({ ...availableAgain(range), deliveryCount: range.deliveryCount - 1 })
+  }
+
+  /** Applies the acknowledgement batches atomically: all or none. They must have passed `findBatchFailure`. Call `expire` first. */
+  acknowledge(memberId: string, batches: readonly AcknowledgementBatch[]): ShareFailure | null {
+    const { startOffset } = this
+    const runs: Acknowledgement[] = []
+    for (const batch of batches) {
+      // As in Kafka, acknowledging what lies below the start offset succeeds and does nothing.
+      if (batch.lastOffset < startOffset) continue
+      if (batch.lastOffset >= this.#nextOffset) {
+        const error = startOffset < this.#nextOffset ? 'INVALID_REQUEST' : 'INVALID_RECORD_STATE'
+        return cannotAcknowledge(error, `offset ${batch.lastOffset} has not been delivered`)
+      }
+      for (const run of runsOf(batch, startOffset)) {
+        const cause = this.#findObstacle(memberId, run, runs.at(-1))
+        if (cause !== null) return cannotAcknowledge('INVALID_RECORD_STATE', cause)
+        runs.push(run)
+      }
+    }
+    for (const run of runs) for (const range of this.#ranges.within(run)) this.#apply(range, run)
+    return null
+  }
+
+  /** Releases the locks of a member whose session has ended, without backoff. */
+  releaseAll(memberId: string): void {
+    for (const range of this.#ranges.all.filter((each) => each.memberId === memberId))
+      this.#lose(range, 0, SESSION_ENDED)
+  }
+
+  /**
+   * Makes a disconnected member's locks expire after `reconnectMs`, unless it renews them. It cannot renew locks from a response
+   * that it never received.
+   */
+  disconnect(memberId: string, reconnectMs: number): void {
+    // With key ordering, keep the full lock: the handler may still be running, and must not overlap with the next record of its key.
+    if (this.order !== null) return
+    const dueMs = this.#ports.clock.monotonicMs() + reconnectMs
+    for (const range of this.#ranges.all.filter((each) => each.memberId === memberId && each.dueMs > dueMs)) {
+      this.#place({ ...range, dueMs })
+      this.#disconnected.set(memberId, dueMs)
+    }
+  }
+
+  /** Restarts the locks of a member that has reconnected, if the group does not allow it to renew them itself. */
+  reconnect(memberId: string): void {
+    if (!this.#ports.config().allowsRenewal && this.#disconnected.delete(memberId))
+      this.confirm(this.#ranges.all.filter((range) => range.memberId === memberId))
+  }
+
+  /** Ends the locks and delays that are due. @returns Whether that changed what can be delivered. */
+  expire(): boolean {
+    const { clock } = this.#ports
+    const [nowMs, stepMs, hadOverdue] = [clock.monotonicMs(), this.#delayStepMs(), this.#hasOverdue]
+    const wallMs = Math.floor(clock.wallTimeMs() / stepMs) * stepMs
+    const hasEnded =
+      (this.#lockDueMs <= nowMs || this.#delayDueMs <= wallMs) && this.#endRanges(nowMs, wallMs)
+    const hasPromoted = this.spans.dueMs <= wallMs && this.#canPromote() && this.#promote(wallMs)
+    this.#hasOverdue = this.spans.dueMs <= wallMs
+    return hasEnded || hasPromoted || (hadOverdue && !this.#hasOverdue)
+  }
+
+  #promote(wallMs: number): boolean {
+    const countMax = Math.min(ROUND_RECORDS.max, Math.max(ROUND_RECORDS.min, this.fetchRecordsMax))
+    const taken = this.spans.takeDue(wallMs, countMax, this.order !== null)
+    // If cancellation marks are stored packed (as runs of offsets), keep each mark until its delay span ends. Removing marks one
+    // by one would split the runs and exceed their size limit.
+    const keepsMarks = this.#ports.allowsPacking?.() === true
+    for (const [offset, isCancelled] of taken)
+      if (!isCancelled || !keepsMarks)
+        this.#set(plainRange(spanOf(offset), isCancelled ? FINISHED : AVAILABLE))
+    this.#round = taken.map(([offset]) => offset)
+    return taken.length > 0
+  }
+
+  #endRanges(nowMs: number, wallMs: number): boolean {
+    const due: RecordRange[] = []
+    this.#lockDueMs = this.#delayDueMs = Infinity
+    for (const range of this.#ranges.all) {
+      if (range.state !== ACQUIRED && range.state !== DELAYED) continue
+      if (range.dueMs <= (isNotBefore(range) ? wallMs : nowMs)) due.push(range)
+      else this.#noteDue(range)
+    }
+    for (const range of due) {
+      if (range.dueMs <= (this.#disconnected.get(range.memberId) ?? -Infinity))
+        this.#lose(range, 0, SESSION_ENDED)
+      else if (range.state === ACQUIRED) this.#lose(range, this.#backoffMs(range), LOCK_EXPIRED)
+      else this.#set(availableAgain(range))
+    }
+    for (const [memberId, dueMs] of this.#disconnected)
+      if (dueMs <= nowMs) this.#disconnected.delete(memberId)
+    return due.length > 0
+  }
+
+  /** Finishes failed records whose copies are committed in the dead-letter topic. */
+  deadLettered(span: OffsetSpan): void {
+    this.#finish(span)
+  }
+
+  /** Finishes failed records without copying them to a dead-letter topic, and counts them as dropped. */
+  drop(span: OffsetSpan): void {
+    for (const range of this.#ranges.within(span)) this.countLoss('droppedCount', sizeOf(range))
+    this.#finish(span)
+  }
+
+  /** The present state of every offset that changed since the last call, in the form that is stored. */
+  takeChanges(): RecordRange[] {
+    const changes: RecordRange[] = []
+    for (const span of union(this.#changed)) {
+      let offset = span.startOffset
+      for (const range of this.#ranges.withMarks(span)) {
+        if (offset < range.startOffset)
+          changes.push(plainRange({ startOffset: offset, endOffset: range.startOffset }, FINISHED))
+        changes.push(this.#stored(range))
+        offset = range.endOffset
+      }
+      if (offset < span.endOffset)
+        changes.push(plainRange({ startOffset: offset, endOffset: span.endOffset }, FINISHED))
+    }
+    this.#changed = []
+    return withStorableReasons(changes)
+  }
+
+  /** Makes the next `takeChanges` include offsets whose write may have failed. */
+  restoreChanges(spans: readonly OffsetSpan[]): void {
+    this.#changed = union([...this.#changed, ...spans])
+  }
+
+  #findObstacle(
+    memberId: string,
+    run: Acknowledgement,
+    previous: Acknowledgement | undefined,
+  ): string | null {
+    if (previous !== undefined && run.startOffset < previous.endOffset)
+      return `offset ${run.startOffset} is acknowledged twice`
+    let offset = run.startOffset
+    for (const range of this.#ranges.within(run)) {
+      if (range.startOffset > offset || range.memberId !== memberId) break
+      offset = range.endOffset
+    }
+    if (offset < run.endOffset) return `this member holds no lock on offset ${offset}; it may have expired`
+    if (run.type === ACKNOWLEDGE_TYPES.renew && !this.#ports.config().allowsRenewal)
+      return 'lock renewal is not enabled for the group (share.renew.acknowledge.enable)'
+    return null
+  }
+
+  #apply(range: RecordRange, { type, reason, isUnstarted, retryAfterMs }: Acknowledgement): void {
+    // A delivery that the worker returned without starting it normally does not count towards the delivery limit. It counts only
+    // if the worker gave a reason, which blames the record, and the queue has a dead-letter topic. A record is thus never dropped
+    // because of unstarted deliveries.
+    const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
+    if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
+    else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
+    else if (type === ACKNOWLEDGE_TYPES.release)
+      this.#release(range, this.#backoffMs(range), reason, retryAfterMs)
+    else if (type === ACKNOWLEDGE_TYPES.reject) this.#fail(range, REJECTED, reason)
+    else this.#finish(range)
+  }
+
+  #takeBack(range: RecordRange): void {
+    const available = { ...availableAgain(range), deliveryCount: range.deliveryCount - 1 }
+    if (isReplaced(range)) this.#cancelReplaced(range)
+    else if (available.deliveryCount === 0) this.#set(available)
+    else this.#backOff(available, UNSTARTED_BACKOFF_MS)
+  }
+
+  #cancelReplaced(span: OffsetSpan): void {
+    this.#counts.cancelledCount += sizeOf(span)
+    this.#finish(span)
+  }
+
+  /**
+   * Releases records that the worker never acknowledged. Any of them may have crashed or blocked the worker, so after repeated
+   * deliveries they are marked as suspected of crashing workers.
+   */
+  #lose(range: RecordRange, backoffMs: number, reason: string): void {
+    const limit = this.#ports.config().deliveryCountLimit
+    const isSuspect = range.deliveryCount >= Math.min(throttleThreshold(limit), limit - 1)
+    this.#release({ ...range, isSuspect }, backoffMs, reason)
+  }
+
+  /** @param retryAfterMs - Replaces the backoff, unless it is negative. */
+  #release(range: RecordRange, backoffMs: number, reason: string, retryAfterMs = -1): void {
+    const { config, allowsPacking } = this.#ports
+    // Drop the reason when there are many ranges. Ranges with different reasons cannot merge, which matters in a large outage.
+    const lastError =
+      this.#ranges.all.length < EXACT_BACKOFFS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
+    const available = { ...availableAgain(range), reason: lastError }
+    if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
+    else if (isReplaced(range)) this.#cancelReplaced(range)
+    else if (retryAfterMs >= 0 && allowsPacking?.() === true) this.#retryAfter(available, retryAfterMs)
+    else if (backoffMs === 0) this.#set(available)
+    else this.#backOffWithJitter(available, backoffMs)
+  }
+
+  /**
+   * Delays a retry by a time that the worker chose. It uses the wall clock, because a new leader shortens any other delay to the
+   * queue's backoff.
+   */
+  #retryAfter(range: RecordRange, delayMs: number): void {
+    const dueMs = this.#endOfDelay(this.#ports.clock.wallTimeMs(), delayMs)
+    this.#set(delayMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: true })
+  }
+
+  /**
+   * Delays a retry by the backoff, minus random jitter. While there are few ranges, each record gets its own jitter; otherwise
+   * the whole range shares one value.
+   */
+  #backOffWithJitter(range: RecordRange, backoffMs: number): void {
+    const { config, random } = this.#ports
+    const jitterMs = random === undefined ? 0 : Math.floor((backoffMs * config().retryJitterPercent) / 100)
+    for (let { startOffset } = range; startOffset < range.endOffset;) {
+      const isApart = jitterMs > 0 && this.#ranges.all.length < EXACT_BACKOFFS_MAX
+      const endOffset = isApart ? startOffset + 1 : range.endOffset
+      this.#backOff(
+        { ...range, startOffset, endOffset },
+        backoffMs - (jitterMs > 0 ? random!.below(jitterMs) : 0),
+      )
+      startOffset = endOffset
+    }
+  }
+
+  #endOfDelay(nowMs: number, delayMs: number): number {
+    const stepMs = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? 1 : Math.ceil(delayMs / BACKOFF_STEPS)
+    return Math.ceil((nowMs + delayMs) / stepMs) * stepMs
+  }
+
+  #backOff(range: RecordRange, backoffMs: number): void {
+    const dueMs = this.#endOfDelay(this.#ports.clock.monotonicMs(), backoffMs)
+    this.#place({ ...range, state: DELAYED, dueMs })
+    // Mark the whole merged range as changed, so that it is stored as one range. If its parts were stored separately, each due
+    // time would be converted to wall-clock time separately, and the stored parts would not merge.
+    this.#changed.push(this.#ranges.at(range.startOffset))
+  }
+
+  #fail(range: RecordRange, state: number, reason: string): void {
+    const failed = plainRange(range, state, range.deliveryCount)
+    const { deadLetterTopic, storesOutcomes } = this.#ports.config()
+    // If the queue stores job outcomes, the record is dropped only after its failure has been written.
+    if (deadLetterTopic === '' && !storesOutcomes) this.drop(range)
+    else this.#set(this.#ranges.deadLetterCount < REASONS_MAX ? { ...failed, reason } : failed)
+  }
+
+  #canPromote(): boolean {
+    for (; this.#round.length > 0; this.#round.pop()) {
+      const range = findSpan((this.deliverable ?? this.#ranges).all, this.#round.at(-1)!)
+      if (range !== null && kindOf(range) === AVAILABLE && range.deliveryCount === 0) return false
+    }
+    return this.#freeCount() > 0
+  }
+
+  #freeCount(): number {
+    return Math.min(WAITING_RECORDS_MAX - this.#waitingCount(), this.#order?.freeCount ?? Infinity)
+  }
+
+  /**
+   * How many more available ranges may be created by splitting around cancelled records. Unlimited with key ordering, which has
+   * its own bound and may block all available records.
+   */
+  #freeSplitCount(): number {
+    if (this.#order !== null || this.#ranges.marks.endOffset <= this.#nextOffset) return Infinity
+    return Math.max(0, SPLIT_RANGES_MAX - this.#ranges.availableRangeCount)
+  }
+
+  #delayStepMs(): number {
+    return this.spans.all.length > 0 && this.#order === null ? SPAN_STEP_MS : 1
+  }
+
+  #canMark(): boolean {
+    if (this.#ports.allowsPacking?.() !== true) return this.#ranges.marks.count < CANCELLED_RECORDS_MAX
+    return !this.#ranges.hasTooManyMarks
+  }
+
+  /**
+   * Forgets the cancelled offsets in this offset range. Each whole gap between unfinished records is changed at once, which keeps
+   * the number of stored changes low.
+   */
+  #unmark(span: OffsetSpan): void {
+    const { marks } = this.#ranges
+    if (marks.count === 0) return
+    for (const gap of gapsOf(span, this.#ranges.within(span)))
+      if (marks.countWithin(gap) > 0) this.#finish(gap)
+  }
+
+  /**
+   * The number of delayed or failed records that counts against `WAITING_RECORDS_MAX`. Once the cluster upgrade is finalized, a
+   * range in backoff counts as one record. Until then each of its records counts, because a leader of the previous release lacks
+   * the `deliveryEndOffset` limit on splitting ranges.
+   */
+  #waitingCount(): number {
+    const mergedCount = this.#ports.allowsSpans?.() === true ? this.#ranges.mergedBackoffCount : 0
+    return this.#ranges.count(DELAYED) - mergedCount + this.#ranges.deadLetterCount
+  }
+
+  #stored(range: RecordRange): RecordRange {
+    if (range.state === ACQUIRED) return { ...range, dueMs: 0 }
+    if (range.state !== DELAYED || isNotBefore(range)) return range
+    const { clock } = this.#ports
+    return { ...range, dueMs: Math.ceil(range.dueMs - clock.monotonicMs() + clock.wallTimeMs()) }
+  }
+
+  /**
+   * Converts a stored backoff to the monotonic clock. The remaining time is capped at the full backoff, in case the clock that
+   * stored it was ahead.
+   */
+  #loaded(range: RecordRange): RecordRange {
+    if (range.state !== DELAYED || isNotBefore(range)) return range
+    const { clock } = this.#ports
+    const leftMs = Math.min(range.dueMs - clock.wallTimeMs(), this.#backoffMs(range))
+    return { ...range, dueMs: Math.ceil(clock.monotonicMs()) + leftMs }
+  }
+
+  #finish(span: OffsetSpan): void {
+    this.#set(plainRange(span, FINISHED))
+  }
+
+  #noteAcquisition(lock: RecordRange): void {
+    if (this.#acquisitions.length >= this.#acquisitionsMax) {
+      this.#acquisitions = this.#acquisitions.filter((one) => this.#stillHeld([one.lock]).length > 0)
+      this.#acquisitionsMax = Math.max(ACQUISITIONS_MIN, 2 * this.#acquisitions.length)
+    }
+    this.#acquisitions.push({ lock, timeMs: this.#ports.clock.wallTimeMs() })
+  }
+
+  #stillHeld(acquired: readonly RecordRange[]): RecordRange[] {
+    return acquired.flatMap((lock) =>
+      this.#ranges
+        .within(lock)
+        .filter((range) => range.memberId === lock.memberId && range.deliveryCount === lock.deliveryCount),
+    )
+  }
+
+  #backoffMs({ deliveryCount }: RecordRange): number {
+    const { retryBackoffMs, retryBackoffMsMax } = this.#ports.config()
+    return Math.min(retryBackoffMs * 2 ** (deliveryCount - 1), Math.max(retryBackoffMs, retryBackoffMsMax))
+  }
+
+  #lockExpiryMs(): number {
+    const expiryMs = this.#ports.clock.monotonicMs() + this.#ports.config().lockDurationMs
+    return Math.ceil(expiryMs / LOCK_STEP_MS) * LOCK_STEP_MS
+  }
+
+  #set(range: RecordRange): void {
+    this.#place(range)
+    this.#changed.push(range)
+  }
+
+  /** Sets a range's state without marking it as changed. Used for lock expiry times, which are not stored. */
+  #place(range: RecordRange): void {
+    this.#ranges.set(range)
+    this.#order?.update(range)
+    this.#noteDue(range)
+  }
+
+  #noteDue(range: RecordRange): void {
+    const { state, dueMs } = range
+    if (isNotBefore(range)) this.#delayDueMs = Math.min(this.#delayDueMs, dueMs)
+    else if (state === ACQUIRED || state === DELAYED) this.#lockDueMs = Math.min(this.#lockDueMs, dueMs)
+  }
+}
+
+/** The delivery count from which a failing record is delivered in smaller batches. The threshold is Kafka's. */
+export function throttleThreshold(deliveryCountLimit: number): number {
+  return Math.max(2, Math.ceil(deliveryCountLimit / 2))
+}
+
+/** Whether the range waits for a not-before time on the wall clock. Any other delay is a backoff on the monotonic clock. */
+function isNotBefore({ state, deliveryCount, isMoved }: RecordRange): boolean {
+  return state === DELAYED && (deliveryCount === 0 || isMoved)
+}
+
+function availableAgain(range: RecordRange): RecordRange {
+  return { ...range, state: AVAILABLE, memberId: '', dueMs: 0, isMoved: false }
+}
+
+function union(spans: readonly OffsetSpan[]): OffsetSpan[] {
+  const merged: { startOffset: number; endOffset: number }[] = []
+  for (const { startOffset, endOffset } of spans.toSorted((a, b) => a.startOffset - b.startOffset)) {
+    const last = merged.at(-1)
+    if (last !== undefined && startOffset <= last.endOffset)
+      last.endOffset = Math.max(last.endOffset, endOffset)
+    else merged.push({ startOffset, endOffset })
+  }
+  return merged
+}

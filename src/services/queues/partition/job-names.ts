@@ -1,0 +1,343 @@
+/**
+ * The names of the unfinished jobs of one share partition. Nothing is stored: the leader reads the unfinished records when it first
+ * needs a name, and Produce reports each later batch. A queue without names never reads them. Data plane.
+ *
+ * Invariants (docs/development/jobs-design.md J8 to J10):
+ * - No named record is locked before the names up to the log end offset are known.
+ * - A job is cancelled as replaced only once its replacement is committed, and never while it is locked.
+ * - A locked job is marked as replaced in the stored state, because a new leader does not read a replacement that was cancelled.
+ * - While a replaced job is unfinished, neither it nor its replacement gets a new lock.
+ */
+import { sleep } from '../../../base/wait.ts'
+import { storageErrorOf } from '../../../broker/storage-error.ts'
+import type { Clock, Logger } from '../../../env/index.ts'
+import { attributesAt, isControl, isTransactional } from '../../../records/batch-header.ts'
+import type { CodecSet } from '../../../records/compression/codec-set.ts'
+import { isReplacement, jobNameOf, nameText } from '../../../records/job-names.ts'
+import { notBeforeOf } from '../../../records/not-before.ts'
+import { RecordError } from '../../../records/record-error.ts'
+import { readRecords } from '../../../records/record-reader.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import type { DeliveryWindow } from '../delivery/delivery-window.ts'
+import {
+  findSpan,
+  hasFailed,
+  indexAfter,
+  isReplaced,
+  RecordState,
+} from '../../groups/state/share/record-ranges.ts'
+import { batchesOf, loadCodecs } from './acquisition.ts'
+
+/** The estimated memory of a name, besides its text. */
+const ENTRY_BYTES = 200
+/** The smallest size at which the name table is cleaned up. The names of finished jobs are dropped each time the table has doubled. */
+const SWEPT_COUNT_MIN = 1024
+/** The bytes per log read: `sparse` where most records are finished, `dense` in a backlog or a delay span. */
+const READ_BYTES = { sparse: 65_536, dense: 1_048_576 }
+/** The pause after a failed read, in ms. */
+const RETRY_MS = 1000
+/**
+ * The delay, in ms, with which a job is kept from delivery while a replacement by name is incomplete. It is applied repeatedly.
+ * The current leader ends the delay early when the job may run. A new leader cannot tell it from any other delay, and waits until
+ * it ends.
+ */
+const WITHHOLD_MS = 2000
+
+export interface NameBudget {
+  freeBytes: number
+}
+
+export interface NamedJob {
+  readonly offset: number
+  readonly timestamp: number
+  /** The not-before time in its record, or 0. */
+  readonly dueMs: number
+}
+
+export interface NameEntry extends NamedJob {
+  /** The offset of the oldest job that this job replaced, directly or indirectly. Its own offset if it replaced none, and 0 if unknown. */
+  readonly firstOffset: number
+}
+
+export interface JobNamesPorts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly codecs: CodecSet
+  readonly onDefect: (error: Error) => void
+}
+
+export interface JobNamesOwner {
+  readonly partition: Partition
+  readonly window: DeliveryWindow
+  readonly budget: NameBudget
+  /** Whether names apply to this queue and topic. */
+  readonly isEnabled: () => boolean
+  /** Called when the names have been read, or the window has changed. */
+  readonly onChange: () => void
+}
+
+interface Table {
+  /** The leader's `dataBatchCount` that the table reflects. */
+  batchCount: number
+  /** The named records that were appended while the log was being read. Null once that read has ended. */
+  appended: [name: string, job: NamedJob][] | null
+  reading: Promise<void>
+}
+
+export class JobNames {
+  readonly #ports: JobNamesPorts
+  readonly #owner: JobNamesOwner
+  #table: Table | null = null
+  /** The newest job of each name. It may have finished since. */
+  readonly #newest = new Map<string, NameEntry>()
+  /** The unfinished jobs that a newer record replaces, by offset. */
+  readonly #replaced = new Map<number, { name: string; dueMs: number; replacementOffset: number }>()
+  /** The jobs that are withheld from delivery until a replacement by name is complete: for each offset, when the job's delay ends. */
+  readonly #withheld = new Map<number, number>()
+  #bytes = 0
+  #sweepAtCount = SWEPT_COUNT_MIN
+  #sweptAtMs = -Infinity
+  #blocksDelivery = false
+  #isClosed = false
+
+  constructor(ports: JobNamesPorts, owner: JobNamesOwner) {
+    this.#ports = ports
+    this.#owner = owner
+  }
+
+  get count(): number {
+    return this.#newest.size
+  }
+
+  /** Whether a fetch has met a named record while the names were being read. */
+  get blocksDelivery(): boolean {
+    return this.#blocksDelivery
+  }
+
+  /** Starts reading the names unless they are known. @returns Null if they are known; otherwise a promise that never rejects. */
+  load(): Promise<void> | null {
+    if (this.#isClosed || !this.#owner.isEnabled()) return null
+    if (!this.#isCurrent()) {
+      this.#forgetAll()
+      const batchCount = this.#owner.partition.leaderState?.dataBatchCount ?? -1
+      const table: Table = { batchCount, appended: [], reading: Promise.resolve() }
+      this.#table = table
+      table.reading = this.#read(table).catch(this.#ports.onDefect)
+    }
+    return this.#table!.appended === null ? null : this.#table!.reading
+  }
+
+  /**
+   * Whether records may be locked now. Call it after adding the records to the delivery window, and before locking them.
+   *
+   * @param hasNames - Whether a record of their batch has a name.
+   * @returns False if they must wait until the names are read.
+   */
+  allowsLocks(hasNames: () => boolean): boolean {
+    const isKnown = this.#isCurrent() && this.#table!.appended === null
+    if (!isKnown && this.#owner.isEnabled() && hasNames() && this.load() !== null) {
+      this.#blocksDelivery = true
+      return false
+    }
+    if (this.enforce()) this.#owner.onChange()
+    return true
+  }
+
+  /** Finds the unfinished job with this name, which may have failed. Call it after `load`. */
+  find(name: string): NameEntry | null {
+    const entry = this.#newest.get(name)
+    return entry !== undefined && this.#owner.window.isUnfinished(entry.offset, entry.dueMs) ? entry : null
+  }
+
+  /** Like `find`, but ignores a job that waits to be dead-lettered, because such a job has released its name. */
+  findHolder(name: string): NameEntry | null {
+    const entry = this.find(name)
+    const range = entry && findSpan(this.#owner.window.ranges.all, entry.offset)
+    return range !== null && hasFailed(range) ? null : entry
+  }
+
+  isWithheld(offset: number): boolean {
+    return this.#withheld.has(offset)
+  }
+
+  /**
+   * Whether the partition may add names. It may use as much memory as remains free in the shared budget, which always leaves some
+   * for other partitions.
+   */
+  hasRoom(): boolean {
+    const isFull = (): boolean => this.#bytes >= this.#owner.budget.freeBytes
+    if (isFull() && this.#ports.clock.monotonicMs() - this.#sweptAtMs >= RETRY_MS) this.sweep()
+    return !isFull()
+  }
+
+  /** Registers the named jobs of a batch. Call it for each data batch that Produce appends, in the same turn as the append. */
+  appended(jobs: () => [name: string, job: NamedJob][]): void {
+    const table = this.#table
+    if (table === null) return
+    table.batchCount++
+    for (const [name, job] of jobs()) {
+      if (table.appended === null) this.#add(name, job, job.offset)
+      else table.appended.push([name, job])
+    }
+    if (this.enforce()) this.#owner.onChange()
+  }
+
+  /**
+   * Cancels the jobs that a newer job of the same name has replaced. If a job cannot be cancelled yet, delivery of that job and
+   * of its replacement is delayed.
+   *
+   * @returns Whether the window has changed.
+   */
+  enforce(): boolean {
+    if (this.#replaced.size + this.#withheld.size === 0 || !this.#isCurrent()) return false
+    const { window, partition } = this.#owner
+    const waiting = new Set<number>()
+    let hasChanged = false
+    for (const [offset, { name, dueMs, replacementOffset }] of this.#replaced) {
+      const job = window.findJob(offset, dueMs)
+      const hasEnded = job === null || hasFailed(job)
+      const isCommitted = replacementOffset < partition.visibleEndOffset
+      const isLocked = job?.state === RecordState.ACQUIRED
+      const isCancelled = !hasEnded && isCommitted && !isLocked && window.cancelJob(offset)
+      const isMarked = isCommitted && isLocked && !isReplaced(job)
+      if (isMarked) window.replaceLocked(offset)
+      hasChanged ||= isCancelled || isMarked
+      if (hasEnded || isCancelled) this.#replaced.delete(offset)
+      else waiting.add(offset).add(this.#newest.get(name)?.offset ?? offset)
+    }
+    return this.#withhold(waiting) || hasChanged
+  }
+
+  /** Forgets the names of finished jobs. */
+  sweep(): void {
+    for (const name of this.#newest.keys()) {
+      if (this.find(name) !== null) continue
+      this.#newest.delete(name)
+      this.#charge(-ENTRY_BYTES - name.length)
+    }
+    this.#sweepAtCount = Math.max(SWEPT_COUNT_MIN, 2 * this.#newest.size)
+    this.#sweptAtMs = this.#ports.clock.monotonicMs()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#forgetAll()
+  }
+
+  /**
+   * Delays the available jobs in `waiting`, and ends the delay of all other withheld jobs.
+   *
+   * @returns Whether any job changed.
+   */
+  #withhold(waiting: ReadonlySet<number>): boolean {
+    const { window } = this.#owner
+    let hasChanged = false
+    for (const [offset, dueMs] of this.#withheld) {
+      if (waiting.has(offset)) continue
+      this.#withheld.delete(offset)
+      // Leave the delay alone if an operator has chosen another time.
+      if (findSpan(window.ranges.all, offset)?.dueMs !== dueMs) continue
+      window.delayJob(offset, 0)
+      hasChanged = true
+    }
+    const dueMs = Math.ceil(this.#ports.clock.wallTimeMs()) + WITHHOLD_MS
+    for (const offset of waiting) {
+      if (findSpan(window.ranges.all, offset)?.state !== RecordState.AVAILABLE) continue
+      window.delayJob(offset, dueMs)
+      this.#withheld.set(offset, dueMs)
+      hasChanged = true
+    }
+    return hasChanged
+  }
+
+  #add(name: string, { offset, timestamp, dueMs }: NamedJob, firstOffset: number): void {
+    const older = this.findHolder(name)
+    if (older !== null)
+      this.#replaced.set(older.offset, { name, dueMs: older.dueMs, replacementOffset: offset })
+    if (!this.#newest.has(name)) this.#charge(ENTRY_BYTES + name.length)
+    this.#newest.set(name, { offset, timestamp, dueMs, firstOffset: older?.firstOffset ?? firstOffset })
+    if (this.#newest.size >= this.#sweepAtCount) this.sweep()
+  }
+
+  /**
+   * Reads the names of unfinished jobs. It reads up to the log end offset, because this leader will commit the records above its
+   * high watermark.
+   */
+  async #read(table: Table): Promise<void> {
+    const { clock, codecs, logger } = this.#ports
+    const { partition, window } = this.#owner
+    const endOffset = partition.log.logEndOffset
+    for (let offset = 0; this.#table === table;) {
+      const range = window.ranges.all[indexAfter(window.ranges.all, offset)]
+      const denseOffset =
+        window.spans.all[indexAfter(window.spans.all, offset)]?.startOffset ?? window.nextOffset
+      offset = Math.max(offset, partition.startOffset, Math.min(range?.startOffset ?? Infinity, denseOffset))
+      if (offset >= Math.min(endOffset, partition.log.logEndOffset)) break
+      const bytesMax = offset < denseOffset ? READ_BYTES.sparse : READ_BYTES.dense
+      let nextOffset = offset
+      try {
+        const slice = await (offset < partition.log.logStartOffset
+          ? partition.readToHighWatermark(offset, bytesMax, true)
+          : partition.readForReplica(offset, bytesMax, true))
+        await loadCodecs(codecs, slice)
+        if (this.#table !== table) return
+        for (const batch of batchesOf(slice)) this.#readBatch(batch, offset, endOffset)
+        nextOffset = slice.endOffset
+      } catch (error) {
+        // Ignore a codec that cannot be loaded; fetches report that error.
+        if (!(error instanceof RecordError)) storageErrorOf(logger, error)
+      }
+      // Yield between reads. Reads served from the page cache would otherwise block the event loop.
+      await sleep(clock, nextOffset > offset ? 0 : RETRY_MS)
+      offset = Math.max(offset, nextOffset)
+    }
+    if (this.#table !== table) return
+    for (const [name, job] of table.appended!) this.#add(name, job, job.offset)
+    table.appended = null
+    this.#blocksDelivery = false
+    this.#owner.onChange()
+  }
+
+  #readBatch(batch: Uint8Array, startOffset: number, endOffset: number): void {
+    const attributes = attributesAt(batch, 0)
+    if (isControl(attributes) || isTransactional(attributes)) return
+    try {
+      for (const record = readRecords(batch, this.#ports.codecs); record.next();) {
+        const { offset, timestamp, headers } = record
+        const name = offset >= startOffset && offset < endOffset ? jobNameOf(headers) : null
+        if (name === null) continue
+        const dueMs = notBeforeOf(headers) ?? 0
+        const job = this.#owner.window.findJob(offset, dueMs)
+        if (job === null) continue
+        // Register the job under its name. If it replaced earlier jobs of that name, the offset of the oldest (`firstOffset`) is
+        // unknown and is set to 0, because those jobs are finished and are not read again.
+        if (isReplaced(job))
+          this.#replaced.set(offset, { name: nameText(name), dueMs, replacementOffset: offset })
+        else this.#add(nameText(name), { offset, timestamp, dueMs }, isReplacement(headers) ? 0 : offset)
+      }
+    } catch (error) {
+      // Skip a corrupt batch, which a fetch will report. It must not hold back the named jobs before it.
+      if (!(error instanceof RecordError)) throw error
+    }
+  }
+
+  /** Whether the name table reflects the log. False after a rollback, or after an append that did not come from Produce. */
+  #isCurrent(): boolean {
+    return (
+      this.#table !== null && this.#table.batchCount === this.#owner.partition.leaderState?.dataBatchCount
+    )
+  }
+
+  #forgetAll(): void {
+    this.#table = null
+    this.#newest.clear()
+    this.#replaced.clear()
+    this.#withheld.clear()
+    this.#charge(-this.#bytes)
+  }
+
+  #charge(bytes: number): void {
+    this.#bytes += bytes
+    this.#owner.budget.freeBytes -= bytes
+  }
+}

@@ -1,0 +1,79 @@
+/** FindOutcome, on the leader of a queue's outcome topic. It needs READ on that topic. Control plane. */
+import { READ_ONLY, type ApiDeclaration } from '../../../broker/handlers/api-declaration.ts'
+import { BY_STATE } from '../../../broker/handlers/api-limits.ts'
+import { toLeader } from '../../../broker/handlers/routes.ts'
+import { TOPIC_DENIED } from '../../../broker/handlers/rule.ts'
+import { storageErrorOf } from '../../../broker/storage-error.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
+import { outcomeTopic } from '../../../protocol/queue-topics.ts'
+import { OUTCOME_PARTITION } from '../../../records/job-outcomes.ts'
+import type { QueueServices } from '../parts.ts'
+import { COORDINATOR_WAIT_MS } from '../partition/state-writer.ts'
+
+type Response = ResponseInputOf<'FindOutcome'>
+
+/** The memory of the two batches that a lookup reads, at the default `max.message.bytes`. */
+const WORK_BYTES = 2 * 2 ** 20
+
+export const findOutcomeApi: ApiDeclaration<'FindOutcome', QueueServices> = {
+  authorize: ({ access }, request, next) =>
+    access.check('READ', 'TOPIC', outcomeTopic(request.groupId)) ? next(request) : TOPIC_DENIED,
+  handle: handleFindOutcome,
+  quota: 'looked-up-bytes',
+  pipelining: 'none',
+  limits: { ...BY_STATE, workBytes: () => WORK_BYTES },
+  retryError: 'REQUEST_TIMED_OUT',
+  ...READ_ONLY,
+  forwarding: {
+    route: (ports, { groupId }) =>
+      toLeader(ports, [{ name: outcomeTopic(groupId), indexes: [OUTCOME_PARTITION] }]),
+    errorResponse: () => failure('NOT_LEADER_OR_FOLLOWER'),
+    maxWaitMs: () => COORDINATOR_WAIT_MS,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+async function handleFindOutcome(
+  services: QueueServices,
+  request: RequestOf<'FindOutcome'>,
+): Promise<Response> {
+  const { outcomes, partitions, logger } = services
+  const { groupId, key, sinceMs, includesProgress } = request
+  const image = services.image()
+  if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS))
+    return failure('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.NAMED_JOBS))
+  const partition = partitions.lookup(outcomeTopic(groupId), OUTCOME_PARTITION)
+  if (typeof partition === 'string') return failure(partition)
+  // Make the client retry, because a new leader's high watermark may still be behind acknowledged outcomes.
+  if (partition.isEndUncertain) return failure('NOT_LEADER_OR_FOLLOWER')
+  try {
+    if (!(await outcomes.update(partition)))
+      return failure('OFFSET_NOT_AVAILABLE', 'the leader is still reading the outcome topic')
+    const endOffset = request.endOffset < 0 ? Infinity : request.endOffset
+    // Start the lookups of the outcome and of the progress in this event-loop turn, while the index is known to be complete.
+    const [outcome, progress] = await Promise.all([
+      outcomes.find(partition, { key, sinceMs, endOffset, isProgress: false }),
+      includesProgress
+        ? outcomes.find(partition, { key, sinceMs, endOffset: Infinity, isProgress: true })
+        : null,
+    ])
+    return {
+      errorCode: errorCode('NONE'),
+      outcomeOffset: outcome?.offset ?? -1,
+      outcome: outcome?.value ?? null,
+      progress: progress?.value ?? null,
+    }
+  } catch (thrown) {
+    const error = storageErrorOf(logger, thrown)
+    // OFFSET_OUT_OF_RANGE means that retention deleted the record during the read, so return a retriable error.
+    return failure(error === 'OFFSET_OUT_OF_RANGE' ? 'OFFSET_NOT_AVAILABLE' : error)
+  }
+}
+
+function failure(error: ErrorName, cause?: string): Response {
+  const errorMessage = cause === undefined ? null : `Cannot find the outcome: ${cause}`
+  return { errorCode: errorCode(error), errorMessage }
+}

@@ -1,0 +1,231 @@
+/**
+ * ListJobs, FindJobs, CancelJob and ChangeJobs, on the partition's leader. All need READ on the group and on the topic, as a
+ * worker does. Control plane.
+ */
+import { READ_ONLY, type ApiDeclarations, type Forwarding } from '../../../broker/handlers/api-declaration.ts'
+import { BY_REQUEST, BY_STATE, type RetainedItem } from '../../../broker/handlers/api-limits.ts'
+import { toLeader } from '../../../broker/handlers/routes.ts'
+import { GROUP_DENIED, TOPIC_DENIED } from '../../../broker/handlers/rule.ts'
+import type { Access } from '../../../broker/authorization/authorizer.ts'
+import type { RequestContext } from '../../../broker/services.ts'
+import { ZERO_UUID } from '../../../bytes/uuid.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
+import { isCopy } from '../../../metadata/mirrored-topics.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import {
+  CHANGED_JOBS_MAX,
+  JOB_ACTIONS,
+  JOB_STATES,
+  LISTED_JOBS_MAX,
+} from '../../../protocol/messages/queue-jobs.ts'
+import type { QueueServices } from '../parts.ts'
+import { SUCCESS } from './share-acknowledge.ts'
+import { readFailure } from './share-fetch.ts'
+import { SharePartition } from '../partition/share-partition.ts'
+import { COORDINATOR_WAIT_MS } from '../partition/state-writer.ts'
+import type { ShareFailure } from '../delivery/acknowledgements.ts'
+
+export type JobApi = 'ListJobs' | 'FindJobs' | 'CancelJob' | 'ChangeJobs'
+type Request = RequestOf<JobApi>
+/** A response type that is valid for all of these APIs. */
+type Response = ResponseInputOf<'ListJobs'> & ResponseInputOf<'FindJobs'> & ResponseInputOf<'ChangeJobs'>
+
+const ALL_STATES = Object.values<number>(JOB_STATES).reduce((all, bit) => all | bit)
+/** The estimated memory of one ListJobs page. */
+const LIST_WORK_BYTES = 524_288
+const EMPTY = { jobs: [], found: [], results: [] }
+const RETRY: ShareFailure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
+
+const forwarding: Forwarding<'ListJobs'> &
+  Forwarding<'FindJobs'> &
+  Forwarding<'CancelJob'> &
+  Forwarding<'ChangeJobs'> = {
+  route: (ports: Parameters<typeof toLeader>[0], { topicName, partition }: Request) =>
+    toLeader(ports, [{ name: topicName, indexes: [partition] }]),
+  errorResponse: () => responseOf(RETRY),
+  maxWaitMs: () => COORDINATOR_WAIT_MS,
+  isLongPoll: false,
+  fanOut: null,
+}
+
+const retains = {
+  items: ({ groupId }: Request, { queueKinds }: QueueServices): RetainedItem[] => [
+    { kind: queueKinds.sharePartitions, key: groupId, addsPart: false },
+  ],
+  reject: (_: Request, limit: string): Response =>
+    responseOf({ error: 'POLICY_VIOLATION', message: `Cannot load the share partition: ${limit}` }),
+}
+
+export const jobApis: ApiDeclarations<JobApi, QueueServices> = {
+  ListJobs: {
+    authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
+    handle: handleListJobs,
+    quota: 'looked-up-bytes',
+    pipelining: 'none',
+    limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+    forwarding,
+  },
+  FindJobs: {
+    authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
+    handle: handleFindJobs,
+    pipelining: 'none',
+    limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+    forwarding,
+  },
+  CancelJob: {
+    authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
+    handle: handleCancelJob,
+    pipelining: 'none',
+    limits: { ...BY_REQUEST, retains },
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: ({ groupId, topicName, partition, offset }, { errorCode }) => [
+      { groupId, topic: topicName, partition, offset, errorCode },
+    ],
+    forwarding,
+  },
+  ChangeJobs: {
+    authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
+    handle: handleChangeJobs,
+    pipelining: 'none',
+    limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: ({ groupId, topicName, partition, action, dueMs, offsets }, { errorCode, results }) =>
+      offsets.slice(0, CHANGED_JOBS_MAX).map((offset, index) => ({
+        groupId,
+        topic: topicName,
+        partition,
+        offset,
+        ...(action === JOB_ACTIONS.move && { dueMs }),
+        errorCode: results[index]?.errorCode ?? errorCode,
+      })),
+    forwarding,
+  },
+}
+
+function findDenial(access: Access, { groupId, topicName }: Request): Response | null {
+  if (!access.check('READ', 'GROUP', groupId)) return { ...GROUP_DENIED, ...EMPTY }
+  return access.check('READ', 'TOPIC', topicName) ? null : { ...TOPIC_DENIED, ...EMPTY }
+}
+
+async function handleListJobs(services: QueueServices, request: RequestOf<'ListJobs'>): Promise<Response> {
+  const { limit, states } = request
+  if (limit < 1 || limit > LISTED_JOBS_MAX || states < 1 || states > ALL_STATES) {
+    const message = `Cannot list the jobs: limit must be 1 to ${LISTED_JOBS_MAX}, and states 1 to ${ALL_STATES}`
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
+  return withPartition(services, request, async (source) => {
+    const page = await source.listJobs(request)
+    return page === null ? responseOf(RETRY) : { ...responseOf(SUCCESS), ...page }
+  })
+}
+
+async function handleFindJobs(services: QueueServices, request: RequestOf<'FindJobs'>): Promise<Response> {
+  const image = services.image()
+  if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS)) {
+    const message = `Cannot find the jobs: ${upgradeRequired(image, VersionLevel.NAMED_JOBS)}`
+    return responseOf({ error: 'UNSUPPORTED_VERSION', message })
+  }
+  if (request.queries.length > CHANGED_JOBS_MAX) {
+    const message = `Cannot find the jobs: expected up to ${CHANGED_JOBS_MAX} queries`
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
+  return withPartition(services, request, async (source) => {
+    const found = await source.findJobs(request.queries)
+    return found === null ? responseOf(RETRY) : { ...responseOf(SUCCESS), found }
+  })
+}
+
+async function handleCancelJob(
+  services: QueueServices,
+  request: RequestOf<'CancelJob'>,
+  context: RequestContext,
+): Promise<Response> {
+  const refusal = findRefusal(services, request, 'cancel the job', VersionLevel.JOB_TOPICS)
+  if (refusal !== null) return responseOf(refusal)
+  return withPartition(services, request, async (source) =>
+    responseOf((await source.changeJobs([request.offset], null, context))[0]!),
+  )
+}
+
+async function handleChangeJobs(
+  services: QueueServices,
+  request: RequestOf<'ChangeJobs'>,
+  context: RequestContext,
+): Promise<Response> {
+  const { action, offsets, dueMs } = request
+  const isMove = action === JOB_ACTIONS.move
+  if (
+    (!isMove && action !== JOB_ACTIONS.cancel) ||
+    offsets.length > (isMove ? 1 : CHANGED_JOBS_MAX) ||
+    dueMs < 0 ||
+    !Number.isSafeInteger(dueMs)
+  ) {
+    const message = `Cannot change the jobs: expected up to ${CHANGED_JOBS_MAX} jobs to cancel, or one job and a time to move it to`
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
+  const refusal = findRefusal(
+    services,
+    request,
+    isMove ? 'move the job' : 'cancel the jobs',
+    VersionLevel.QUEUE_CONTROLS,
+  )
+  if (refusal !== null) return responseOf(refusal)
+  return withPartition(services, request, async (source) => {
+    const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null, context)
+    const results = outcomes.map(({ error, message }) => ({
+      errorCode: errorCode(error),
+      errorMessage: message,
+    }))
+    return { ...responseOf(SUCCESS), results }
+  })
+}
+
+function findRefusal(
+  services: QueueServices,
+  { topicName }: Request,
+  attempted: string,
+  level: VersionLevel,
+): ShareFailure | null {
+  const image = services.image()
+  if (!isVersionFinalized(image, level))
+    return { error: 'UNSUPPORTED_VERSION', message: `Cannot ${attempted}: ${upgradeRequired(image, level)}` }
+  if (!isCopy(image.mirrors.get(image.topicsByName.get(topicName)?.id ?? ZERO_UUID))) return null
+  const message = `Cannot ${attempted}: the topic is a mirror's copy. Do that in the source cluster`
+  return { error: 'POLICY_VIOLATION', message }
+}
+
+async function withPartition(
+  services: QueueServices,
+  { groupId, topicName, partition: index }: Request,
+  use: (source: SharePartition) => Promise<Response>,
+): Promise<Response> {
+  const { partitions, shares } = services
+  const unsupported = shares.findUnsupported()
+  if (unsupported !== null) return responseOf(unsupported)
+  const partition = partitions.lookup(topicName, index)
+  if (typeof partition === 'string') return responseOf({ error: partition, message: null })
+  // Make the client retry, because a new leader's high watermark may still be behind existing jobs.
+  if (partition.isEndUncertain) return responseOf(RETRY)
+  const source = await shares.load(groupId, partition, null)
+  if (!(source instanceof SharePartition))
+    return responseOf({ ...source, error: source.cause ?? source.error })
+  // Commit first, to confirm that the delivery state in memory is still current. An operator may have reset the group's offsets
+  // since it was loaded from the coordinator.
+  const error = await source.commit()
+  if (error !== 'NONE') return responseOf({ error, message: null })
+  return use(source).catch((thrown: unknown) => {
+    const failure = readFailure(services, thrown)
+    return responseOf(failure === SUCCESS ? RETRY : failure)
+  })
+}
+
+function responseOf({ error, message }: ShareFailure): Response {
+  return { errorCode: errorCode(error), errorMessage: message, ...EMPTY }
+}

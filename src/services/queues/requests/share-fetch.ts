@@ -1,0 +1,547 @@
+/**
+ * ShareFetch (API key 78): applies a member's acknowledgements, then locks and returns records of its session's partitions,
+ * waiting up to `maxWaitMs` for some.
+ *
+ * Data plane. The acknowledgements are committed after the first attempt to acquire, so that one write stores both.
+ */
+import { Turns } from '../../../base/turns.ts'
+import type { ShareFailure } from '../delivery/acknowledgements.ts'
+import type { RecordRange } from '../../groups/state/share/record-ranges.ts'
+import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import {
+  BACKLOG_BITS,
+  SHARE_ACQUIRE_MODES,
+  URGENCY,
+  WORKER_STATES,
+} from '../../../protocol/messages/share-fetch.ts'
+import { RecordError } from '../../../records/record-error.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import type { RequestContext } from '../../../broker/services.ts'
+import type { AcquireRequest, Acquisition } from '../partition/acquisition.ts'
+import { byPriority } from './priorities.ts'
+import type { Loaded } from '../share-coordination.ts'
+import { SharePartition } from '../partition/share-partition.ts'
+import {
+  CLOSE_EPOCH,
+  OPEN_EPOCH,
+  partitionKey,
+  SESSION_PARTITIONS_MAX,
+  type SessionPartition,
+  type ShareSession,
+} from '../share-sessions.ts'
+import { responseBudgetAvailable } from '../../../broker/handlers/records/fetch.ts'
+import { LeaderHints } from '../../../broker/handlers/records/leader-hints.ts'
+import {
+  applyAcknowledgements,
+  byTopic,
+  commitAcknowledgements,
+  findLedPartition,
+  identify,
+  leaderHint,
+  LOAD_RETRY_MS,
+  shareFailureResponse,
+  SUCCESS,
+  type PartitionId,
+  type ShareCall,
+} from './share-acknowledge.ts'
+import { takeReplacementHints } from '../../../broker/partitions/replacement-hint.ts'
+import { storageErrorOf } from '../../../broker/storage-error.ts'
+import type { QueueServices } from '../parts.ts'
+
+type Request = RequestOf<'ShareFetch'>
+type Response = ResponseInputOf<'ShareFetch'>
+
+/** One partition of the share session, with its state during one attempt to acquire records. */
+interface Target {
+  readonly wanted: SessionPartition
+  /** The share partition; null if loading it failed, or it cannot be loaded yet. */
+  readonly source: SharePartition | null
+  readonly wakeCount: number
+  failure: ShareFailure
+  acquisition: Acquisition | null
+  /** Whether this attempt tried the partition and found no record to deliver. */
+  isEmpty: boolean
+  delivered: readonly RecordRange[]
+}
+
+export async function handleShareFetch(
+  services: QueueServices,
+  request: Request,
+  context: RequestContext,
+): Promise<Response> {
+  const { clock, shares } = services
+  const deadlineMs = clock.monotonicMs() + Math.max(0, request.maxWaitMs)
+  const session = enterSession(services, request, context)
+  if ('error' in session) {
+    // Delay this error until the deadline, because clients retry it at once.
+    if (session.error === 'SHARE_SESSION_LIMIT_REACHED') await wait(services, context, '', [], deadlineMs)
+    return shareFailureResponse(session)
+  }
+  const call = { services, context, session }
+  const applied = await applyAcknowledgements(call, request, false)
+  if (request.shareSessionEpoch === CLOSE_EPOCH) shares.sessions.end(session)
+  let committing: ReturnType<typeof commitAcknowledgements> | null = null
+  const commit = (): NonNullable<typeof committing> => (committing ??= commitAcknowledgements(applied))
+  const wantsRecords = session.isOpen && !request.isRenewAck
+  const targets = wantsRecords ? await fetchRecords(call, request, deadlineMs, () => void commit()) : []
+  const acknowledged = await commit()
+  for (const target of targets) deliver(call, target)
+  if (request.maxWaitMs > 0 && clock.monotonicMs() >= deadlineMs && acknowledged.length === 0)
+    addReplacementHints(call, targets)
+  shares.sessions.keepAlive(session, 0)
+  const response = respond(call, targets, acknowledged, request.batchSize)
+  if (request.workerState === WORKER_STATES.unknown) return response
+  const { adaptsPrefetch, deliveryCountLimit, priorities } = shares.configOf(session.groupId)
+  // Disallow prefetching if jobs get only one delivery attempt: a crash would fail every prefetched job.
+  const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1
+  session.isAwaited = isAwaited(session, targets)
+  return {
+    ...response,
+    backlog:
+      backlogOf(targets, servedTargets(call, targets)) |
+      (isVersionFinalized(services.image(), VersionLevel.QUEUE_CONTROLS) ? BACKLOG_BITS.delaysRetries : 0) |
+      (mayPrefetch ? BACKLOG_BITS.mayPrefetch : 0) |
+      (session.isAwaited ? BACKLOG_BITS.awaitsMember : 0),
+    urgency: priorities.length === 1 ? URGENCY.noPriorities : urgencyOf(targetsByPriority(call, targets)),
+  }
+}
+
+function targetsByPriority(
+  { services, session }: ShareCall,
+  targets: readonly Target[],
+): (readonly Target[])[] {
+  const { priorities } = services.shares.configOf(session.groupId)
+  return priorities.length === 1 ? [targets] : byPriority(session.groupId, priorities, targets)
+}
+
+/** The partitions from which a fetch may take records now, given the queue's priorities. */
+function servedTargets(call: ShareCall, targets: readonly Target[]): readonly Target[] {
+  const lists = targetsByPriority(call, targets)
+  return lists.length === 1 ? targets : lists.flat()
+}
+
+/**
+ * The index of the most urgent priority that has records ready. A partition in which this fetch has found no record does not
+ * count. Otherwise the worker would keep favouring this broker and neglect the other brokers.
+ */
+function urgencyOf(lists: readonly (readonly Target[])[]): number {
+  const isReady = ({ source, failure, isEmpty }: Target): boolean =>
+    failure === SUCCESS && (source!.awaitsPermits || (source!.mayHaveRecords && !isEmpty))
+  const index = lists.findIndex((targets) => targets.some(isReady))
+  return index < 0 ? URGENCY.noneReady : index
+}
+
+/**
+ * For a fetch that waited until its deadline and found nothing, reports NOT_LEADER_OR_FOLLOWER for partitions whose leadership
+ * may have moved. These are partition-level errors, so the session and the member's locks are kept.
+ */
+function addReplacementHints({ services, context }: ShareCall, targets: readonly Target[]): void {
+  if (targets.some(({ delivered }) => delivered.length > 0)) return
+  // A share partition cannot be loaded while its coordinator is out of reach, so `source` may be null.
+  const partitionOf = ({ wanted, failure }: Target): Partition | null => {
+    const found = failure === SUCCESS ? findLedPartition(services, null, wanted) : failure
+    return 'error' in found ? null : found
+  }
+  const hinted = takeReplacementHints(services, context, () =>
+    targets.flatMap((target) => partitionOf(target) ?? []),
+  )
+  if (hinted === null) return
+  for (const target of targets)
+    if (hinted.partitions.has(partitionOf(target)!))
+      target.failure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
+}
+
+function isAwaited({ memberId }: ShareSession, targets: readonly Target[]): boolean {
+  return targets.some(({ source }) => source?.awaits(memberId) === true)
+}
+
+function enterSession(
+  services: QueueServices,
+  request: Request,
+  context: RequestContext,
+): ShareSession | ShareFailure {
+  const { sessions } = services.shares
+  const member = identify(services, request)
+  if ('error' in member) return member
+  const invalid = findInvalid(request)
+  if (invalid !== null) return { error: 'INVALID_REQUEST', message: `Cannot fetch: ${invalid}` }
+  const session =
+    request.shareSessionEpoch === OPEN_EPOCH
+      ? sessions.open(
+          member.groupId,
+          member.memberId,
+          context.isForwarded ? null : context.channel,
+          request.reconnectMs,
+        )
+      : sessions.resume(member.groupId, member.memberId, request.shareSessionEpoch)
+  if ('error' in session) return session
+  for (const { topicId, partitions } of request.topics) {
+    for (const { partitionIndex: index } of partitions) {
+      const key = partitionKey(topicId, index)
+      if (!session.partitions.has(key))
+        session.partitions.set(key, { topicId, index, lastError: null, isChecked: false })
+    }
+  }
+  for (const { topicId, partitions } of request.forgottenTopicsData)
+    for (const index of partitions) session.partitions.delete(partitionKey(topicId, index))
+  if (session.partitions.size > SESSION_PARTITIONS_MAX) {
+    sessions.end(session)
+    return {
+      error: 'INVALID_REQUEST',
+      message: `Cannot fetch: a share session has at most ${SESSION_PARTITIONS_MAX} partitions`,
+    }
+  }
+  // The connection may have ended before the session could watch it.
+  if (context.connection.isEnding && !context.isForwarded && request.shareSessionEpoch === OPEN_EPOCH)
+    sessions.end(session, request.reconnectMs)
+  else if (request.shareSessionEpoch === OPEN_EPOCH)
+    for (const each of services.shares.partitionsOf(member.groupId)) each.reconnect(member.memberId)
+  sessions.keepAlive(session, Math.max(0, request.maxWaitMs))
+  return session
+}
+
+function findInvalid(request: Request): string | null {
+  const { maxBytes, minBytes, maxRecords, maxWaitMs } = request
+  if (request.isRenewAck && [maxBytes, minBytes, maxRecords, maxWaitMs].some((value) => value !== 0))
+    return 'with isRenewAck, maxBytes, minBytes, maxRecords and maxWaitMs must be 0'
+  const isEarly =
+    request.shareSessionEpoch === OPEN_EPOCH &&
+    request.topics.some(({ partitions }) => partitions.some((each) => each.acknowledgementBatches.length > 0))
+  return isEarly ? 'the request that opens a session cannot acknowledge records' : null
+}
+
+/** Resolves when records are locked and committed, a partition has a new error, or time is up. */
+async function fetchRecords(
+  call: ShareCall,
+  request: Request,
+  deadlineMs: number,
+  onAttempt: () => void,
+): Promise<Target[]> {
+  const { services, context, session } = call
+  const { clock } = services
+  if (services.responseBudget.isExhausted) {
+    onAttempt()
+    await responseBudgetAvailable(services, deadlineMs)
+  }
+  for (;;) {
+    const targets = await loadTargets(call)
+    const bytesMax = Math.min(
+      Math.max(0, request.maxBytes),
+      services.config.fetchBytesMax,
+      context.answerBytesMax,
+    )
+    const minBytes = clock.monotonicMs() < deadlineMs ? Math.min(request.minBytes, bytesMax) : 0
+    // A negative `bytesMax` means that the client is over its quota.
+    const hasBudget = request.maxBytes > 0 && bytesMax >= 0
+    if (hasBudget) await acquire(call, request, targets, { bytesMax, minBytes })
+    onAttempt()
+    await Promise.all(targets.filter(({ acquisition }) => acquisition !== null).map(commitLocks))
+    const isProbe = hasBudget && request.maxRecords === 0 && request.workerState !== WORKER_STATES.unknown
+    const hasNews =
+      targets.some(
+        ({ acquisition, failure, wanted }) =>
+          acquisition !== null || (failure !== SUCCESS && failure.error !== wanted.lastError),
+      ) ||
+      (isProbe && servedTargets(call, targets).some(({ source }) => source?.mayHaveRecords === true))
+    const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
+    if (hasNews || !canWait) return targets
+    // With key ordering, return at once if other records wait for a record that this member has locked. The member's
+    // acknowledgement would otherwise queue behind this fetch on the connection. This is needed only once: after the response has
+    // told the worker, it stops long-polling this broker.
+    const isOurs = request.workerState !== WORKER_STATES.unknown
+    if (isOurs && session.isAwaited !== true && isAwaited(session, targets)) return targets
+    // After the deadline, make one last attempt that ignores `minBytes`.
+    if (clock.monotonicMs() >= deadlineMs && minBytes <= 1) return targets
+    const isLoading = targets.some(({ source, failure }) => source === null && failure === SUCCESS)
+    await wait(
+      services,
+      context,
+      session.memberId,
+      targets,
+      Math.min(deadlineMs, isLoading ? clock.monotonicMs() + LOAD_RETRY_MS : Infinity),
+    )
+    if (!isWaiting(call)) return session.isOpen ? targets : []
+  }
+}
+
+function isWaiting({ session, context }: ShareCall): boolean {
+  return session.isOpen && !context.connection.isEnding
+}
+
+async function loadTargets({ services, context, session }: ShareCall): Promise<Target[]> {
+  const access = services.authorizer.accessOf(context, 'ShareFetch')
+  // READ access was revoked during the wait, so lock no records for this member. The authorization rule reports the error.
+  if (access?.allows('READ', 'GROUP', session.groupId) === false) return []
+  const wanted = [...session.partitions.values()]
+  const loading = wanted.map((each) => {
+    const partition = findLedPartition(services, access, each)
+    return 'error' in partition ? partition : services.shares.load(session.groupId, partition, context)
+  })
+  const loaded = loading.some((each) => each instanceof Promise)
+    ? await Promise.all(loading.map((each) => Promise.resolve(each)))
+    : (loading as Loaded[])
+  return loaded.map((each, position): Target => {
+    const source = each instanceof SharePartition ? each : null
+    const isFailed = !(each instanceof SharePartition) && each.error !== 'COORDINATOR_NOT_AVAILABLE'
+    const target = wanted[position]!
+    // On the session's first use of a share partition, commit its state to check that it is current. If the group's offsets were
+    // reset after the last member left, the commit fails and closes the share partition.
+    if (!target.isChecked) void source?.commit()
+    target.isChecked ||= source !== null
+    const wakeCount = source?.wakeCount ?? 0
+    return {
+      wanted: target,
+      source,
+      wakeCount,
+      failure: isFailed ? each : SUCCESS,
+      acquisition: null,
+      isEmpty: false,
+      delivered: [],
+    }
+  })
+}
+
+async function hasBytes(
+  { services }: ShareCall,
+  targets: readonly Target[],
+  minBytes: number,
+): Promise<boolean> {
+  let bytes = 0
+  for (const target of targets) {
+    if (target.source?.mayHaveRecords !== true) continue
+    try {
+      bytes += await target.source.readableBytes(minBytes - bytes)
+    } catch (error) {
+      target.failure = readFailure(services, error)
+    }
+    if (bytes >= minBytes) return true
+  }
+  return false
+}
+
+/** Acquires records of only one priority, because another broker may have records that are more urgent than this broker's next priority. */
+async function acquire(
+  call: ShareCall,
+  request: Request,
+  targets: readonly Target[],
+  { bytesMax, minBytes }: { readonly bytesMax: number; readonly minBytes: number },
+): Promise<void> {
+  if (request.maxRecords <= 0) return
+  if (targets.some(({ source }) => source !== null && source.suspectCount > 0)) {
+    if (await isolateSuspect(call, request, targets, bytesMax)) return
+  }
+  if (minBytes > 1 && !(await hasBytes(call, targets, minBytes))) return
+  for (const [index] of targetsByPriority(call, targets).entries()) {
+    // Group the targets again, because an attempt can make a more urgent priority wait for the rate limit.
+    const some = targetsByPriority(call, targets)[index] ?? []
+    if ((await acquireInTurn(call, request, some, bytesMax)) > 0) return
+  }
+}
+
+/**
+ * Acquires from the targets in round-robin order. Each request starts at a different partition, so that a busy one does not
+ * starve the others.
+ *
+ * @returns The number of locked records.
+ */
+async function acquireInTurn(
+  call: ShareCall,
+  request: Request,
+  targets: readonly Target[],
+  bytesMax: number,
+): Promise<number> {
+  const { memberId, epoch } = call.session
+  const isLimitExact = request.shareAcquireMode === SHARE_ACQUIRE_MODES.recordLimit
+  let recordCount = 0
+  let bytes = 0
+  for (let step = 0; step < targets.length; step++) {
+    if (recordCount >= request.maxRecords || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) break
+    const target = targets[(epoch - 1 + step) % targets.length]!
+    if (target.source?.mayHaveRecords !== true || target.failure !== SUCCESS) continue
+    await acquireFrom(call, target, {
+      memberId,
+      recordsMax: request.maxRecords - recordCount,
+      isLimitExact,
+      bytesMax: bytesMax - bytes,
+      atLeastOneBatch: bytes === 0,
+      takesSuspects: false,
+    })
+    recordCount += target.acquisition?.recordCount ?? 0
+    bytes += target.acquisition?.bytes ?? 0
+    target.isEmpty = target.acquisition === null
+  }
+  return recordCount
+}
+
+/**
+ * Gives one suspect (a record that may have crashed a worker) to a member that holds no locks, so that a crash can be blamed on
+ * that record alone.
+ *
+ * @returns Whether the member holds a suspect, and so must get no other record.
+ */
+async function isolateSuspect(
+  call: ShareCall,
+  { workerState }: Request,
+  targets: readonly Target[],
+  bytesMax: number,
+): Promise<boolean> {
+  const { memberId } = call.session
+  if (workerState === WORKER_STATES.busy) return false
+  if (workerState !== WORKER_STATES.alone) {
+    const locks = targets.flatMap(({ source }) => source?.locksOf(memberId) ?? [])
+    if (locks.length > 0) return locks.some(({ isSuspect }) => isSuspect)
+  }
+  const one = {
+    memberId,
+    recordsMax: 1,
+    isLimitExact: true,
+    bytesMax,
+    atLeastOneBatch: true,
+    takesSuspects: true,
+  }
+  for (const target of targets) {
+    if (target.source?.hasSuspect !== true || !isWaiting(call)) continue
+    await acquireFrom(call, target, one)
+    if (target.acquisition !== null) return true
+  }
+  return false
+}
+
+async function acquireFrom({ services }: ShareCall, target: Target, request: AcquireRequest): Promise<void> {
+  try {
+    const acquisition = await target.source!.acquire(request)
+    if (acquisition.recordCount > 0) target.acquisition = acquisition
+  } catch (error) {
+    target.failure = readFailure(services, error)
+  }
+}
+
+function backlogOf(targets: readonly Target[], served: readonly Target[]): number {
+  const isReady = served.some(({ source, failure }) => failure === SUCCESS && source?.mayHaveRecords === true)
+  let bits = isReady ? BACKLOG_BITS.ready : 0
+  for (const { source, failure, delivered } of targets) {
+    if (source === null || failure !== SUCCESS) continue
+    if (source.hasSuspect) bits |= BACKLOG_BITS.suspectWaits
+    if (delivered[0]?.isSuspect === true) bits |= BACKLOG_BITS.suspectSent
+  }
+  return bits
+}
+
+export function readFailure({ logger }: QueueServices, cause: unknown): ShareFailure {
+  if (cause instanceof RecordError) return { error: 'CORRUPT_MESSAGE', message: cause.message }
+  const error = storageErrorOf(logger, cause)
+  // OFFSET_OUT_OF_RANGE means that retention deleted the records during the read. The next attempt starts at the new log start offset.
+  return error === 'OFFSET_OUT_OF_RANGE' ? SUCCESS : { error, message: null }
+}
+
+async function commitLocks(target: Target): Promise<void> {
+  const { source, acquisition } = target
+  if (source === null || acquisition === null || (await source.commit()) === 'NONE') return
+  source.cancel(acquisition)
+  target.acquisition = null
+}
+
+/**
+ * Finalizes an acquisition, or cancels it if the client has gone. It runs in the same turn as the response, so that the locks
+ * last as long as the response states.
+ */
+function deliver(call: ShareCall, target: Target): void {
+  const { source, acquisition } = target
+  if (source === null || acquisition === null) return
+  if (isWaiting(call)) target.delivered = source.deliver(acquisition)
+  else source.cancel(acquisition)
+}
+
+/** Waits until a partition of the share session may have records, the connection ends, or the deadline passes. */
+async function wait(
+  { clock }: QueueServices,
+  { connection }: RequestContext,
+  memberId: string,
+  targets: readonly Target[],
+  deadlineMs: number,
+): Promise<void> {
+  // A partition may have changed during the asynchronous attempt, when no watcher was registered.
+  const hasChanged = targets.some(
+    ({ source, wakeCount }) => source !== null && (source.wakeCount !== wakeCount || !source.isOpen),
+  )
+  if (hasChanged || connection.isEnding) return
+  await new Promise<void>((resolve) => {
+    const wake = (): void => {
+      cancel()
+      connection.unwatchEnd(wake)
+      for (const { source } of targets) source?.unwatch(wake)
+      resolve()
+    }
+    const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), wake)
+    connection.watchEnd(wake)
+    for (const { source } of targets) source?.watch(wake, memberId)
+  })
+  // Many waits can end at once, so spread their work over several event-loop turns.
+  const turn = Turns.of(clock).next('delayed ShareFetch')
+  if (turn !== undefined) await turn
+}
+
+/** Builds the ShareFetch response. As in Kafka, a partition is omitted if it has nothing new since the session's last response. */
+function respond(
+  { services, context, session }: ShareCall,
+  targets: readonly Target[],
+  acknowledged: readonly (PartitionId & ShareFailure)[],
+  batchSize: number,
+): Response {
+  const results = new Map<string, PartitionId & { target?: Target; acknowledgement?: ShareFailure }>()
+  for (const target of targets) {
+    const { wanted, failure, delivered } = target
+    const { topicId, index } = wanted
+    if (delivered.length > 0 || failure !== SUCCESS || wanted.lastError !== 'NONE')
+      results.set(partitionKey(topicId, index), { topicId, index, target })
+    wanted.lastError = failure.error
+  }
+  for (const { topicId, index, ...acknowledgement } of acknowledged) {
+    const key = partitionKey(topicId, index)
+    results.set(key, { ...results.get(key), topicId, index, acknowledgement })
+  }
+  const hints = new LeaderHints(services, context)
+  const responses = byTopic(results.values(), ({ target, acknowledgement = SUCCESS, ...id }) => {
+    const { failure = SUCCESS, delivered = [] } = target ?? {}
+    const sent = delivered.length > 0 ? target!.acquisition : null
+    services.counters.fetchedBytes += sent?.bytes ?? 0
+    return {
+      partitionIndex: id.index,
+      errorCode: errorCode(failure.error),
+      errorMessage: failure.message,
+      acknowledgeErrorCode: errorCode(acknowledgement.error),
+      acknowledgeErrorMessage: acknowledgement.message,
+      currentLeader: leaderHint(
+        services,
+        hints,
+        id,
+        failure === SUCCESS ? acknowledgement.error : failure.error,
+      ),
+      records: sent?.chunks ?? [],
+      acquiredRecords: acquiredRecordsOf(delivered, batchSize > 0 ? batchSize : Infinity),
+    }
+  })
+  const acquisitionLockTimeoutMs = services.shares.configOf(session.groupId).lockDurationMs
+  return { errorCode: errorCode('NONE'), acquisitionLockTimeoutMs, responses, nodeEndpoints: hints.endpoints }
+}
+
+/** Joins the ranges of consecutive batches until they have `batchSize` records. */
+function acquiredRecordsOf(
+  ranges: readonly RecordRange[],
+  batchSize: number,
+): { firstOffset: number; lastOffset: number; deliveryCount: number }[] {
+  const acquired: ReturnType<typeof acquiredRecordsOf> = []
+  for (const { startOffset, endOffset, deliveryCount } of ranges) {
+    const last = acquired.at(-1)
+    if (
+      last?.lastOffset === startOffset - 1 &&
+      last.deliveryCount === deliveryCount &&
+      startOffset - last.firstOffset < batchSize
+    )
+      last.lastOffset = endOffset - 1
+    else acquired.push({ firstOffset: startOffset, lastOffset: endOffset - 1, deliveryCount })
+  }
+  return acquired
+}
