@@ -2,7 +2,7 @@
 import { Command, Option } from 'commander'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, QueueSettings, QueueSettingsChange } from '../../src/index.ts'
-import { extraTopicsOf } from '../../src/transfer/extra-topics.ts'
+import { namesOf, queueTopics } from '../../src/protocol/queue-topics.ts'
 import { parseCount, parseDuration, parseWhole } from '../arguments.ts'
 import { addConnectOptions, findTopicMissing, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
@@ -89,7 +89,7 @@ export function configureCommand(context: Context): Command {
         await context.err.note(
           `Topic ${deadLetterTopic} does not exist; failed records stay in the queue until you create it with retention.ms=-1`,
         )
-      for (const topic of extraTopicsOf(groupId, change))
+      for (const topic of namesOf(queueTopics(groupId, change), 'priority', 'outcomes'))
         if ((await findTopicMissing(client, topic)) !== null)
           await context.err.note(
             `Topic ${topic} does not exist; create it with \`${millraceCommand('queue create', groupId)}\`, and add --topic if the queue's topic has another name`,

@@ -1,7 +1,7 @@
 /** `millrace queue …`: the command tree, and listing and deletion. */
 import { Command } from 'commander'
 import type { Client, QueueDescription } from '../../src/index.ts'
-import { extraTopicsOf } from '../../src/transfer/extra-topics.ts'
+import { namesOf, queueTopics } from '../../src/protocol/queue-topics.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'
@@ -93,7 +93,7 @@ async function deleteQueues(
   for (const { groupId, settings } of queues) {
     await client.admin().deleteGroups([groupId])
     await context.out.line(`Deleted queue ${printable(groupId)}`)
-    const topics = extraTopicsOf(groupId, settings)
+    const topics = namesOf(queueTopics(groupId, settings), 'priority', 'outcomes')
     if (topics.length > 0)
       await context.err.note(
         `Its topics remain, including ${topics.join(', ')}; delete them with \`millrace topic delete\``,

@@ -8,9 +8,14 @@ import type { RecordHeader } from '../records/batch-builder.ts'
 const consumed = new WeakSet()
 
 export function markConsumed(headers: readonly RecordHeader[]): void {
-  for (const header of headers) if (isConditionHeader(header.key)) consumed.add(header)
+  for (const header of headers) {
+    if (!isConditionHeader(header.key)) continue
+    consumed.add(header)
+    if (header.value !== null) consumed.add(header.value)
+  }
 }
 
+/** @param header - A header, or its value. */
 export function isConsumedCondition(header: object): boolean {
   return consumed.has(header)
 }

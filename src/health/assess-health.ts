@@ -22,6 +22,7 @@ import {
   findDeadLetterFailures,
   findQueueNotes,
   findUnattendedJobs,
+  findUntieredTopics,
 } from './queue-findings.ts'
 import { findAppendNotes, findRefusedIds } from './append-findings.ts'
 import { findBucketNotes, findBucketProblems } from './bucket-findings.ts'
@@ -171,6 +172,7 @@ export function assessHealth(facts: HealthFacts): Health {
       ...findQueueNotes(facts.queues ?? [], facts.nowMs),
       ...findUnattendedJobs(facts.queues ?? []),
       ...findCompactedDeadLetters(facts.queues ?? [], facts.topicConfigs),
+      ...findUntieredTopics(facts.queues ?? [], facts.topicConfigs),
       ...lowMinIsr(partitions.filter(({ topic }) => facts.minInsyncReplicas.has(topic))),
       ...cappedMinIsr(partitions, facts),
       ...findSingleFailures(cluster.brokers, exposed, quorum),

@@ -1,4 +1,4 @@
-/** The names of the topics that hold a queue's priorities and outcomes. Clients and brokers derive them from the queue's name. */
+/** The topics of a queue. Clients and brokers derive the names of most of them from the queue's name. */
 
 /** The priority of the queue's own topic, and of any other topic that it reads. */
 export const DEFAULT_PRIORITY = 'normal'
@@ -6,6 +6,50 @@ const PRIORITIES_MAX = 5
 const PRIORITY_NAME = /^\w{1,32}$/
 
 export const PRIORITIES_RULE = `up to ${PRIORITIES_MAX} different names of letters, digits and '_', most urgent first, one of which is ${DEFAULT_PRIORITY}`
+
+export interface QueueTopic {
+  readonly name: string
+  /** A `main` topic holds the jobs of `DEFAULT_PRIORITY`. */
+  readonly role: 'main' | 'priority' | 'outcomes' | 'dead-letters'
+}
+
+/** The settings of a queue that decide which topics it has. */
+export interface TopicSettings {
+  readonly priorities?: readonly string[] | null | undefined
+  readonly outcomes?: boolean | null | undefined
+  readonly deadLetterTopic?: string | null | undefined
+}
+
+/**
+ * Lists a queue's topics, the main ones first. Every operation on a whole queue takes them from here.
+ *
+ * @param read - The topics in which the queue has positions, because no setting names a main topic. Without them, none is listed.
+ */
+export function queueTopics(
+  groupId: string,
+  { priorities, outcomes, deadLetterTopic }: TopicSettings,
+  read: readonly { readonly topic: string }[] = [],
+): QueueTopic[] {
+  const withRole = (role: QueueTopic['role'], names: readonly string[]): QueueTopic[] =>
+    names.map((name) => ({ name, role }))
+  const main = [...new Set(read.map(({ topic }) => topic))].filter((topic) => !topic.startsWith(priorityTopic(groupId, '')))
+  const others = (priorities ?? []).filter((priority) => priority !== DEFAULT_PRIORITY)
+  return [
+    ...withRole('main', main),
+    ...withRole('priority', others.map((priority) => priorityTopic(groupId, priority))),
+    ...withRole('outcomes', outcomes === true ? [outcomeTopic(groupId)] : []),
+    ...withRole('dead-letters', deadLetterTopic ? [deadLetterTopic] : []),
+  ]
+}
+
+/** The names of the topics that have one of these roles. */
+export function namesOf(topics: readonly QueueTopic[], ...roles: readonly QueueTopic['role'][]): string[] {
+  return topics.filter(({ role }) => roles.includes(role)).map(({ name }) => name)
+}
+
+export function ownDeadLetterTopic(groupId: string): string {
+  return `${groupId}-dead-letters`
+}
 
 /** The name of the topic for a priority other than `DEFAULT_PRIORITY`. */
 export function priorityTopic(groupId: string, priority: string): string {

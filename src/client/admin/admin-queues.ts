@@ -1,4 +1,6 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
+import { humanCount } from '../../base/human-count.ts'
+import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../protocol/queue-topics.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { unpackMarks, type QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
@@ -193,13 +195,15 @@ export async function configureQueue(
   checkList('Cannot configure a queue', [groupId], 'billing')
   const set = groupConfigsOf(change)
   const { deadLetterTopic } = change
+  const dropsDeadLetters = deadLetterTopic === null || deadLetterTopic === ''
   // Read the old settings only for a warning, and ignore a failure, because changing a queue does not require permission to read them.
   const before =
-    deadLetterTopic === null || deadLetterTopic === ''
+    dropsDeadLetters || change.priorities !== undefined
       ? await describeSettings(requests, groupId, options).catch(() => null)
       : null
   await alterConfigs(requests, [{ type: 'group', name: groupId, set }], options)
-  if (before?.deadLetterTopic) warnOfDropping(requests.cluster, groupId, before.deadLetterTopic)
+  if (before !== null && change.priorities !== undefined) await warnOfStrandedJobs(requests, groupId, before, change, options)
+  if (dropsDeadLetters && before?.deadLetterTopic) warnOfDropping(requests.cluster, groupId, before.deadLetterTopic)
   if (deadLetterTopic) await warnIfCompacted(requests.cluster, deadLetterTopic)
 }
 
@@ -359,4 +363,50 @@ export async function changeEmptyGroup<R extends { errorCode: number; errorMessa
     }),
   )
   return result!
+}
+
+/** @returns A description of the unfinished jobs of the priorities that only `before` lists; null if there are none. */
+export async function findStrandedJobs(
+  requests: AdminRequests,
+  groupId: string,
+  before: TopicSettings,
+  after: TopicSettings,
+  options: AdminOptions,
+): Promise<string | null> {
+  const kept = namesOf(queueTopics(groupId, after), 'priority')
+  const removed = namesOf(queueTopics(groupId, before), 'priority').filter((name) => !kept.includes(name))
+  if (removed.length === 0) return null
+  const [partitions] = await forEachGroup(requests, `Cannot count the jobs of queue '${groupId}'`, [groupId], options, (coordinator) =>
+    describePartitions(requests, coordinator, options),
+  )
+  const found = removed.flatMap((name) => {
+    const some = partitions!.filter(({ topic, depth }) => topic === name && depth !== 0)
+    if (some.length === 0) return []
+    const priority = priorityOfTopic(groupId, before.priorities ?? [], name)
+    const first = some.find(({ depth }) => depth !== null)
+    if (first === undefined) return `priority ${priority} may have unfinished jobs in topic ${name}, which is not available`
+    const count = some.reduce((sum, { depth }) => sum + (depth ?? 0), 0)
+    return `priority ${priority} has ${humanCount(count)} unfinished ${count === 1 ? 'job' : 'jobs'}, from ${name}:${first.partition}:${first.startOffset ?? 0} on`
+  })
+  return found.length === 0 ? null : found.join(', and ')
+}
+
+/** Warns of the jobs that no new worker reads, because their priority was removed. */
+export async function warnOfStrandedJobs(
+  requests: AdminRequests,
+  groupId: string,
+  before: TopicSettings,
+  after: TopicSettings,
+  options: AdminOptions,
+): Promise<void> {
+  const jobs = await findStrandedJobs(requests, groupId, before, after, options).catch((error: unknown) => {
+    // Skip the warning, because the settings are stored, and changing them needs no permission to describe the queue.
+    if (error instanceof ClientError) return null
+    throw error
+  })
+  if (jobs === null) return
+  requests.cluster.ports.logger.warn(
+    'Cannot deliver the jobs of a removed priority to new workers. List the priority again until they have finished',
+    { event: 'client.priority_removed', group: groupId, jobs },
+  )
 }

@@ -1,5 +1,5 @@
 /** Creates a queue with its topics. Every step can be repeated, so another call completes an interrupted one. Control plane. */
-import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../protocol/queue-topics.ts'
+import { namesOf, outcomeTopic, ownDeadLetterTopic, queueTopics } from '../../protocol/queue-topics.ts'
 import { checkList, checkOptions, show } from '../check-options.ts'
 import { ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -11,7 +11,7 @@ import { describeConfigs } from './admin-configs.ts'
 import { findFeatureLevel } from './admin-features.ts'
 import { describeShareGroup, forEachGroup } from './admin-groups.ts'
 import type { CreatedQueue, NewQueue } from './admin-queue-types.ts'
-import { ADMIN_OPTIONS, changeEmptyGroup, describePartitions } from './admin-queues.ts'
+import { ADMIN_OPTIONS, changeEmptyGroup, describePartitions, warnOfStrandedJobs } from './admin-queues.ts'
 import { listOffsets } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import { createTopics, describeTopics } from './admin-topics.ts'
@@ -39,9 +39,9 @@ const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
 export const QUEUE_TOPIC_CONFIGS: readonly string[] = Object.keys(queueTopicConfigs([]))
 export const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
 /** The configs of the outcome topic. Short segments let retention delete an outcome soon after its one-day retention. */
-const OUTCOME_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': 86_400_000, 'segment.ms': 3_600_000 }
-const TIERED = 'remote.storage.enable'
-/** The configs that a dead-letter topic copies from a tiered queue topic, so that it is stored in the bucket too. */
+export const OUTCOME_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': 86_400_000, 'segment.ms': 3_600_000 }
+export const TIERED = 'remote.storage.enable'
+/** The configs that a queue's other topics copy from its tiered main topic, so that they are stored in the bucket too. */
 export const TIERING_CONFIGS: readonly string[] = [TIERED, 'local.retention.ms', 'local.retention.bytes']
 /** The codes of IncrementalAlterConfigs. */
 const RESOURCE_TYPES = { topic: 2, group: 32 } as const
@@ -90,6 +90,9 @@ interface Prepared {
 }
 
 export interface QueuePreview extends Pick<CreatedQueue, 'isNew' | 'deadLetterTopic'> {
+  /** The settings that the queue has now, and those that it would have. */
+  readonly stored: Partial<QueueSettings>
+  readonly final: Partial<QueueSettings>
   readonly changes: readonly { readonly setting: string; readonly from: string | null; readonly to: string }[]
 }
 
@@ -104,21 +107,16 @@ export async function previewQueue(
   queue: NewQueue,
 ): Promise<QueuePreview> {
   const { isNew, deadLetterTopic, own, defaults, given } = await prepare(requests, groupId, queue, {})
-  const before = new Map(
-    Object.entries(settingsFrom(own)).map(([setting, value]) => [setting, String(value)]),
-  )
-  const changes = Object.entries(settingsFrom({ ...defaults, ...own, ...given }))
+  const [stored, final] = [settingsFrom(own), settingsFrom({ ...defaults, ...own, ...given })]
+  const before = new Map(Object.entries(stored).map(([setting, value]) => [setting, String(value)]))
+  const changes = Object.entries(final)
     .map(([setting, value]) => ({ setting, from: before.get(setting) ?? null, to: String(value) }))
     .filter(({ from, to }) => from !== to)
-  return { isNew, deadLetterTopic, changes }
+  return { isNew, deadLetterTopic, stored, final, changes }
 }
 
 function settingsFrom(configs: Readonly<Record<string, string | null>>): Partial<QueueSettings> {
   return settingsOf(Object.entries(configs).map(([name, value]) => ({ name, value })))
-}
-
-export function ownDeadLetterTopic(groupId: string): string {
-  return `${groupId}-dead-letters`
 }
 
 async function prepare(
@@ -164,10 +162,7 @@ async function prepare(
   const defaults = groupConfigsOf({ ...DEFAULTS, deadLetterTopic: ownDeadLetterTopic(groupId) })
   const final = settingsFrom({ ...defaults, ...own, ...given })
   const { deadLetterTopic = '' } = final
-  const extra = [
-    ...priorityTopicsOf(groupId, final),
-    ...(final.outcomes === true ? [outcomeTopic(groupId)] : []),
-  ]
+  const extra = namesOf(queueTopics(groupId, final), 'priority', 'outcomes')
   if (extra.includes(topic) || extra.includes(deadLetterTopic))
     throw invalid(
       'its topic or dead-letter topic has the name of the topic of a priority, or of its outcomes',
@@ -219,8 +214,8 @@ export async function createQueue(
       ],
       creation,
     )
-    if (isMade.length === 0 && deadLetterTopic === ownDeadLetterTopic(groupId) && TIERED in tiering)
-      await onceKnown(call, () => tierDeadLetters(call, deadLetterTopic, tiering))
+    if (isMade.length === 0 && deadLetterTopic === ownDeadLetterTopic(groupId))
+      await followTiering(call, deadLetterTopic, tiering)
     if (isMade.length === 0) await warnIfCompacted(requests.cluster, deadLetterTopic)
   }
   const wanted = settingsFrom({ ...own, ...given })
@@ -228,6 +223,7 @@ export async function createQueue(
   const hasChanged = await change(call, group, own, defaults, given)
   const { deadLetterTopic: former = '' } = settingsFrom(own)
   if (deadLetterTopic === '' && former !== '') warnOfDropping(requests.cluster, groupId, former)
+  if (!isNew) await warnOfStrandedJobs(requests, groupId, settingsFrom(own), wanted, options)
   // Read the configs again, because a concurrent call may have set a value where this call had only a default.
   const final = settingsFrom({ ...defaults, ...(hasChanged ? await ownConfigs(call, group) : own), ...given })
   await onceKnown(call, () => storePositions(call, final.from))
@@ -275,11 +271,7 @@ export async function extendQueue(
   await change(call, group, own, {}, given)
 }
 
-function priorityTopicsOf(groupId: string, { priorities = [] }: Partial<QueueSettings>): string[] {
-  return priorities.filter((each) => each !== DEFAULT_PRIORITY).map((each) => priorityTopic(groupId, each))
-}
-
-/** Creates a topic for each priority, configured like the queue's own topic, and the outcome topic. */
+/** Creates a topic for each priority, configured like the queue's own topic, and the outcome topic. Existing ones follow its tiering. */
 async function createExtraTopics(
   call: Call,
   settings: Partial<QueueSettings>,
@@ -287,7 +279,7 @@ async function createExtraTopics(
   givenToTopic: Configs,
 ): Promise<void> {
   const { requests, options, groupId, topic } = call
-  const names = priorityTopicsOf(groupId, settings)
+  const names = namesOf(queueTopics(groupId, settings), 'priority')
   if (names.length === 0 && settings.outcomes !== true) return
   const [described] = await onceKnown(call, () => describeTopics(requests, [topic], options))
   const replicationFactor = described!.partitions[0]!.replicas.length
@@ -300,19 +292,24 @@ async function createExtraTopics(
     inherited.flatMap(([name, value]) => (value === null ? [] : [[name, value]])),
   )
   const creation = { ...options, ifNotExists: true }
+  const tiering = tieringOf(topicOwn)
+  // Other queues that read the main topic have no position in a priority's topic, so listing them would stop its retention.
+  const given = Object.fromEntries(
+    Object.entries(givenToTopic).filter(([name, value]) => name !== RETAINING_GROUPS || value === ''),
+  )
   for (const name of names) {
     const partitions = described!.partitions.length
     const created = await createTopics(requests, [{ name, partitions, replicationFactor, configs }], creation)
-    if (created.length === 0) await onceKnown(call, () => adoptTopic({ ...call, topic: name }, givenToTopic))
+    if (created.length > 0) continue
+    await onceKnown(call, () => adoptTopic({ ...call, topic: name }, given))
+    await followTiering(call, name, tiering)
   }
   if (settings.outcomes === true) {
-    const outcomes = {
-      name: outcomeTopic(groupId),
-      partitions: 1,
-      replicationFactor,
-      configs: OUTCOME_CONFIGS,
-    }
-    await createTopics(requests, [outcomes], creation)
+    const name = outcomeTopic(groupId)
+    // Leave out the local limits, which are invalid if they exceed the short retention of outcomes.
+    const own = { ...OUTCOME_CONFIGS, ...(TIERED in tiering && { [TIERED]: 'true' }) }
+    const created = await createTopics(requests, [{ name, partitions: 1, replicationFactor, configs: own }], creation)
+    if (created.length === 0) await followTiering(call, name, tiering)
   }
 }
 
@@ -321,7 +318,7 @@ async function createExtraTopics(
  * added before a worker knows of the priority.
  */
 async function startPriorities(call: Call, settings: Partial<QueueSettings>): Promise<void> {
-  for (const topic of priorityTopicsOf(call.groupId, settings))
+  for (const topic of namesOf(queueTopics(call.groupId, settings), 'priority'))
     await onceKnown(call, () => storePositions({ ...call, topic }, 'beginning', true))
 }
 
@@ -455,15 +452,21 @@ function tieringOf(configs: Configs): Record<string, string> {
   )
 }
 
-/** Enables tiering on an existing dead-letter topic, for a queue whose topic was tiered after the queue was created. */
-async function tierDeadLetters(call: Call, name: string, tiering: Configs): Promise<void> {
+/** Tiers an existing topic of a queue whose main topic was tiered later. A topic with its own `remote.storage.enable` is left alone. */
+async function followTiering(call: Call, name: string, tiering: Configs): Promise<void> {
+  if (!(TIERED in tiering)) return
   const resource = { type: 'topic', name } as const
   try {
-    const own = await ownConfigs(call, resource)
-    if (!(TIERED in own)) await change(call, resource, own, tiering, {})
+    const own = await onceKnown(call, () => ownConfigs(call, resource))
+    if (TIERED in own) return
+    await change(call, resource, own, tiering, {}).catch((error: unknown) => {
+      if (!hasCode(error, 'INVALID_CONFIG')) throw error
+      // The main topic's local limits may exceed this topic's retention.
+      return change(call, resource, own, { [TIERED]: 'true' }, {})
+    })
   } catch (error) {
-    // Ignore these errors. Creating a queue needs no permission to alter an existing dead-letter topic, and that topic's other
-    // configs may forbid tiering.
+    // Ignore these errors; health notes the topic. Creating a queue needs no permission to alter its existing topics, and a
+    // topic's other configs may forbid tiering.
     if (!hasCode(error, 'TOPIC_AUTHORIZATION_FAILED') && !hasCode(error, 'INVALID_CONFIG')) throw error
   }
 }

@@ -1,12 +1,16 @@
 /** The handle of one queue: it adds, finds and runs jobs through a producer, admin requests and workers. Its parts are loaded on first use. */
 import { loadModule } from '../../base/module-loads.ts'
 import { DEFAULT_PRIORITY } from '../../protocol/queue-topics.ts'
+import { isConditionHeader } from '../../records/append-conditions.ts'
+import { JOB_NAME_HEADER, JOB_REPLACES_HEADER } from '../../records/job-names.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
 import { abortable } from '../abortable-waits.ts'
 import { checkList, checkOptions, functionOf, isDate, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { isConsumedCondition } from '../consumed-conditions.ts'
 import { copyOptions } from '../copy-argument.ts'
+import { headerPairs } from '../producer/header-pairs.ts'
 import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Queue } from '../queue/queue.ts'
@@ -193,7 +197,7 @@ export class Jobs<V = unknown, R = unknown> {
     const { name = null, priority = DEFAULT_PRIORITY, key = name, headers, signal } = options
     const writeOptions = writeOptionsOf(options)
     const producer = this.#producers[name === null ? 'unnamed' : 'named']
-    const record = producer.holdBack({ topic: this.name, key, value: value ?? (null as V), headers })!
+    const record = producer.holdBack({ topic: this.name, key, value: value ?? (null as V), headers: ownHeaders(headers, this.name) })!
     // Every add awaits the same steps, so that adds reach the producer in the order of their calls.
     const preparing = this.#prepare()
     const { layout, results } = await abortable(preparing, 'Cannot add a job', signal)
@@ -269,6 +273,18 @@ export class Jobs<V = unknown, R = unknown> {
 function track<T>(pending: Set<Promise<unknown>>, work: Promise<T>): Promise<T> {
   pending.add(work)
   return work.finally(() => pending.delete(work))
+}
+
+/**
+ * Leaves out the headers that would make a job replace or repeat the job from which they were copied: every name, and the ID or
+ * condition of a consumed record.
+ */
+function ownHeaders(headers: AddJobOptions['headers'], topic: string): AddJobOptions['headers'] {
+  if (headers === undefined) return undefined
+  return headerPairs(headers, topic).filter(([key, value]) => {
+    if (key === JOB_NAME_HEADER || key === JOB_REPLACES_HEADER) return false
+    return !(isConditionHeader(key) && typeof value === 'object' && value !== null && isConsumedCondition(value))
+  })
 }
 
 function writeOptionsOf({ name, ifExists, key, id, notBefore, signal }: AddJobOptions): NamedWriteOptions {

@@ -1,5 +1,5 @@
 /** The first use of `client.jobs()`: creates a missing queue, or adds what an existing one lacks. Control plane. */
-import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../protocol/queue-topics.ts'
+import { DEFAULT_PRIORITY, namesOf, queueTopics } from '../../protocol/queue-topics.ts'
 import { describeConfigs } from '../admin/admin-configs.ts'
 import { describeShareGroup, forEachGroup } from '../admin/admin-groups.ts'
 import type { NewQueue, QueuePartition } from '../admin/admin-queue-types.ts'
@@ -128,8 +128,7 @@ async function findPartitions({ requests, groupId, options }: Call): Promise<Que
 
 /** Chooses the queue's main topic, which need not have the queue's name. */
 function chooseTopic({ groupId, given }: Call, partitions: readonly QueuePartition[]): string {
-  const all = new Set(partitions.map(({ topic }) => topic))
-  const topics = [...all].filter((topic) => !topic.startsWith(priorityTopic(groupId, '')))
+  const topics = namesOf(queueTopics(groupId, {}, partitions), 'main')
   const preferred = given.topic ?? groupId
   if (topics.length === 0 || topics.includes(preferred)) return preferred
   if (topics.length === 1) return topics[0]!
@@ -142,12 +141,10 @@ function chooseTopic({ groupId, given }: Call, partitions: readonly QueuePartiti
 /** Whether a priority or outcome topic is missing. That happens after `configureQueue`, which changes settings but creates no topics. */
 async function lacksTopic({ requests, options }: Call, layout: QueueLayout): Promise<boolean> {
   const { groupId, priorities, hasOutcomes } = layout
-  const names = priorities
-    .filter((each) => each !== DEFAULT_PRIORITY)
-    .map((each) => priorityTopic(groupId, each))
+  const names = queueTopics(groupId, { priorities, outcomes: hasOutcomes }).map(({ name }) => name)
   try {
     await unlessDenied(
-      describeTopics(requests, hasOutcomes ? [...names, outcomeTopic(groupId)] : names, options),
+      describeTopics(requests, names, options),
     )
     return false
   } catch (error) {

@@ -4,6 +4,7 @@ import { useRef } from 'react'
 import type { Admin, ClusterDescription, TopicDescription } from '../../browser.ts'
 import { assessHealth, type Health } from '../../health/assess-health.ts'
 import { KEY_STORE_TOPIC, readMirrorStatuses } from '../../health/mirror-status.ts'
+import { queueTopics } from '../../protocol/queue-topics.ts'
 import { SPACE_CONFIGS, type TopicConfigs } from '../../health/space-advice.ts'
 import { findStuckTransactions, STATE_TOPIC } from '../../health/stuck-transactions.ts'
 import { isDenied } from '../errors.ts'
@@ -59,13 +60,13 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     refetchInterval: QUEUE_POLL_MS,
     queryFn: () => admin.describeQueues(null, READ),
   })
-  const configured = new Set(queues.data?.map(({ settings }) => settings.deadLetterTopic))
-  const deadLetterTopics = topics.map(({ name }) => name).filter((name) => configured.has(name))
-  const deadLetterConfigs = useQuery({
-    queryKey: ['health-dead-letter-configs', deadLetterTopics],
-    enabled: deadLetterTopics.length > 0,
+  const configured = new Set(queues.data?.flatMap(({ groupId, settings, partitions }) => queueTopics(groupId, settings, partitions).map(({ name }) => name)))
+  const queueTopicNames = topics.map(({ name }) => name).filter((name) => configured.has(name))
+  const queueTopicConfigs = useQuery({
+    queryKey: ['health-queue-topic-configs', queueTopicNames],
+    enabled: queueTopicNames.length > 0,
     refetchInterval: CONFIG_POLL_MS,
-    queryFn: () => readConfigs(admin, deadLetterTopics, SPACE_CONFIGS),
+    queryFn: () => readConfigs(admin, queueTopicNames, SPACE_CONFIGS),
   })
   const stuckTransactions = useQuery({
     queryKey: ['health-transactions'],
@@ -89,7 +90,7 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     balancerMoves: replication.data?.balancerMoves,
     ...(logDirs.data ?? { logDirs: [] }),
     queues: queues.data,
-    topicConfigs: deadLetterConfigs.data,
+    topicConfigs: queueTopicConfigs.data,
     nowMs: queues.dataUpdatedAt,
     mirrors: mirrors.data,
     stuckTransactions: stuckTransactions.data,
@@ -101,7 +102,7 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     logDirs,
     allMinimums,
     queues,
-    deadLetterConfigs,
+    queueTopicConfigs,
     stuckTransactions,
     mirrors,
   ]

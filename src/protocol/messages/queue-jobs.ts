@@ -73,6 +73,7 @@ export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {
 export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
   ...queuePartition,
   queries: array(struct({ name: bytes(), offset: int64() })), // a query with an empty name finds the job by offset
+  countsNames: bool({ tag: OWN_TAG_FIRST }), // asks for `nameCount`
 })
 
 export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
@@ -89,6 +90,7 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
       error: string(),
     }),
   ),
+  nameCount: int32({ tag: OWN_TAG_FIRST }), // the partition's unfinished jobs that have a name, if `countsNames` was set
 })
 
 /** FindOutcome: looks up the outcome and progress records of one job. Needs `millrace.version` 8. */

@@ -1,11 +1,13 @@
 /** Compares a declared queue with a cluster, and has the cluster validate its change. */
-import { previewQueue } from '../../client/admin/create-queue.ts'
+import type { ConfigEntry } from '../../client/admin/admin-types.ts'
+import { previewQueue, TIERED } from '../../client/admin/create-queue.ts'
+import { findStrandedJobs } from '../../client/admin/admin-queues.ts'
 import type { Client } from '../../client/client.ts'
 import { ClientError } from '../../client/client-error.ts'
 import { warnIfCompacted, warnOfDropping } from '../../client/dead-letter-warnings.ts'
 import { groupConfigsOf, SETTING_NAMES, typeOfSetting } from '../../client/queue-settings.ts'
+import { namesOf, queueTopics } from '../../protocol/queue-topics.ts'
 import { requestsOf } from '../cluster-queries.ts'
-import { extraTopicsOf } from '../extra-topics.ts'
 import {
   DeclarationError,
   describeChange,
@@ -34,6 +36,7 @@ export async function planQueue(
   topicPlan: QueueTopicPlan,
   willExist: (topic: string) => boolean,
   plannedPolicyOf: (topic: string) => string | undefined,
+  planPriority: (topic: string) => Promise<readonly Step[]>,
 ): Promise<Step[]> {
   const { name, topic, settings, path } = declared
   const { replicationFactor, configs } = topicPlan.declared
@@ -43,12 +46,20 @@ export async function planQueue(
     Array.from(configs).flatMap(([key, { value }]) => (value === null ? [] : [[key, value]])),
   )
   const queue = { ...settings, topic, replicationFactor, topicConfigs }
-  const { isNew, changes, deadLetterTopic } = await located(
+  const { isNew, changes, deadLetterTopic, stored, final } = await located(
     declared,
     previewQueue(requestsOf(client), name, queue),
     namesOfSettings(declared),
   )
   await (isNew ? located(declared, checkMayRead(client, name)) : checkTopic(client, declared))
+  const stranded = isNew ? null : await located(declared, findStrandedJobs(requestsOf(client), name, stored, final, {}))
+  if (stranded !== null)
+    throw new DeclarationError(
+      [...path, 'priorities'],
+      `in queue ${name}, ${stranded}. No worker would run them. Keep the priority in the list until they have finished, or cancel them; \`millrace queue jobs\` lists them`,
+    )
+  const topics = queueTopics(name, final)
+  const prioritySteps = (await Promise.all(namesOf(topics, 'priority').map(planPriority))).flat()
   const lacksDeadLetters = deadLetterTopic !== '' && !willExist(deadLetterTopic)
   if (lacksDeadLetters)
     await located(
@@ -86,12 +97,41 @@ export async function planQueue(
       name: deadLetterTopic,
       detail: `dead letters of queue ${name}`,
     })
-  for (const extra of extraTopicsOf(name, settings).filter((one) => !willExist(one)))
+  const extras = namesOf(topics, 'priority', 'outcomes')
+  for (const extra of extras.filter((one) => !willExist(one)))
     differences.push({ action: 'create', kind: 'topic', name: extra, detail: `for queue ${name}` })
-  // Run `createQueue` even if only the topic changes: new partitions need a start position, and the dead-letter topic inherits
-  // the topic's tiering configs.
-  if (differences.length + topicPlan.steps.length === 0) return []
-  return [{ differences, run: () => client.admin().createQueue(name, queue) }]
+  const changing = new Set(prioritySteps.flatMap((step) => step.differences.map((one) => one.name)))
+  const unchanged = extras.filter((one) => willExist(one) && !changing.has(one))
+  for (const extra of await findUntiered(client, topicPlan.declared, unchanged))
+    differences.push({ action: 'change', kind: 'topic', name: extra, detail: describeChange(TIERED, 'false', 'true') })
+  // Run `createQueue` even if only the topics change: new partitions need a start position, and the other topics inherit the
+  // main topic's tiering configs.
+  if (differences.length + topicPlan.steps.length + prioritySteps.length === 0) return []
+  return [...prioritySteps, { differences, run: () => client.admin().createQueue(name, queue) }]
+}
+
+/** Finds the topics among `names` that `createQueue` would tier, because the queue's main topic is or will be tiered. */
+async function findUntiered(client: Client, main: DeclaredTopic, names: readonly string[]): Promise<string[]> {
+  if (names.length === 0) return []
+  const admin = client.admin()
+  // Skip a topic that is missing, that the user may not alter, or whose configs forbid tiering, as `createQueue` does.
+  const skip = (error: unknown): null => {
+    if (error instanceof ClientError && !error.retriable) return null
+    if (error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION') return null
+    throw error
+  }
+  const entryOf = async (name: string): Promise<ConfigEntry | undefined> =>
+    (await admin.describeConfigs([{ type: 'topic', name }], { keys: [TIERED] }).catch(skip))?.[0]?.configs[0]
+  const value = main.configs.has(TIERED) ? main.configs.get(TIERED)!.value : (await entryOf(main.name))?.value
+  if (value !== 'true') return []
+  const untiered: string[] = []
+  for (const name of names) {
+    const entry = await entryOf(name)
+    if (entry?.value !== 'false' || entry.source === 'topic') continue
+    const validation = admin.alterConfigs([{ type: 'topic', name, set: { [TIERED]: 'true' } }], { validateOnly: true })
+    if ((await validation.catch(skip)) !== null) untiered.push(name)
+  }
+  return untiered
 }
 
 /** Checks for READ on the group. Storing a new queue's positions needs that permission, and no validation request checks it. */

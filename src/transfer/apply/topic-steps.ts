@@ -4,15 +4,17 @@ import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { ConfigEntry, NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import {
   DEAD_LETTER_CONFIGS,
-  ownDeadLetterTopic,
+  OUTCOME_CONFIGS,
   QUEUE_TOPIC_CONFIGS,
   queueTopicConfigs,
   TIERING_CONFIGS,
 } from '../../client/admin/create-queue.ts'
 import type { Client } from '../../client/client.ts'
+import { toError } from '../../client/client-error.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
+import { namesOf, ownDeadLetterTopic, queueTopics, type QueueTopic } from '../../protocol/queue-topics.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import {
@@ -39,7 +41,8 @@ const WINDOW = 'deduplication.window.ms'
 interface Role {
   /** The queues whose jobs the topic holds. */
   readonly queues: readonly string[]
-  readonly holdsDeadLetters: boolean
+  /** Whether the topic inherits the tiering configs of a queue's main topic. */
+  readonly followsTiering: boolean
   /** The configs that `createQueue` would set on the topic. */
   readonly defaults: Readonly<Record<string, string | number>>
 }
@@ -49,6 +52,8 @@ interface TopicPlan extends QueueTopicPlan {
   readonly creation: NewTopic | null
   /** The topic's `cleanup.policy` after the steps have run. */
   readonly policy: string | undefined
+  /** The configs that `--prune` removes. */
+  readonly pruned: DeclaredTopic['configs']
 }
 
 export async function planTopicsAndQueues(
@@ -79,6 +84,34 @@ export async function planTopicsAndQueues(
       topics.map((topic) => [topic.name, topic]),
     )
   const byName = new Map(plans.map((plan) => [plan.declared.name, plan]))
+  const planPriority = async (queue: DeclaredQueue, name: string): Promise<readonly Step[]> => {
+    const [found, main] = [existing.get(name), byName.get(queue.topic)!]
+    if (found === undefined) return []
+    const isGrowing = (main.declared.partitions ?? 0) > (existing.get(queue.topic)?.partitions ?? Infinity)
+    // A topic that the file declares has its own plan, so it only follows the partition count, unless it declares that too.
+    const own = byName.get(name)?.declared
+    if (own?.partitions !== undefined) return []
+    const inherited = [...main.pruned, ...main.declared.configs].filter(
+      ([key]) => key !== RETAINING_GROUPS && (own === undefined || (key === WINDOW && !own.configs.has(key))),
+    )
+    const role = { queues: [queue.name], followsTiering: true, defaults: {} }
+    const planWith = (partitions: number): Promise<TopicPlan> => {
+      const declared = { path: main.declared.path, name, partitions, replicationFactor: undefined, configs: new Map(inherited) }
+      return planChanges(client, declared, found, role, { ...options, prune: false }, survey)
+    }
+    const plan = await planWith(Math.max(found.partitions, main.declared.partitions ?? 0)).catch(async (error: unknown) => {
+      if (isGrowing) throw error
+      // Accept a file whose main topic has its partitions already, because it does not ask for a change.
+      const unextended = await planWith(found.partitions)
+      requestsOf(client).cluster.ports.logger.warn(
+        "Cannot give a priority's topic the partitions of its queue's topic; leaving it as it is",
+        { event: 'apply.priority_not_extended', topic: name, error: toError(error) },
+      )
+      return unextended
+    })
+    await checkNoCopyChanges(client, [plan], [])
+    return plan.steps
+  }
   const queueSteps = await mapConcurrently(queues, REQUESTS_AT_ONCE, (queue) =>
     planQueue(
       client,
@@ -89,6 +122,7 @@ export async function planTopicsAndQueues(
         byName.has(name) ||
         queues.slice(0, queues.indexOf(queue)).some((earlier) => deadLetterTopicOf(earlier) === name),
       (name) => byName.get(name)?.policy,
+      (name) => planPriority(queue, name),
     ),
   )
   return [...plans.flatMap(({ steps }) => steps), ...queueSteps.flat()]
@@ -130,13 +164,20 @@ async function checkNoCopyChanges(
 }
 
 function roleOf(topic: string, declared: readonly DeclaredQueue[]): Role {
-  const queues = declared.filter((queue) => queue.topic === topic).map(({ name }) => name)
-  const holdsDeadLetters = declared.some((queue) => deadLetterTopicOf(queue) === topic)
+  const usersAs = (...roles: QueueTopic['role'][]): string[] =>
+    declared
+      .filter((queue) => {
+        const settings = { ...queue.settings, deadLetterTopic: deadLetterTopicOf(queue) }
+        return namesOf(queueTopics(queue.name, settings, [queue]), ...roles).includes(topic)
+      })
+      .map(({ name }) => name)
+  const queues = usersAs('main', 'priority')
   const defaults = {
-    ...(holdsDeadLetters ? DEAD_LETTER_CONFIGS : {}),
+    ...(usersAs('outcomes').length > 0 ? OUTCOME_CONFIGS : {}),
+    ...(usersAs('dead-letters').length > 0 ? DEAD_LETTER_CONFIGS : {}),
     ...(queues.length > 0 ? queueTopicConfigs(queues) : {}),
   }
-  return { queues, holdsDeadLetters, defaults }
+  return { queues, followsTiering: usersAs('priority', 'outcomes', 'dead-letters').length > 0, defaults }
 }
 
 /** Replaces null values with the defaults of `createQueue`, which apply to a queue's topics instead of the cluster's defaults. */
@@ -201,14 +242,14 @@ async function planCreation(
     differences: [{ action: 'create', kind: 'topic', name, detail }],
     run: () => admin.createTopics([creation]),
   }
-  return { declared, steps: [step], creation, adoptedBy: queues, policy: configs[POLICY]?.toString() }
+  return { declared, steps: [step], creation, adoptedBy: queues, policy: configs[POLICY]?.toString(), pruned: new Map() }
 }
 
 async function planChanges(
   client: Client,
   declared: DeclaredTopic,
   found: TopicListing,
-  { queues, holdsDeadLetters }: Role,
+  { queues, followsTiering, defaults }: Role,
   { prune }: ApplyOptions,
   survey: RetentionSurvey,
 ): Promise<TopicPlan> {
@@ -224,7 +265,8 @@ async function planChanges(
   // Never prune the configs that `createQueue` sets, even if the queue was created by an application and is not in the file.
   const kept = [
     ...(adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []),
-    ...(holdsDeadLetters ? [...Object.keys(DEAD_LETTER_CONFIGS), ...TIERING_CONFIGS] : []),
+    ...Object.keys(defaults),
+    ...(followsTiering ? TIERING_CONFIGS : []),
   ]
   const undeclared = [...entries.keys()].filter((key) => prune && !kept.includes(key))
   const wanted = new Map([
@@ -268,6 +310,7 @@ async function planChanges(
     declared,
     steps,
     creation: null,
+    pruned: new Map(changed.filter(([key]) => !declared.configs.has(key))),
     policy: compared.get(POLICY)?.to ?? entries.get(POLICY)?.value ?? undefined,
     adoptedBy: declared.configs.has(RETAINING_GROUPS) ? queues : adoptedBy,
   }

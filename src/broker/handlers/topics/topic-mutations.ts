@@ -47,7 +47,10 @@ export const handleCreateTopics: Handler<'CreateTopics'> = async (services, requ
 
 export const handleCreatePartitions: Handler<'CreatePartitions'> = async (services, request, context) => {
   const charges = new Charges(services, context, 'CreatePartitions')
-  const fixed = await services.findFixedTopics(request.topics.map(({ name }) => name))
+  const growing = request.topics.filter(
+    ({ name, count }) => count > (services.image().topicsByName.get(name)?.partitions.length ?? 0),
+  )
+  const fixed = await services.findFixedTopics(growing.map(({ name }) => name))
   const refused = Array.from(fixed, ([name, cause]) => ({
     name,
     ...outcomeOf('POLICY_VIOLATION', `Cannot add partitions to the topic: ${cause}`),

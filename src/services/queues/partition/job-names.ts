@@ -156,6 +156,13 @@ export class JobNames {
     return range !== null && hasFailed(range) ? null : entry
   }
 
+  /** Counts the unfinished jobs that have a name, including replaced ones. @returns Null if the names are not known yet. */
+  countUnfinished(): number | null {
+    if (this.#isClosed || this.load() !== null) return null
+    this.sweep()
+    return this.#newest.size + this.#replaced.size
+  }
+
   isWithheld(offset: number): boolean {
     return this.#withheld.has(offset)
   }

@@ -350,8 +350,8 @@ export class SharePartition {
   }
 
   /** @returns Null if the log or the names cannot be read at the moment. @throws {LogError | FileError | RecordError} */
-  async findJobs(queries: JobQueries): Promise<FoundJob[] | null> {
-    if (queries.some(({ name }) => name.length > 0)) {
+  async findJobs(queries: JobQueries, needsNames = false): Promise<FoundJob[] | null> {
+    if (needsNames || queries.some(({ name }) => name.length > 0)) {
       if (!(await this.#applyNames()) || this.names.load() !== null || !this.isOpen) return null
     }
     this.forgetDeleted()

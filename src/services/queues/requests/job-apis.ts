@@ -126,7 +126,7 @@ async function handleListJobs(services: QueueServices, request: RequestOf<'ListJ
   })
 }
 
-async function handleFindJobs(services: QueueServices, request: RequestOf<'FindJobs'>): Promise<Response> {
+export async function handleFindJobs(services: QueueServices, request: RequestOf<'FindJobs'>): Promise<Response> {
   const image = services.image()
   if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS)) {
     const message = `Cannot find the jobs: ${upgradeRequired(image, VersionLevel.NAMED_JOBS)}`
@@ -137,8 +137,11 @@ async function handleFindJobs(services: QueueServices, request: RequestOf<'FindJ
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
   return withPartition(services, request, async (source) => {
-    const found = await source.findJobs(request.queries)
-    return found === null ? responseOf(RETRY) : { ...responseOf(SUCCESS), found }
+    const found = await source.findJobs(request.queries, request.countsNames)
+    if (found === null) return responseOf(RETRY)
+    if (!request.countsNames) return { ...responseOf(SUCCESS), found }
+    const nameCount = source.names.countUnfinished()
+    return nameCount === null ? responseOf(RETRY) : { ...responseOf(SUCCESS), found, nameCount }
   })
 }
 

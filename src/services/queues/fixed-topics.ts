@@ -1,0 +1,100 @@
+/**
+ * Refuses to add partitions to a topic of a queue with order per key, or with unfinished named jobs: a key or a name would move
+ * while its older jobs are unfinished. Control plane.
+ */
+import type { NodeParts } from '../../broker/service.ts'
+import { mapConcurrently } from '../../base/map-concurrently.ts'
+import { sleep } from '../../base/wait.ts'
+import type { Clock } from '../../env/index.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { COUNT_NAMES } from './share-calls.ts'
+import { GROUP_RESOURCE, resourceOfKey, type ClusterImage } from '../../metadata/cluster-image.ts'
+import { isCopy } from '../../metadata/mirrored-topics.ts'
+import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
+import type { ShareCoordination } from './share-coordination.ts'
+import { isHeldBy } from '../groups/state/share/held-topics.ts'
+
+/** The error text for an ordered topic. It omits the queue's name, because the caller may not be authorized to describe the queue. */
+const ORDERED =
+  'a queue with share.key.order.enable reads it, and keys would move while their older jobs are unfinished. Let the queue empty, turn that setting off, add the partitions, and turn it on again'
+const UNKNOWN =
+  'a queue with share.key.order.enable may read it, and its coordinator is not available. Try again'
+
+const NAMED =
+  'a queue has unfinished jobs with names in it, and their names would move to other partitions. Let the named jobs finish or cancel them, and then add the partitions'
+const NAMES_UNKNOWN =
+  'a queue may have jobs with names in it, and a leader or coordinator is not available or is still reading the jobs. Try again'
+/** How long the check of names keeps asking, and its pause between two attempts, in ms. */
+const NAMES_WAIT = { totalMs: 10_000, pauseMs: 200 }
+const CALLS_AT_ONCE = 8
+
+type Parts = Pick<NodeParts, 'image' | 'calls' | 'partitions'>
+
+/** @returns The cause for each topic that must not get more partitions. A mirrored topic is exempt, because it must follow its source. */
+export async function findFixedTopics(
+  clock: Clock,
+  node: Parts,
+  shares: ShareCoordination,
+  names: readonly string[],
+): Promise<Map<string, string>> {
+  const image = node.image()
+  if (names.length === 0 || !image.topicsByName.has(CONSUMER_OFFSETS_TOPIC)) return new Map()
+  const causes = await findOrderedTopics(image, shares, names)
+  if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS)) return causes
+  const deadlineMs = clock.monotonicMs() + NAMES_WAIT.totalMs
+  const check = async (name: string): Promise<void> => {
+    const topic = image.topicsByName.get(name)
+    if (topic === undefined || causes.has(name) || isCopy(image.mirrors.get(topic.id))) return
+    let unknown = node.partitions
+      .topicConfig(name)
+      .retentionShareGroups.flatMap((groupId) => topic.partitions.map((_, partition) => ({ groupId, topicName: name, partition })))
+    while (unknown.length > 0) {
+      const counts = await mapConcurrently(unknown, CALLS_AT_ONCE, async (place) =>
+        clock.monotonicMs() < deadlineMs ? countNames(node, place) : null,
+      )
+      const isNamed = counts.some((count) => count !== null && count > 0)
+      unknown = unknown.filter((_, index) => counts[index] === null)
+      if (isNamed || (unknown.length > 0 && clock.monotonicMs() >= deadlineMs)) {
+        causes.set(name, isNamed ? NAMED : NAMES_UNKNOWN)
+        return
+      }
+      if (unknown.length > 0) await sleep(clock, NAMES_WAIT.pauseMs)
+    }
+  }
+  await Promise.all([...new Set(names)].map(check))
+  return causes
+}
+
+/** @returns Null if the partition's leader cannot tell yet. A leader before 0.8.0 reports 0. */
+async function countNames(
+  { image, calls }: Parts,
+  place: { readonly groupId: string; readonly topicName: string; readonly partition: number },
+): Promise<number | null> {
+  const leaderId = image().topicsByName.get(place.topicName)?.partitions[place.partition]?.leader ?? null
+  const outcome = await calls.toNode(leaderId, COUNT_NAMES, { ...place, queries: [], countsNames: true })
+  if (typeof outcome === 'string') return null
+  if (outcome.errorCode === errorCode('GROUP_ID_NOT_FOUND')) return 0
+  return outcome.errorCode === 0 ? outcome.nameCount : null
+}
+
+async function findOrderedTopics(
+  image: ClusterImage,
+  shares: ShareCoordination,
+  names: readonly string[],
+): Promise<Map<string, string>> {
+  const groupIds = Array.from(image.configs.keys(), resourceOfKey).flatMap(({ type, name }) =>
+    type === GROUP_RESOURCE && shares.configOf(name).ordersByKey ? [name] : [],
+  )
+  const subscriptions = await Promise.all(groupIds.map((groupId) => shares.topicIdsOf(groupId)))
+  const orderedIds = new Set(subscriptions.flat())
+  const silent = groupIds.filter((_, index) => subscriptions[index] === null)
+  const causes = new Map<string, string>()
+  for (const name of names) {
+    const topicId = image.topicsByName.get(name)?.id
+    if (topicId === undefined || isCopy(image.mirrors.get(topicId))) continue
+    if (orderedIds.has(topicId)) causes.set(name, ORDERED)
+    else if (silent.some((groupId) => isHeldBy(image, name, groupId))) causes.set(name, UNKNOWN)
+  }
+  return causes
+}
