@@ -37,3 +37,14 @@ export function isValidName(name: Uint8Array): boolean {
 export function nameText(name: Uint8Array): string {
   return idText(name)
 }
+
+/** Marks the error of a batch in which only some named records exceed a limit. @param index - The first such record. */
+export function overLimitMessage(cause: string, index: number): string {
+  return `${cause} (record ${index} of its batch)`
+}
+
+/** @returns The `index` of an `overLimitMessage`, or null for any other message. */
+export function parseOverLimit(message: string | null): number | null {
+  const index = / \(record (\d+) of its batch\)$/.exec(message ?? '')?.[1]
+  return index === undefined ? null : Number(index)
+}

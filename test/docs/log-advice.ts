@@ -60,6 +60,10 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The message says that the dead-letter topic is compacted, so that earlier dead letters of a key get lost. Choose another topic, or run the command in the message.',
   'client.dead_letters_dropped':
     'A change of the queue has removed its dead-letter topic. Nothing is needed if failed jobs may be lost.',
+  'client.priority_removed':
+    'A change of the queue has removed a priority with unfinished jobs. List the priority again, or cancel its jobs.',
+  'apply.priority_not_extended':
+    "The topic has fewer partitions than its queue's topic. Remove the cause that the error names, and apply the file again.",
   'client.delay_ignored':
     'The job runs now instead of at its due time. Correct the sender or the [queue](../applications/queues.md) as the message says.',
   'client.drain_timeout':

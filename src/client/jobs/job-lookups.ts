@@ -24,19 +24,19 @@ export interface FoundOutcome {
   readonly progress: Extract<StoredOutcome, { state: 'running' }> | null
 }
 
-/** @returns For each query, its unfinished job or the offset `NO_JOB`. */
+/** @returns In `found`, for each query, its unfinished job or the offset `NO_JOB`. */
 export function findJobs(
   { requests, attempted, options }: Lookup,
   groupId: string,
   { topic, partition }: TopicPartition,
   queries: RequestOf<'FindJobs'>['queries'],
-): Promise<FoundJob[]> {
+): Promise<Pick<ResponseOf<'FindJobs'>, 'found' | 'partitionCount'>> {
   return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
     const request = { groupId, topicName: topic, partition, queries }
     const response = await link.request('FindJobs', request, { signal: options.signal, timeoutMs })
     if (response.errorCode !== 0)
       throw brokerError(attempted, response.errorCode, response.errorMessage, { topic, partition })
-    return response.found
+    return response
   })
 }
 

@@ -126,11 +126,12 @@ export class JobResults {
     const { clock } = this.#requests.cluster.ports
     const queries = waiters.map(({ job }) => ({ name: encoder.encode(job.name ?? ''), offset: job.offset }))
     const lookup = this.#lookup(`Cannot get the results of queue '${this.#layout.groupId}'`)
-    const found = await findJobs(lookup, this.#layout.groupId, waiters[0]!.job, queries).catch(toError)
+    const response = await findJobs(lookup, this.#layout.groupId, waiters[0]!.job, queries).catch(toError)
     for (const [index, waiter] of waiters.entries()) {
       // Do not await the outcome here, so that an unavailable outcome topic does not delay the polls for other jobs.
       waiter.nextPollMs = Infinity
-      const checked = found instanceof Error ? Promise.reject(found) : this.#conclude(waiter, found[index]!)
+      const checked =
+        response instanceof Error ? Promise.reject(response) : this.#conclude(waiter, response.found[index]!)
       void checked
         .catch((error: unknown) => {
           if (!isOutage(error)) waiter.reject(toError(error))

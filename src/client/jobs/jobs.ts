@@ -4,7 +4,7 @@ import { DEFAULT_PRIORITY } from '../../protocol/queue-topics.ts'
 import { isConditionHeader } from '../../records/append-conditions.ts'
 import { JOB_NAME_HEADER, JOB_REPLACES_HEADER } from '../../records/job-names.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
-import { abortable } from '../abortable-waits.ts'
+import { abortable, pause } from '../abortable-waits.ts'
 import { checkList, checkOptions, functionOf, isDate, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -12,6 +12,8 @@ import { isConsumedCondition } from '../consumed-conditions.ts'
 import { copyOptions } from '../copy-argument.ts'
 import { headerPairs } from '../producer/header-pairs.ts'
 import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
+import { KeyConflictError } from '../producer/condition-errors.ts'
+import type { Delivery } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Queue } from '../queue/queue.ts'
 import type { QueueOptions } from '../queue/queue-options.ts'
@@ -56,6 +58,9 @@ const NAMED_JOB_OPTIONS = {
   signal: true,
   timeoutMs: true,
 } as const satisfies Record<keyof NamedJobOptions, true>
+
+/** How often a named job is sent again after partitions were added, and the step by which the pause before that grows. */
+const REROUTES = { countMax: 10, pauseMs: 100 }
 
 /** What a handle needs from its client. */
 export interface JobsHost {
@@ -197,12 +202,25 @@ export class Jobs<V = unknown, R = unknown> {
     const { name = null, priority = DEFAULT_PRIORITY, key = name, headers, signal } = options
     const writeOptions = writeOptionsOf(options)
     const producer = this.#producers[name === null ? 'unnamed' : 'named']
-    const record = producer.holdBack({ topic: this.name, key, value: value ?? (null as V), headers: ownHeaders(headers, this.name) })!
+    const record = producer.holdBack({
+      topic: this.name,
+      key,
+      value: value ?? (null as V),
+      headers: ownHeaders(headers, this.name),
+    })!
     // Every add awaits the same steps, so that adds reach the producer in the order of their calls.
     const preparing = this.#prepare()
     const { layout, results } = await abortable(preparing, 'Cannot add a job', signal)
     record.topic = topicOfPriority(layout, priority)
-    const delivery = await producer.send(record, writeOptions).catch((error: unknown) => {
+    const send = (attempt: number): Promise<Delivery> =>
+      producer.send(record, writeOptions).catch(async (error: unknown) => {
+        if (!(error instanceof KeyConflictError) || attempt === REROUTES.countMax) throw error
+        // Partitions were added, so the name belongs to another one now.
+        await pause(this.#host.cluster.ports.clock, attempt * REROUTES.pauseMs, 'Cannot add a job', signal)
+        await this.#requests.refresh({ signal })
+        return send(attempt + 1)
+      })
+    const delivery = await send(0).catch((error: unknown) => {
       // The queue was deleted, or the cluster was reset. The next call creates the queue again.
       const isGone = error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
       if (isGone && this.#preparing === preparing) this.#preparing = null
@@ -283,7 +301,12 @@ function ownHeaders(headers: AddJobOptions['headers'], topic: string): AddJobOpt
   if (headers === undefined) return undefined
   return headerPairs(headers, topic).filter(([key, value]) => {
     if (key === JOB_NAME_HEADER || key === JOB_REPLACES_HEADER) return false
-    return !(isConditionHeader(key) && typeof value === 'object' && value !== null && isConsumedCondition(value))
+    return !(
+      isConditionHeader(key) &&
+      typeof value === 'object' &&
+      value !== null &&
+      isConsumedCondition(value)
+    )
   })
 }
 
@@ -296,5 +319,5 @@ function writeOptionsOf({ name, ifExists, key, id, notBefore, signal }: AddJobOp
   const options = { id, notBefore: isDate(notBefore) ? new Date(notBefore.getTime()) : notBefore, signal }
   if (name === undefined) return options
   const isReplacement = oneOf('ifExists', ifExists ?? 'keep', ['keep', 'replace']) === 'replace'
-  return { ...options, [NAMING]: { name: nameBytesOf(name), isReplacement } }
+  return { ...options, [NAMING]: { name: nameBytesOf(name), isReplacement, checksCount: true } }
 }

@@ -83,12 +83,16 @@ export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
 }
 
 /** Finds the unfinished job with a name. The name is the job's record key, so it determines the partition. */
-async function findByName(call: NamedCall): Promise<TopicPartition & { readonly job: FoundJob }> {
+async function findByName(
+  call: NamedCall,
+  knownCount = 1,
+): Promise<TopicPartition & { readonly job: FoundJob }> {
   const { requests, options, layout, priority, bytes } = call
   const topic = topicOfPriority(layout, priority)
-  await requests.discover([{ topic, partition: 0 }], options)
-  const partitionCount = Math.max(1, requests.cluster.findTopic(topic)?.partitions.length ?? 0)
+  await requests.discover([{ topic, partition: knownCount - 1 }], options)
+  const partitionCount = Math.max(knownCount, requests.cluster.findTopic(topic)?.partitions.length ?? 0)
   const location = { topic, partition: keyPartitioner(topic, bytes, partitionCount) ?? 0 }
-  const [job] = await findJobs(call, layout.groupId, location, [{ name: bytes, offset: NO_JOB }])
-  return { ...location, job: job! }
+  const response = await findJobs(call, layout.groupId, location, [{ name: bytes, offset: NO_JOB }])
+  if (response.partitionCount > partitionCount) return findByName(call, response.partitionCount)
+  return { ...location, job: response.found[0]! }
 }

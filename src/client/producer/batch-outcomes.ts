@@ -7,7 +7,7 @@ import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
-import { NO_CONDITION, PARTITIONS_ADDED } from '../../records/append-conditions.ts'
+import { NO_CONDITION, parseKeyConflict, PARTITIONS_ADDED } from '../../records/append-conditions.ts'
 import { reportAddedPartitions } from './key-routes.ts'
 import { splitBatch } from './batch-split.ts'
 import type { BuilderPool } from './builder-pool.ts'
@@ -27,8 +27,9 @@ import type { ProducerBatch } from './producer-batch.ts'
 import type { IdentitySource } from './producer-identity.ts'
 import type { ProducerConfig } from './producer-options.ts'
 import { isDenial } from '../cluster/denial.ts'
-import { conditionError, findKeyConflicts, KeyConflictError, successorError } from './condition-errors.ts'
+import { conditionError, findRefusedRecords, KeyConflictError, successorError } from './condition-errors.ts'
 import { successorsOf } from './send-conditions.ts'
+import { parseOverLimit } from '../../records/job-names.ts'
 import { parseDuplicates } from '../../records/record-ids.ts'
 
 export const NO_OFFSET = -1
@@ -169,14 +170,18 @@ export class BatchOutcomes {
 
   /**
    * Fails a rejected batch. Independent sends with key conditions share a batch, so after a key conflict only the conflicting
-   * records fail.
+   * records fail. The same holds for named jobs that exceed a limit.
    */
   #refused(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer, error: ClientError): void {
     if (one.errorMessage?.endsWith(PARTITIONS_ADDED) === true)
       reportAddedPartitions(this.#cluster, batch.topic)
-    const isDivisible =
-      error instanceof KeyConflictError && !batch.isAtomic && this.#config.transactions === null
-    const conflicts = isDivisible && !batch.hasOutcome ? findKeyConflicts(one, batch.recordCount) : null
+    const isDivisible = !batch.isAtomic && this.#config.transactions === null && !batch.hasOutcome
+    const firstIndex =
+      error instanceof KeyConflictError
+        ? parseKeyConflict(one.errorMessage!)!.index
+        : parseOverLimit(one.errorMessage)
+    const conflicts =
+      isDivisible && firstIndex !== null ? findRefusedRecords(firstIndex, one, batch.recordCount) : null
     if (conflicts === null || conflicts.size === 0 || conflicts.size === batch.recordCount) {
       this.fail(queue, batch, error)
       return
@@ -190,7 +195,12 @@ export class BatchOutcomes {
     )
     queue.replace(batch, rest, refused)
     this.#ports.onRequeued(queue)
-    this.fail(queue, refused, conditionError(refused, one.errorMessage, this.#config.idempotent)!)
+    this.fail(
+      queue,
+      refused,
+      conditionError(refused, one.errorMessage, this.#config.idempotent) ??
+        brokerError(`Cannot write ${describeBatch(refused)}`, one.errorCode, one.errorMessage, refused),
+    )
   }
 
   /** Handles a batch that got no response. The request may still have reached the broker. */

@@ -108,17 +108,15 @@ export function conditionError(
 }
 
 /**
- * The records that a key conflict names. A response lists only a limited number; the rest are named when they are sent
+ * The records that an error response names. A response lists only a limited number; the rest are named when they are sent
  * again.
  */
-export function findKeyConflicts(
-  { errorMessage, recordErrors }: PartitionAnswer,
+export function findRefusedRecords(
+  firstIndex: number,
+  { recordErrors }: PartitionAnswer,
   recordCount: number,
 ): Set<number> {
-  const indexes = [
-    parseKeyConflict(errorMessage!)!.index,
-    ...recordErrors.map(({ batchIndex }) => batchIndex),
-  ]
+  const indexes = [firstIndex, ...recordErrors.map(({ batchIndex }) => batchIndex)]
   return new Set(indexes.filter((index) => index >= 0 && index < recordCount))
 }
 

@@ -19,12 +19,16 @@ const encoder = new TextEncoder()
 export const NAMING = Symbol('naming')
 
 export interface NamedWriteOptions extends WriteOptions {
-  readonly [NAMING]?: { readonly name: Uint8Array; readonly isReplacement: boolean }
+  readonly [NAMING]?: { readonly name: Uint8Array; readonly isReplacement: boolean } & Partial<
+    Pick<JobOptions, 'checksCount'>
+  >
 }
 
 export interface JobOptions {
   /** `CHECKS_ID` and `CHECKS_NAME`: the checks by which the broker may refuse the record as a duplicate. */
   readonly checks: number
+  /** Whether the leader must refuse the record, with a `KeyConflictError`, if its partition was chosen by an outdated partition count. */
+  readonly checksCount: boolean
   readonly id: Uint8Array | null
   readonly headers: readonly RecordHeader[]
 }
@@ -36,6 +40,7 @@ export function jobOptionsOf(
   const { id: text, notBefore, [NAMING]: naming } = options
   if (text === undefined && notBefore === undefined && naming === undefined) return null
   const checks = naming === undefined ? 0 : CHECKS_NAME
+  const checksCount = naming?.checksCount === true
   const headers: RecordHeader[] = naming === undefined ? [] : [{ key: JOB_NAME_HEADER, value: naming.name }]
   if (naming?.isReplacement === true) headers.push({ key: JOB_REPLACES_HEADER, value: null })
   if (notBefore !== undefined) {
@@ -43,7 +48,7 @@ export function jobOptionsOf(
     if (timeMs instanceof ClientError) return timeMs
     headers.push({ key: NOT_BEFORE_HEADER, value: encoder.encode(String(timeMs)) })
   }
-  if (text === undefined) return { checks, id: null, headers }
+  if (text === undefined) return { checks, checksCount, id: null, headers }
   const id = encodeWellFormed(text)
   if (id.length === 0 || id.length > ID_BYTES_MAX)
     return invalid(`id: ${show(text)}, expected text of 1 to ${ID_BYTES_MAX} bytes`)
@@ -53,6 +58,7 @@ export function jobOptionsOf(
     return invalid('id with expectedOffset or keyUnchangedSince: choose one')
   return {
     checks: checks | CHECKS_ID,
+    checksCount,
     id,
     headers: [...headers, { key: DEDUPLICATION_ID_HEADER, value: id }],
   }

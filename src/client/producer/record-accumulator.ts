@@ -507,8 +507,8 @@ export class RecordAccumulator<K, V> {
       const { builder } = batch
       const before = batch.recordCount === 0 ? 0 : builder.sizeBytes
       builder.append(conditions === null ? input : enterBatch(conditions, batch, input))
-      if (route?.partitionCount)
-        batch.partitionCount = Math.min(batch.partitionCount || Infinity, route.partitionCount)
+      const assumedCount = conditions?.job?.checksCount === true ? slot.partitionCount : route?.partitionCount
+      if (assumedCount) batch.partitionCount = Math.min(batch.partitionCount || Infinity, assumedCount)
       const index = batch.recordCount++
       const grown = builder.sizeBytes - before
       batch.bufferedBytes += grown

@@ -27,12 +27,15 @@ export class EarlyJobs {
     this.#group = group
   }
 
-  check({ headers, topic, partition, offset }: QueueRecord): void {
+  /** @param brokerTimeMs - The time by which the broker delays jobs; 0 if it ignores delays, or does not report its time. */
+  check({ headers, topic, partition, offset }: QueueRecord, brokerTimeMs: number): void {
     const { clock, logger } = this.#ports
     const dueMs = notBeforeOf(headers)
     if (dueMs === 0) return
     const cause = dueMs === null ? MALFORMED : dueMs < TIME_MS_MIN ? TOO_SMALL : EARLY
     if (cause === EARLY && dueMs! <= clock.wallTimeMs() + CLOCK_MARGIN_MS) return
+    // A broker that honours delays delivers a job early only if `runJobNow` or `rescheduleJob` has moved it.
+    if (cause === EARLY && brokerTimeMs > 0 && dueMs! > brokerTimeMs) return
     if (clock.monotonicMs() < (this.#quietUntilMs.get(cause) ?? -Infinity)) return
     this.#quietUntilMs.set(cause, clock.monotonicMs() + REPEAT_MS)
     logger.warn(`Cannot delay a job: ${cause}`, {

@@ -10,7 +10,7 @@
  * - The records that the worker holds, plus those that its fetches may acquire, are at most `concurrency + prefetch`.
  * - While a fetch may return a suspect, the worker holds no other record, and no other fetch may acquire one.
  * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
- * - In a queue with priorities, a session gets no slots while another broker has recently reported a more urgent record.
+ * - In a queue with priorities, a session gets no slots while another broker has, or may have, a more urgent record.
  * - After a suspect, ready ordinary records go before further suspects, for as long as that suspect took. For example,
  *   a suspect that took 10 s gives ordinary records precedence for the next 10 s.
  *
@@ -28,7 +28,7 @@
  */
 import { Alarm } from '../../base/alarm.ts'
 import type { Clock } from '../../env/index.ts'
-import { URGENCY } from '../../protocol/messages/share-fetch.ts'
+import { Urgencies } from './urgencies.ts'
 
 /**
  * How long a fetch reserves part of the worker's capacity, in ms. After that the fetch is overdue, and the sessions with other
@@ -63,9 +63,6 @@ const TURN_RECORDS_MAX = 64
 const SLOW_FACTOR = 3
 const SLOW_MARGIN_MS = 5
 
-/** How long a broker's report of its most urgent record counts, in ms. A broker that hangs must not hold back the others. */
-const URGENCY_MS = 1_000
-
 export interface SlotHost {
   /** How many more records the worker can take, for its handlers and its prefetch. */
   demand(): number
@@ -80,6 +77,8 @@ export interface SlotHost {
 export interface Grant {
   readonly recordsMax: number
   readonly isAlone: boolean
+  /** The least urgent priority that the fetch may acquire. */
+  readonly urgencyMax: number
   /** When the fetch's reservation of worker capacity expires, on the monotonic clock. */
   readonly endsAtMs: number
 }
@@ -88,6 +87,7 @@ export interface Grant {
 type Session = object
 
 export class FetchSlots {
+  readonly urgencies: Urgencies
   readonly #clock: Clock
   readonly #host: SlotHost
   readonly #alarm: Alarm
@@ -104,11 +104,6 @@ export class FetchSlots {
   #othersUntilMs = 0
   /** The sessions whose brokers may have ordinary (non-suspect) records ready. */
   readonly #withOthers = new Set<Session>()
-  /**
-   * The most urgent priority that each broker has last reported as ready, and until when that report counts. A broker with
-   * nothing ready has no entry.
-   */
-  readonly #urgencies = new Map<Session, { readonly urgency: number; readonly untilMs: number }>()
   #pauseMs = FIRST_PAUSE_MS
   #pauseEndMs = 0
   #nextPauseMs = 0
@@ -116,6 +111,7 @@ export class FetchSlots {
   constructor(clock: Clock, host: SlotHost) {
     this.#clock = clock
     this.#host = host
+    this.urgencies = new Urgencies(clock, () => host.wake())
     this.#alarm = new Alarm(clock, () => {
       for (const [session, { endsAtMs }] of this.#grants) {
         if (endsAtMs > clock.monotonicMs()) continue
@@ -166,12 +162,16 @@ export class FetchSlots {
       this.#turn?.session === session && (!wantsTurn || this.#turn.fetchCount >= TURN_FETCHES)
     if (isTurnOver || (isIsolating && this.#turn !== null)) this.#endTurn()
     if (!takesSuspect && !want.hasRecords) return 'unneeded'
-    if (!takesSuspect && this.#isOutranked(session, nowMs)) {
+    const { urgencyMax, isOutranked, uncheckedCount, unresponsive, untilMs } = this.urgencies.assess(session)
+    // A session keeps its place while it asks for its broker's urgency, but not if that broker hangs.
+    for (const other of unresponsive) this.withdraw(other)
+    this.#alarm.set(untilMs)
+    if (!takesSuspect && isOutranked) {
       this.withdraw(session)
       return null
     }
     this.#waiting.add(session)
-    let freeCount = demand
+    let freeCount = demand - (takesSuspect ? 0 : uncheckedCount)
     for (const { recordsMax, isAlone, endsAtMs } of this.#grants.values()) {
       freeCount -= isAlone ? Infinity : recordsMax
       this.#alarm.set(endsAtMs)
@@ -185,7 +185,7 @@ export class FetchSlots {
     if (wantsTurn && queuePosition === 0 && !want.isOnlySession) this.#turn ??= { session, fetchCount: 0 }
     if (this.#turn !== null) this.#turn.fetchCount++
     const recordsMax = isAlone || this.#turn !== null ? freeCount : Math.ceil(freeCount / this.#waiting.size)
-    const grant = { recordsMax, isAlone, endsAtMs: nowMs + GRANT_MS }
+    const grant = { recordsMax, isAlone, urgencyMax, endsAtMs: nowMs + GRANT_MS }
     this.#grants.set(session, grant)
     this.#waiting.delete(session)
     // While one session has all of the worker's capacity (its turn), the waiting sessions get none. So wake them only if this
@@ -228,26 +228,8 @@ export class FetchSlots {
     this.#nextPauseMs = 0
   }
 
-  /** Records the most urgent priority that a session's broker has ready. A lower number is more urgent. */
-  noteUrgency(session: Session, urgency: number = URGENCY.noneReady): void {
-    const before = this.#urgencies.get(session)?.urgency ?? URGENCY.noneReady
-    if (urgency === URGENCY.noneReady) this.#urgencies.delete(session)
-    else this.#urgencies.set(session, { urgency, untilMs: this.#clock.monotonicMs() + URGENCY_MS })
-    if (urgency !== before) this.#host.wake()
-  }
-
   close(): void {
     this.#alarm.clear()
-  }
-
-  #isOutranked(session: Session, nowMs: number): boolean {
-    const own = this.#urgencies.get(session)?.urgency ?? URGENCY.noneReady
-    for (const { urgency, untilMs } of this.#urgencies.values()) {
-      if (urgency >= own || untilMs <= nowMs) continue
-      this.#alarm.set(untilMs)
-      return true
-    }
-    return false
   }
 
   #endTurn(): void {

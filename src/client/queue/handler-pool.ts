@@ -86,6 +86,8 @@ export class HandlerPool<K, V> {
   readonly #overdue = new Map<string, OverdueJob>()
   /** The leases of the handlers that are running beyond their timeout. */
   readonly #timedOut = new Set<RecordLease>()
+  /** Called when a handler has freed its slot. */
+  readonly #onHandled: (durationMs: number) => void
   readonly #onStuck: (error: Error) => void
   #cancelStuckCheck: (() => void) | null = null
   /**
@@ -105,9 +107,11 @@ export class HandlerPool<K, V> {
     cluster: Cluster,
     config: QueueConfig<K, V> & RunConfig<K, V>,
     onProgress: () => void,
+    onHandled: (durationMs: number) => void,
     onStuck: (error: Error) => void,
   ) {
     this.#onStuck = onStuck
+    this.#onHandled = onHandled
     this.#cluster = cluster
     this.#config = config
     this.#onProgress = onProgress
@@ -258,8 +262,11 @@ export class HandlerPool<K, V> {
         ? null
         : this.#cluster.ports.clock.after(handlerTimeoutMs, () => this.#timeOut(lease, record))
     this.#running.set(lease, cancelTimeout)
+    const { clock } = this.#cluster.ports
+    const startMs = clock.monotonicMs()
     void this.#handle(lease, record).then(() => {
       cancelTimeout?.()
+      this.#onHandled(clock.monotonicMs() - startMs)
       this.#running.delete(lease)
       if (this.#timedOut.delete(lease)) this.#endStuck()
       this.#leaveOverdue(lease)

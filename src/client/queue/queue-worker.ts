@@ -101,6 +101,7 @@ export class QueueWorker<K, V> {
         this.#wakeSessions()
         this.#onPoolChange?.()
       },
+      (durationMs) => this.#host.slots.urgencies.noteFreed(durationMs),
       (error) => {
         this.#fail(error)
         this.#leases.drop(this.#pool.abandon(error))
@@ -127,7 +128,8 @@ export class QueueWorker<K, V> {
       adaptivePrefetch: this.#pool.adaptivePrefetch,
       demand,
       hasOneBroker: () => this.#brokerCount === 1,
-      onFetched: (partition, leases, times) => {
+      onFetched: (partition, leases, times, brokerTimeMs) => {
+        for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record, brokerTimeMs)
         if (leases.length > 0) this.#acquired(partition, leases, times)
         if (this.#becameReady(partition)) onReady()
       },
@@ -222,7 +224,6 @@ export class QueueWorker<K, V> {
     for (const lease of leases) lease.onFinished = this.#wakeSessions
     this.#leases.add(partition, leases, times)
     this.#expiryAlarm.set(times.expiresAtMs)
-    for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record)
     this.#pool.add(leases)
     // If the partition was unassigned while the fetch was in flight, no session is responsible for it any more.
     // `#route` gives it to a session again, so that the new leases get acknowledged.
@@ -262,6 +263,9 @@ export class QueueWorker<K, V> {
       session.assign(assigned.get(nodeId) ?? [], leased.get(nodeId) ?? [])
       if (isStopping) session.close()
     }
+    // The worker itself stands for the brokers of the partitions whose leader is unknown.
+    if (isComplete) this.#host.slots.urgencies.remove(this)
+    else if (this.#metadataAttempt === 0) this.#host.slots.urgencies.expect(this)
     this.#metadataAttempt = isComplete ? 0 : this.#metadataAttempt + 1
     if (isComplete) return
     const { clock, random } = cluster.ports

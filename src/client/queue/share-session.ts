@@ -56,7 +56,12 @@ export interface SessionHost {
   /** Whether the worker fetches from just one broker. */
   hasOneBroker(): boolean
   /** Called for each partition that was fetched without an error. `leases` may be empty. */
-  onFetched(partition: SharePartition, leases: readonly RecordLease[], times: LockTimes): void
+  onFetched(
+    partition: SharePartition,
+    leases: readonly RecordLease[],
+    times: LockTimes,
+    brokerTimeMs: number,
+  ): void
   /** Called after a response to acknowledgements, which may have settled leases. */
   onAcknowledged(): void
   /** Called with an error that a retry cannot fix. The worker then stops. */
@@ -72,10 +77,13 @@ interface FetchPlan {
   readonly recordsMax: number
   readonly waitMs: number
   readonly isAlone?: boolean
+  readonly urgencyMax?: number
 }
 
 /** A fetch that acquires no records and returns at once. It adds partitions to the share session, and learns of the backlog. */
 const REGISTRATION: FetchPlan = { recordsMax: 0, waitMs: 0 }
+/** The same fetch, sent to learn which priority is ready. The session keeps its place among those that wait for slots. */
+const URGENCY_POLL: FetchPlan = { ...REGISTRATION }
 const OPENING = 0
 const CLOSING = -1
 /** The first version of ShareFetch and ShareAcknowledge with lock renewal and an exact record limit. */
@@ -216,6 +224,9 @@ export class ShareSession {
     const link = cluster.findLink(this.#nodeId, purpose)
     if (link?.isSilent === true && this.#sentLeadership.some(isOutdated)) cluster.closeLink(link)
     this.#leadership = assigned.map(({ topic, partition }) => [cluster.findTopic(topic), partition])
+    const { urgencies } = this.#host.slots
+    if (assigned.length === 0) urgencies.remove(this)
+    else if (assigned.some((one) => !this.#assigned.has(partitionKey(one)))) urgencies.expect(this)
     this.#assigned = new Map(assigned.map((one) => [partitionKey(one), one]))
     this.#ledKeys = new Set([...assigned, ...leased].map(partitionKey))
     this.wake()
@@ -252,7 +263,7 @@ export class ShareSession {
         this.#connection = null
         this.#isProductive = false
         this.#host.slots.noteSuspects(this)
-        this.#host.slots.noteUrgency(this)
+        this.#host.slots.urgencies.noteFailure(this)
         if (isFatal(error)) this.#leases.loseAll(error, this.#ledKeys)
         this.#leases.renewNow(this.#ledKeys)
         this.#acknowledgeNotBeforeMs = this.#backOff(error)
@@ -279,9 +290,9 @@ export class ShareSession {
     const due: Due = mayAcknowledge ? this.#leases.due(this.#ledKeys, nowMs) : new Map()
     const { slots } = this.#host
     const plan = connection !== null && mayFetch && this.#fitsFetch(due) ? this.#plan(due, nowMs) : null
-    if (plan !== 'queued' || due.size > 0) slots.withdraw(this)
+    if (plan !== URGENCY_POLL && (plan !== 'queued' || due.size > 0)) slots.withdraw(this)
     if (!mayFetch) slots.noteSuspects(this)
-    if (!mayFetch) slots.noteUrgency(this)
+    if (!mayFetch) slots.urgencies.noteFailure(this)
     if (connection === null) {
       if (mayFetch || due.size > 0) return this.#open()
     } else if (plan !== null && plan !== 'queued')
@@ -328,12 +339,15 @@ export class ShareSession {
       this.#registered !== this.#assigned &&
       [...this.#assigned.keys()].some((key) => !this.#registered.has(key))
     if (this.#hasProbes && isUnregistered) return REGISTRATION
+    const { urgencies } = host.slots
+    if (!isOnlySession && urgencies.needsReport(this)) return URGENCY_POLL
     if (!isOnlySession && (grant === null || host.demand() <= 0)) {
       if (nowMs >= this.#urgencyPollAtMs) return REGISTRATION
       this.#wakeAlarm.set(this.#urgencyPollAtMs)
     }
     if (grant === null) return 'queued'
-    if (this.#hasProbes) return host.demand() > 0 ? { recordsMax: 0, waitMs } : null
+    if (this.#hasProbes)
+      return host.demand() > 0 ? { recordsMax: 0, waitMs: urgencies.watch(this, waitMs) } : null
     this.#wakeAlarm.set(this.#expectedAtMs)
     return null
   }
@@ -370,7 +384,7 @@ export class ShareSession {
     connection: ReadyLink,
     assigned: ReadonlyMap<string, SharePartition>,
     due: Due,
-    { recordsMax: maxRecords, waitMs: maxWaitMs, isAlone = false }: FetchPlan,
+    { recordsMax: maxRecords, waitMs: maxWaitMs, isAlone = false, urgencyMax = URGENCY.noneReady }: FetchPlan,
   ): Promise<void> {
     const { cluster, group, memberId, slots } = this.#host
     const forgotten = [...this.#registered].filter(([key]) => !assigned.has(key)).map(([, one]) => one)
@@ -385,6 +399,7 @@ export class ShareSession {
         brokerId: this.#nodeId,
         workerState: isAlone ? WORKER_STATES.alone : WORKER_STATES.busy,
         reconnectMs: this.#host.reconnectMs,
+        urgencyMax,
         maxWaitMs,
         minBytes: 1,
         maxBytes: FETCH_BYTES_MAX,
@@ -413,7 +428,7 @@ export class ShareSession {
       const result = results.get(key)
       const error =
         result === undefined || result.errorCode === 0
-          ? await this.#acquire(partition, result, times)
+          ? await this.#acquire(partition, result, times, response.delayTimeMs)
           : this.#partitionFailed(partition, result, response.nodeEndpoints)
       if (failure === null || (error !== null && isFatal(error))) failure = error
     }
@@ -435,7 +450,11 @@ export class ShareSession {
     })
     const { clock, random } = cluster.ports
     const hasPriorities = response.urgency !== URGENCY.noPriorities
-    slots.noteUrgency(this, hasPriorities ? response.urgency : undefined)
+    slots.urgencies.noteResponse(
+      this,
+      response.urgency,
+      assigned.size > 0 && failure === null ? sentMs : null,
+    )
     this.#urgencyPollAtMs = hasPriorities
       ? clock.monotonicMs() + URGENCY_POLL_MS.min + random.below(URGENCY_POLL_MS.spread)
       : Infinity
@@ -451,14 +470,15 @@ export class ShareSession {
     partition: SharePartition,
     result: FetchedPartition | undefined,
     times: LockTimes,
+    brokerTimeMs: number,
   ): Promise<ClientError | null> {
     if (result === undefined || result.acquiredRecords.length === 0) {
-      this.#host.onFetched(partition, [], times)
+      this.#host.onFetched(partition, [], times, brokerTimeMs)
       return null
     }
     const { leases, error } = await readAcquired(partition, result, this.#host.codecs)
     this.#host.cluster.monitor.counters.consumer.bytes += result.records.length
-    this.#host.onFetched(partition, leases, times)
+    this.#host.onFetched(partition, leases, times, brokerTimeMs)
     return error
   }
 

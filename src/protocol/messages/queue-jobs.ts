@@ -91,6 +91,7 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
     }),
   ),
   nameCount: int32({ tag: OWN_TAG_FIRST }), // the partition's unfinished jobs that have a name, if `countsNames` was set
+  partitionCount: int32({ tag: OWN_TAG_FIRST + 1 }), // of the topic, so that a client notices when names have moved
 })
 
 /** FindOutcome: looks up the outcome and progress records of one job. Needs `millrace.version` 8. */

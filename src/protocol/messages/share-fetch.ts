@@ -79,6 +79,8 @@ export const ShareFetchRequest = message(
     workerState: int8({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
     // Millrace extension, sent when a session opens: how long the member keeps its locks after its connection is lost.
     reconnectMs: int32({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
+    // Millrace extension: the least urgent priority that may be acquired, because another broker has records of that priority.
+    urgencyMax: int8({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: URGENCY.noneReady }),
   },
 )
 export type ShareFetchRequest = Infer<typeof ShareFetchRequest>
@@ -114,6 +116,8 @@ export const ShareFetchResponse = message(
     backlog: int8({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // Millrace extension: `BACKLOG_BITS`, sent if the request has a `workerState`
     // Millrace extension, sent with `backlog`: the most urgent priority that has records ready, as its index in `share.priorities`.
     urgency: int8({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: -1 }),
+    // Millrace extension, sent with `backlog`: the wall-clock time by which the broker delays records; 0 if the queue ignores delays.
+    delayTimeMs: int64({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
   },
 )
 export type ShareFetchResponse = Infer<typeof ShareFetchResponse>

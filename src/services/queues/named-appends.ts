@@ -4,13 +4,15 @@
  */
 import { within } from '../../base/wait.ts'
 import { duplicateFailure, type ConditionFailure } from '../../broker/produce/conditional-append.ts'
+import type { AppendNote } from '../../broker/produce/deduplication-port.ts'
 import type { JobNamesPort } from '../../broker/produce/job-names-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import type { Clock } from '../../env/index.ts'
-import type { NamedRecord } from '../../records/job-names.ts'
+import { overLimitMessage, type NamedRecord } from '../../records/job-names.ts'
 import type { Original } from '../../records/record-ids.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
+import { NOTED_PERCENT } from './partition/job-names.ts'
 import { SharePartition } from './partition/share-partition.ts'
 
 /**
@@ -62,7 +64,8 @@ export class NamedAppends implements JobNamesPort {
     const duplicates: [number, Original][] = []
     const repeats: [number, null][] = []
     const seen = new Set<string>()
-    let [addsName, replacesJob] = [false, false]
+    const adding: number[] = []
+    const replacing: number[] = []
     for (const { index, name, isReplacement } of records) {
       const holder = sources.reduce<Original | null>(
         (found, { names }) => found ?? names.findHolder(name),
@@ -70,19 +73,21 @@ export class NamedAppends implements JobNamesPort {
       )
       if (holder !== null && !isReplacement) duplicates.push([index, holder])
       else if (seen.has(name) && !isReplacement) repeats.push([index, null])
-      addsName ||= holder === null
-      replacesJob ||= holder !== null || seen.has(name)
+      if (holder === null) adding.push(index)
+      if (holder !== null || seen.has(name)) replacing.push(index)
       seen.add(name)
     }
     if (duplicates.length > 0)
       return { ...duplicateFailure(duplicates), isConflict: true, confirm: () => areCurrent(sources) }
     if (repeats.length > 0) return duplicateFailure(repeats)
-    if (addsName && !sources.every(({ names }) => names.hasRoom()))
-      return refusal(
+    if (adding.length > 0 && !sources.every(({ names }) => names.hasRoom()))
+      return overLimit(
+        adding,
         "the broker's memory for names is full. It frees up as named jobs finish; add brokers, or raise their heap limit",
       )
-    if (replacesJob && sources.some(({ hasManyMarks }) => hasManyMarks))
-      return refusal(
+    if (replacing.length > 0 && sources.some(({ hasManyMarks }) => hasManyMarks))
+      return overLimit(
+        replacing,
         'the partition remembers too many replaced and cancelled jobs that are not yet due or that no worker has reached. Try again when some are',
       )
     return null
@@ -105,6 +110,20 @@ export class NamedAppends implements JobNamesPort {
         )
   }
 
+  describe(nodeId: number): AppendNote[] {
+    return this.#shares.groupIds().flatMap((groupId) => {
+      const full = this.#shares.partitionsOf(groupId).filter(({ names }) => names.isNearlyFull())
+      if (full.length === 0) return []
+      return {
+        key: `names ${nodeId} ${groupId}`,
+        message: `Queue ${groupId} has used at least ${NOTED_PERCENT} % of its memory for names on broker ${nodeId}; when that is full, new names are rejected`,
+        advice: "Let named jobs finish or cancel them, add brokers, or raise the brokers' heap limit",
+        partitions: full.map(({ topic, index }) => `${topic}-${index}`),
+        isRefusing: false,
+      }
+    })
+  }
+
   #queuesOf({ topic }: Partition): readonly string[] {
     return this.#partitions.topicConfig(topic).retentionShareGroups
   }
@@ -123,6 +142,17 @@ export class NamedAppends implements JobNamesPort {
  */
 async function areCurrent(sources: readonly SharePartition[]): Promise<boolean> {
   return (await Promise.all(sources.map((source) => source.commit()))).every((error) => error === 'NONE')
+}
+
+/** Refuses a batch because of some of its records. Millrace's producer fails only those, and sends the others again. */
+function overLimit(indexes: readonly number[], cause: string): ConditionFailure {
+  return {
+    ...refusal(overLimitMessage(cause, indexes[0]!)),
+    recordErrors: indexes.map((batchIndex) => ({
+      batchIndex,
+      batchIndexErrorMessage: 'it exceeds the limit',
+    })),
+  }
 }
 
 function refusal(cause: string): ConditionFailure {

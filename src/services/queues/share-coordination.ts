@@ -171,6 +171,11 @@ export class ShareCoordination {
     return known instanceof SharePartition && known.isOpen ? known : null
   }
 
+  /** The groups that have share partitions on this broker. */
+  groupIds(): string[] {
+    return [...this.#loaded.keys()]
+  }
+
   /** The number of the group's share partitions that are loaded or loading. */
   loadedCount(groupId: string): number {
     return this.#loaded.get(groupId)?.size ?? 0

@@ -32,6 +32,8 @@ export interface SessionPartition {
   lastError: ErrorName | null
   /** Whether the share partition has been asked, once for this session, to confirm that its state is current. */
   isChecked: boolean
+  /** Since when the session has found the partition unavailable or searching, on the monotonic clock. Absent while it is neither. */
+  undecidedSinceMs?: number | undefined
 }
 
 export interface ShareSession {

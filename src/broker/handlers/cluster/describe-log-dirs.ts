@@ -117,6 +117,7 @@ export async function handleDescribeLogDirs(
     ],
     appendNotes: [
       ...services.deduplication.describe(services.config.nodeId),
+      ...services.jobNames.describe(services.config.nodeId),
       ...services.appendChecks.keyPlacement.describe(),
     ],
     brokerVersion: PACKAGE_VERSION,

@@ -43,6 +43,9 @@ const RETRY_MS = 1000
  */
 const WITHHOLD_MS = 2000
 
+/** Health notes a partition whose names take this percentage of their memory. */
+export const NOTED_PERCENT = 80
+
 export interface NameBudget {
   freeBytes: number
 }
@@ -172,9 +175,11 @@ export class JobNames {
    * for other partitions.
    */
   hasRoom(): boolean {
-    const isFull = (): boolean => this.#bytes >= this.#owner.budget.freeBytes
-    if (isFull() && this.#ports.clock.monotonicMs() - this.#sweptAtMs >= RETRY_MS) this.sweep()
-    return !isFull()
+    return !this.#hasUsed(100)
+  }
+
+  isNearlyFull(): boolean {
+    return this.#bytes > 0 && this.#hasUsed(NOTED_PERCENT)
   }
 
   /** Registers the named jobs of a batch. Call it for each data batch that Produce appends, in the same turn as the append. */
@@ -229,6 +234,13 @@ export class JobNames {
   close(): void {
     this.#isClosed = true
     this.#forgetAll()
+  }
+
+  /** Whether the names of unfinished jobs take this percentage of the partition's limit: half of what the other partitions leave. */
+  #hasUsed(percent: number): boolean {
+    const isOver = (): boolean => 200 * this.#bytes >= percent * (this.#bytes + this.#owner.budget.freeBytes)
+    if (isOver() && this.#ports.clock.monotonicMs() - this.#sweptAtMs >= RETRY_MS) this.sweep()
+    return isOver()
   }
 
   /**

@@ -129,6 +129,8 @@ export class SharePartition {
    */
   #lastAcquisition: Promise<unknown> = Promise.resolve()
   #bytesPerRecord: number | null = null
+  /** Whether the last acquisition reached its limit of reads before it found a record. */
+  #hasStoppedEarly = false
   #wakeCount = 0
   #wasUsed = true
   /** When the next periodic ownership check is due, on the monotonic clock. */
@@ -217,6 +219,24 @@ export class SharePartition {
 
   get topic(): string {
     return this.#options.partition.topic
+  }
+
+  get index(): number {
+    return this.#options.partition.index
+  }
+
+  /**
+   * Whether the partition is still reading its log to find out if a record is ready: for names, for due times, or past delayed
+   * and skipped records.
+   */
+  get isSearching(): boolean {
+    if (this.#options.config().isPaused) return false
+    const nowMs = this.#ports.clock.wallTimeMs()
+    return (
+      this.names.blocksDelivery ||
+      (this.#hasStoppedEarly && this.#hasUnlockedRecords()) ||
+      (this.#window.spans.findUnread(-1, nowMs)?.dueMs ?? Infinity) <= nowMs
+    )
   }
 
   get mayHaveRecords(): boolean {
@@ -471,6 +491,7 @@ export class SharePartition {
     writeOutcomes(this.#ports, { ...this.#options, read: this.#readUnstable }, requesters, jobs)
 
   async #acquireWithinLimit(request: AcquireRequest): Promise<Acquisition> {
+    this.#hasStoppedEarly = false
     if (this.#gate.isOpen() && this.#options.config().rateLimit === 0) return this.#acquire(request)
     // Request rate limit permits only for records that are ready for delivery. A permit wasted on a transaction marker or a
     // delayed record would reduce the rate left for other partitions.
@@ -496,7 +517,7 @@ export class SharePartition {
     if (window.deliverable === null) await this.#readKeys()
     const source = { window, config: this.#options.config, read: this.#readBatches }
     const isEnough = (): boolean => takesSuspects || readyCount() >= wantedCount
-    if (await readAhead(source, nowMs, isEnough)) this.#wake()
+    if (await readAhead(source, nowMs, isEnough)) this.#stopEarly()
     return Math.min(wantedCount, readyCount())
   }
 
@@ -519,7 +540,8 @@ export class SharePartition {
       while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount, nowMs)))
         readCount++
       // Every record read was skipped or delayed, but the log has more, so make waiting fetches try again.
-      if (readCount === EMPTY_READS_MAX && acquisition.recordCount === 0) this.#wake()
+      if (readCount === EMPTY_READS_MAX && acquisition.recordCount === 0) this.#stopEarly()
+      else if (acquisition.recordCount > 0) this.#hasStoppedEarly = false
     } catch (error) {
       // If earlier reads acquired records, deliver them and leave the error to the next fetch.
       if (acquisition.recordCount === 0) throw error
@@ -611,6 +633,12 @@ export class SharePartition {
         if (slice === null) return
       }
     }
+    this.#stopEarly()
+  }
+
+  /** Makes waiting fetches continue a search that has reached its limit of reads. */
+  #stopEarly(): void {
+    this.#hasStoppedEarly = true
     this.#wake()
   }
 

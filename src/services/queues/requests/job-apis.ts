@@ -126,7 +126,10 @@ async function handleListJobs(services: QueueServices, request: RequestOf<'ListJ
   })
 }
 
-export async function handleFindJobs(services: QueueServices, request: RequestOf<'FindJobs'>): Promise<Response> {
+export async function handleFindJobs(
+  services: QueueServices,
+  request: RequestOf<'FindJobs'>,
+): Promise<Response> {
   const image = services.image()
   if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS)) {
     const message = `Cannot find the jobs: ${upgradeRequired(image, VersionLevel.NAMED_JOBS)}`
@@ -139,7 +142,8 @@ export async function handleFindJobs(services: QueueServices, request: RequestOf
   return withPartition(services, request, async (source) => {
     const found = await source.findJobs(request.queries, request.countsNames)
     if (found === null) return responseOf(RETRY)
-    if (!request.countsNames) return { ...responseOf(SUCCESS), found }
+    const partitionCount = services.image().topicsByName.get(request.topicName)?.partitions.length ?? 0
+    if (!request.countsNames) return { ...responseOf(SUCCESS), found, partitionCount }
     const nameCount = source.names.countUnfinished()
     return nameCount === null ? responseOf(RETRY) : { ...responseOf(SUCCESS), found, nameCount }
   })

@@ -20,7 +20,7 @@ import { RecordError } from '../../../records/record-error.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { RequestContext } from '../../../broker/services.ts'
 import type { AcquireRequest, Acquisition } from '../partition/acquisition.ts'
-import { byPriority } from './priorities.ts'
+import { byPriority, holdsBack } from './priorities.ts'
 import type { Loaded } from '../share-coordination.ts'
 import { SharePartition } from '../partition/share-partition.ts'
 import {
@@ -93,7 +93,7 @@ export async function handleShareFetch(
   shares.sessions.keepAlive(session, 0)
   const response = respond(call, targets, acknowledged, request.batchSize)
   if (request.workerState === WORKER_STATES.unknown) return response
-  const { adaptsPrefetch, deliveryCountLimit, priorities } = shares.configOf(session.groupId)
+  const { adaptsPrefetch, deliveryCountLimit, priorities, honorsNotBefore } = shares.configOf(session.groupId)
   // Disallow prefetching if jobs get only one delivery attempt: a crash would fail every prefetched job.
   const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1
   session.isAwaited = isAwaited(session, targets)
@@ -104,16 +104,14 @@ export async function handleShareFetch(
       (isVersionFinalized(services.image(), VersionLevel.QUEUE_CONTROLS) ? BACKLOG_BITS.delaysRetries : 0) |
       (mayPrefetch ? BACKLOG_BITS.mayPrefetch : 0) |
       (session.isAwaited ? BACKLOG_BITS.awaitsMember : 0),
-    urgency: priorities.length === 1 ? URGENCY.noPriorities : urgencyOf(targetsByPriority(call, targets)),
+    urgency: priorities.length === 1 ? URGENCY.noPriorities : urgencyOf(call, targets),
+    delayTimeMs: honorsNotBefore ? Math.floor(clock.wallTimeMs()) : 0,
   }
 }
 
-function targetsByPriority(
-  { services, session }: ShareCall,
-  targets: readonly Target[],
-): (readonly Target[])[] {
-  const { priorities } = services.shares.configOf(session.groupId)
-  return priorities.length === 1 ? [targets] : byPriority(session.groupId, priorities, targets)
+function targetsByPriority(call: ShareCall, targets: readonly Target[]): (readonly Target[])[] {
+  const { priorities } = call.services.shares.configOf(call.session.groupId)
+  return priorities.length === 1 ? [targets] : byPriority(call, priorities, targets)
 }
 
 /** The partitions from which a fetch may take records now, given the queue's priorities. */
@@ -123,13 +121,14 @@ function servedTargets(call: ShareCall, targets: readonly Target[]): readonly Ta
 }
 
 /**
- * The index of the most urgent priority that has records ready. A partition in which this fetch has found no record does not
+ * The index of the most urgent priority that has records ready, or holds back the others. A partition in which this fetch has found no record does not
  * count. Otherwise the worker would keep favouring this broker and neglect the other brokers.
  */
-function urgencyOf(lists: readonly (readonly Target[])[]): number {
-  const isReady = ({ source, failure, isEmpty }: Target): boolean =>
-    failure === SUCCESS && (source!.awaitsPermits || (source!.mayHaveRecords && !isEmpty))
-  const index = lists.findIndex((targets) => targets.some(isReady))
+function urgencyOf(call: ShareCall, targets: readonly Target[]): number {
+  const isReady = (target: Target): boolean =>
+    holdsBack(call, target) ||
+    (target.failure === SUCCESS && target.source?.mayHaveRecords === true && !target.isEmpty)
+  const index = targetsByPriority(call, targets).findIndex((some) => some.some(isReady))
   return index < 0 ? URGENCY.noneReady : index
 }
 
@@ -334,7 +333,8 @@ async function acquire(
   }
   if (minBytes > 1 && !(await hasBytes(call, targets, minBytes))) return
   for (const [index] of targetsByPriority(call, targets).entries()) {
-    // Group the targets again, because an attempt can make a more urgent priority wait for the rate limit.
+    if (index > request.urgencyMax) return
+    // Group the targets again, because an attempt can make a more urgent priority hold back the others.
     const some = targetsByPriority(call, targets)[index] ?? []
     if ((await acquireInTurn(call, request, some, bytesMax)) > 0) return
   }

@@ -199,6 +199,70 @@ it.each([
   expect(ran.slice(firstIndex, lastIndex + 1)).toEqual(Array(30).fill('urgent'))
 })
 
+it.each([1, 4])(
+  'J13: each of %i slots goes to the urgent job that its slow handler added on another broker',
+  async (concurrency) => {
+    const { world, work } = await start({ brokers: 3 })
+    const jobs = await placeQueue(world, { normal: [[1]], urgent: [[2]] })
+    await fill(world, 'r', 0, 100, 'normal')
+    let [waitingCount, overtakenCount] = [0, 0]
+    const handler = async ({ value }) => {
+      if (value === 'urgent') return void waitingCount--
+      if (waitingCount > 0) overtakenCount++
+      await world.mirrors.sleep(200)
+      await jobs.add('urgent', { priority: 'urgent' })
+      waitingCount++
+    }
+    const ran = work(handler, { concurrency, prefetch: 0 }, jobs)
+    await world.pass(5000)
+    expect(ran.length).toBeGreaterThan(20 * concurrency)
+    // With several slots, another handler can add a job while a fetch is in flight.
+    expect(overtakenCount).toBeLessThanOrEqual(concurrency === 1 ? 0 : ran.length / 4)
+  },
+)
+
+it.each([
+  ['have names', 1, true],
+  ['have names', 2, true],
+  ['lie behind delayed ones', 1, false],
+  ['lie behind delayed ones', 2, false],
+])(
+  'J13: the first slots after a restart go to urgent jobs that %s, on broker %i',
+  async (_, urgentId, hasNames) => {
+    const { world, work } = await start({ brokers: 3 })
+    const jobs = await placeQueue(world, { normal: [[1]], urgent: [[urgentId]] })
+    await fill(world, 'r', 0, 20, 'normal')
+    const later = {
+      topic: 'r-priority-urgent',
+      value: `"${'x'.repeat(1000)}"`,
+      dueMs: world.nowMs() + 86_400_000,
+    }
+    for (let round = 0; round < (hasNames ? 0 : 100); round++) await world.send(Array(30).fill(later))
+    for (const at of [0, 1, 2, 3])
+      await world.run(jobs.add('urgent', { priority: 'urgent', ...(hasNames && { name: `n-${at}` }) }))
+    await world.cluster.restart(world.cluster.host(urgentId), 'power cut')
+    await world.cluster.untilWhole()
+    const ran = work(
+      () => world.mirrors.sleep(60_000),
+      { concurrency: 4, prefetch: 0 },
+      world.newClient().jobs('r'),
+    )
+    await world.pass(10_000)
+    expect(ran).toEqual(Array(4).fill('urgent'))
+  },
+)
+
+it('J13: an urgent partition that stays unavailable holds back a new worker only briefly', async () => {
+  const { world, work, first, second } = await startApart({ 'broker.session.timeout.ms': '30000' })
+  const jobs = await placeQueue(world, { normal: [[first.id]], urgent: [[second.id]] })
+  await fill(world, 'r', 0, 500, 'normal')
+  await world.run(jobs.get('none'))
+  second.node.pause()
+  const ran = work(() => world.mirrors.sleep(200), { concurrency: 1, prefetch: 0 }, jobs)
+  await world.pass(7000)
+  expect(ran.length).toBeGreaterThanOrEqual(20)
+})
+
 it('J13: a broker that hangs with urgent jobs does not hold back the other jobs', async () => {
   // The broker stays the leader, so that the worker keeps its session.
   const { world, work, first, second } = await startApart({ 'broker.session.timeout.ms': '30000' })

@@ -41,6 +41,36 @@ describe('the memory for names', () => {
     expect(await add(0, 'new')).toMatchObject({ offset: 12 })
   })
 
+  it('fails only the new names of a batch', async () => {
+    const { world, jobs } = await startFull()
+    const names = ['n-0', 'new', 'n-1', 'other', 'new', 'n-0']
+    const adds = await world.run(
+      Promise.allSettled(names.map((name) => jobs.add(name, { name, ifExists: 'replace' }))),
+    )
+    expect(adds.map(({ value, reason }) => value?.offset ?? reason)).toMatchObject([
+      10,
+      FULL,
+      11,
+      FULL,
+      FULL,
+      12,
+    ])
+  })
+
+  it('is noted before it is full, until its jobs finish', async () => {
+    const { world, jobs } = await startFull()
+    const notes = async () => {
+      await world.pass(1100)
+      return (await world.run(world.admin.describeLogDirs())).flatMap(({ appendNotes = [] }) => appendNotes)
+    }
+    for (const name of ['n-0', 'n-1']) await world.run(jobs.cancel(name))
+    expect(await notes()).toMatchObject([
+      { message: expect.stringContaining('memory for names'), partitions: ['q-0'] },
+    ])
+    await world.run(jobs.cancel('n-2'))
+    expect(await notes()).toEqual([])
+  })
+
   it('has room for another queue, and gets back all of a deleted one', async () => {
     const { world } = await startFull()
     const other = world.client.jobs('other', { partitions: 1 })
