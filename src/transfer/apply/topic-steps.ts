@@ -41,8 +41,8 @@ const WINDOW = 'deduplication.window.ms'
 interface Role {
   /** The queues whose jobs the topic holds. */
   readonly queues: readonly string[]
-  /** Whether the topic inherits the tiering configs of a queue's main topic. */
-  readonly followsTiering: boolean
+  /** Further configs that `createQueue` sets, which are never pruned. */
+  readonly keptConfigs: readonly string[]
   /** The configs that `createQueue` would set on the topic. */
   readonly defaults: Readonly<Record<string, string | number>>
 }
@@ -90,25 +90,33 @@ export async function planTopicsAndQueues(
     const isGrowing = (main.declared.partitions ?? 0) > (existing.get(queue.topic)?.partitions ?? Infinity)
     // A topic that the file declares has its own plan, so it only follows the partition count, unless it declares that too.
     const own = byName.get(name)?.declared
-    if (own?.partitions !== undefined) return []
-    const inherited = [...main.pruned, ...main.declared.configs].filter(
-      ([key]) => key !== RETAINING_GROUPS && (own === undefined || (key === WINDOW && !own.configs.has(key))),
+    if (own !== undefined && (own.partitions !== undefined || !isGrowing)) return []
+    const inherited = [...main.pruned, ...main.declared.configs, ...(own?.configs ?? [])].filter(([key]) =>
+      own === undefined ? key !== RETAINING_GROUPS : key === WINDOW,
     )
-    const role = { queues: [queue.name], followsTiering: true, defaults: {} }
+    const role = { queues: [queue.name], keptConfigs: [], defaults: {} }
     const planWith = (partitions: number): Promise<TopicPlan> => {
-      const declared = { path: main.declared.path, name, partitions, replicationFactor: undefined, configs: new Map(inherited) }
+      const declared = {
+        path: main.declared.path,
+        name,
+        partitions,
+        replicationFactor: undefined,
+        configs: new Map(inherited),
+      }
       return planChanges(client, declared, found, role, { ...options, prune: false }, survey)
     }
-    const plan = await planWith(Math.max(found.partitions, main.declared.partitions ?? 0)).catch(async (error: unknown) => {
-      if (isGrowing) throw error
-      // Accept a file whose main topic has its partitions already, because it does not ask for a change.
-      const unextended = await planWith(found.partitions)
-      requestsOf(client).cluster.ports.logger.warn(
-        "Cannot give a priority's topic the partitions of its queue's topic; leaving it as it is",
-        { event: 'apply.priority_not_extended', topic: name, error: toError(error) },
-      )
-      return unextended
-    })
+    const plan = await planWith(Math.max(found.partitions, main.declared.partitions ?? 0)).catch(
+      async (error: unknown) => {
+        if (isGrowing) throw error
+        // Accept a file whose main topic has its partitions already, because it does not ask for a change.
+        const unextended = await planWith(found.partitions)
+        requestsOf(client).cluster.ports.logger.warn(
+          "Cannot give a priority's topic the partitions of its queue's topic; leaving it as it is",
+          { event: 'apply.priority_not_extended', topic: name, error: toError(error) },
+        )
+        return unextended
+      },
+    )
     await checkNoCopyChanges(client, [plan], [])
     return plan.steps
   }
@@ -173,11 +181,15 @@ function roleOf(topic: string, declared: readonly DeclaredQueue[]): Role {
       .map(({ name }) => name)
   const queues = usersAs('main', 'priority')
   const defaults = {
-    ...(usersAs('outcomes').length > 0 ? OUTCOME_CONFIGS : {}),
     ...(usersAs('dead-letters').length > 0 ? DEAD_LETTER_CONFIGS : {}),
     ...(queues.length > 0 ? queueTopicConfigs(queues) : {}),
   }
-  return { queues, followsTiering: usersAs('priority', 'outcomes', 'dead-letters').length > 0, defaults }
+  const keptConfigs = [
+    ...Object.keys(defaults),
+    ...(usersAs('outcomes').length > 0 ? Object.keys(OUTCOME_CONFIGS) : []),
+    ...(usersAs('priority', 'outcomes', 'dead-letters').length > 0 ? TIERING_CONFIGS : []),
+  ]
+  return { queues, keptConfigs, defaults }
 }
 
 /** Replaces null values with the defaults of `createQueue`, which apply to a queue's topics instead of the cluster's defaults. */
@@ -242,14 +254,21 @@ async function planCreation(
     differences: [{ action: 'create', kind: 'topic', name, detail }],
     run: () => admin.createTopics([creation]),
   }
-  return { declared, steps: [step], creation, adoptedBy: queues, policy: configs[POLICY]?.toString(), pruned: new Map() }
+  return {
+    declared,
+    steps: [step],
+    creation,
+    adoptedBy: queues,
+    policy: configs[POLICY]?.toString(),
+    pruned: new Map(),
+  }
 }
 
 async function planChanges(
   client: Client,
   declared: DeclaredTopic,
   found: TopicListing,
-  { queues, followsTiering, defaults }: Role,
+  { queues, keptConfigs }: Role,
   { prune }: ApplyOptions,
   survey: RetentionSurvey,
 ): Promise<TopicPlan> {
@@ -263,11 +282,7 @@ async function planChanges(
   const entries = new Map(described!.configs.map((entry) => [entry.name, entry]))
   const adoptedBy = wordsOf(entries.get(RETAINING_GROUPS)?.value ?? '')
   // Never prune the configs that `createQueue` sets, even if the queue was created by an application and is not in the file.
-  const kept = [
-    ...(adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []),
-    ...Object.keys(defaults),
-    ...(followsTiering ? TIERING_CONFIGS : []),
-  ]
+  const kept = [...(adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []), ...keptConfigs]
   const undeclared = [...entries.keys()].filter((key) => prune && !kept.includes(key))
   const wanted = new Map([
     ...undeclared.map((key) => [key, { path: declared.path, value: null }] as const),

@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { findQueueNotes, findUntieredTopics } from '../../../../../src/health/queue-findings.ts'
 import { RejectError } from '../../../../../src/index.ts'
 import { planSteps } from '../../../../../src/transfer/apply/plan.ts'
+import { stateCopiers } from '../../../../../src/transfer/state/copiers.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
 
 const PRIORITIES = ['urgent', 'normal', 'low']
@@ -139,7 +140,7 @@ describe('a queue with three priorities, outcomes and dead letters', () => {
 
   it('is copied by a mirror, also after it has grown', async () => {
     const { world } = await start()
-    world.mirrors.follow()
+    world.mirrors.follow(undefined, undefined, { stateCopiers: () => stateCopiers({ skip: [] }) })
     await apply(world, { partitions: 2, configs: { [WINDOW]: '0' } })
     await world.pass(25_000)
     const { client, admin } = world.mirrors.side(world.mirrors.west)
