@@ -1,7 +1,7 @@
 /** `millrace queue …`: the command tree, and listing and deletion. */
 import { Command } from 'commander'
 import type { Client, QueueDescription } from '../../src/index.ts'
-import { namesOf, queueTopics } from '../../src/protocol/queue-topics.ts'
+import { namesOf, queueTopics } from '../../src/base/queue-topics.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'

@@ -2,7 +2,7 @@
 import { millraceCommand, nameOrPlaceholder } from '../base/shell-command.ts'
 import type { QueueDescription } from '../client.ts'
 import { describeCompaction } from '../base/compacted-dead-letters.ts'
-import { namesOf, ownDeadLetterTopic, queueTopics } from '../protocol/queue-topics.ts'
+import { namesOf, ownDeadLetterTopic, queueTopics } from '../base/queue-topics.ts'
 import type { Finding } from './finding.ts'
 import type { TopicConfigs } from './space-advice.ts'
 import { groupBy } from '../base/group-by.ts'
@@ -52,21 +52,29 @@ export function findCompactedDeadLetters(
   queues: readonly QueueDescription[],
   configs: TopicConfigs | undefined,
 ): Note[] {
-  const topics = new Set(queues.flatMap(({ groupId, settings }) => namesOf(queueTopics(groupId, settings), 'dead-letters')))
+  const topics = new Set(
+    queues.flatMap(({ groupId, settings }) => namesOf(queueTopics(groupId, settings), 'dead-letters')),
+  )
   return [...topics]
     .filter((topic) => configs?.get(topic)?.get('cleanup.policy')?.includes('compact') === true)
     .map((topic) => ({ ...describeCompaction(topic), partitions: [] }))
 }
 
 /** Notes the topics of a tiered queue that are not tiered, because a restore from the bucket would lack them. */
-export function findUntieredTopics(queues: readonly QueueDescription[], configs: TopicConfigs | undefined): Note[] {
-  const tieringOf = (topic: string): string | null | undefined => configs?.get(topic)?.get('remote.storage.enable')
+export function findUntieredTopics(
+  queues: readonly QueueDescription[],
+  configs: TopicConfigs | undefined,
+): Note[] {
+  const tieringOf = (topic: string): string | null | undefined =>
+    configs?.get(topic)?.get('remote.storage.enable')
   return queues.flatMap(({ groupId, settings, partitions }) => {
     const topics = queueTopics(groupId, settings, partitions)
     const main = namesOf(topics, 'main').find((topic) => tieringOf(topic) === 'true')
     const untiered = topics.filter(({ name, role }) => role !== 'main' && tieringOf(name) === 'false')
     if (main === undefined || untiered.length === 0) return []
-    const commands = untiered.map(({ name }) => `\`${millraceCommand('topic alter', name, '--config remote.storage.enable=true')}\``)
+    const commands = untiered.map(
+      ({ name }) => `\`${millraceCommand('topic alter', name, '--config remote.storage.enable=true')}\``,
+    )
     return {
       message: `Queue ${groupId} has the tiered topic ${main}, but a restore from the bucket would lack ${untiered.map(({ name }) => name).join(', ')}`,
       advice: `Run ${commands.join(' and ')}`,

@@ -1,6 +1,6 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
 import { humanCount } from '../../base/human-count.ts'
-import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../protocol/queue-topics.ts'
+import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../base/queue-topics.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { unpackMarks, type QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
@@ -202,8 +202,10 @@ export async function configureQueue(
       ? await describeSettings(requests, groupId, options).catch(() => null)
       : null
   await alterConfigs(requests, [{ type: 'group', name: groupId, set }], options)
-  if (before !== null && change.priorities !== undefined) await warnOfStrandedJobs(requests, groupId, before, change, options)
-  if (dropsDeadLetters && before?.deadLetterTopic) warnOfDropping(requests.cluster, groupId, before.deadLetterTopic)
+  if (before !== null && change.priorities !== undefined)
+    await warnOfStrandedJobs(requests, groupId, before, change, options)
+  if (dropsDeadLetters && before?.deadLetterTopic)
+    warnOfDropping(requests.cluster, groupId, before.deadLetterTopic)
   if (deadLetterTopic) await warnIfCompacted(requests.cluster, deadLetterTopic)
 }
 
@@ -376,15 +378,20 @@ export async function findStrandedJobs(
   const kept = namesOf(queueTopics(groupId, after), 'priority')
   const removed = namesOf(queueTopics(groupId, before), 'priority').filter((name) => !kept.includes(name))
   if (removed.length === 0) return null
-  const [partitions] = await forEachGroup(requests, `Cannot count the jobs of queue '${groupId}'`, [groupId], options, (coordinator) =>
-    describePartitions(requests, coordinator, options),
+  const [partitions] = await forEachGroup(
+    requests,
+    `Cannot count the jobs of queue '${groupId}'`,
+    [groupId],
+    options,
+    (coordinator) => describePartitions(requests, coordinator, options),
   )
   const found = removed.flatMap((name) => {
     const some = partitions!.filter(({ topic, depth }) => topic === name && depth !== 0)
     if (some.length === 0) return []
     const priority = priorityOfTopic(groupId, before.priorities ?? [], name)
     const first = some.find(({ depth }) => depth !== null)
-    if (first === undefined) return `priority ${priority} may have unfinished jobs in topic ${name}, which is not available`
+    if (first === undefined)
+      return `priority ${priority} may have unfinished jobs in topic ${name}, which is not available`
     const count = some.reduce((sum, { depth }) => sum + (depth ?? 0), 0)
     return `priority ${priority} has ${humanCount(count)} unfinished ${count === 1 ? 'job' : 'jobs'}, from ${name}:${first.partition}:${first.startOffset ?? 0} on`
   })

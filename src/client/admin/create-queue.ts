@@ -1,5 +1,5 @@
 /** Creates a queue with its topics. Every step can be repeated, so another call completes an interrupted one. Control plane. */
-import { namesOf, outcomeTopic, ownDeadLetterTopic, queueTopics } from '../../protocol/queue-topics.ts'
+import { namesOf, outcomeTopic, ownDeadLetterTopic, queueTopics } from '../../base/queue-topics.ts'
 import { checkList, checkOptions, show } from '../check-options.ts'
 import { ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -39,7 +39,11 @@ const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
 export const QUEUE_TOPIC_CONFIGS: readonly string[] = Object.keys(queueTopicConfigs([]))
 export const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
 /** The configs of the outcome topic. Short segments let retention delete an outcome soon after its one-day retention. */
-export const OUTCOME_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': 86_400_000, 'segment.ms': 3_600_000 }
+export const OUTCOME_CONFIGS = {
+  'cleanup.policy': 'delete',
+  'retention.ms': 86_400_000,
+  'segment.ms': 3_600_000,
+}
 export const TIERED = 'remote.storage.enable'
 /** The configs that a queue's other topics copy from its tiered main topic, so that they are stored in the bucket too. */
 export const TIERING_CONFIGS: readonly string[] = [TIERED, 'local.retention.ms', 'local.retention.bytes']
@@ -308,7 +312,11 @@ async function createExtraTopics(
     const name = outcomeTopic(groupId)
     // Leave out the local limits, which are invalid if they exceed the short retention of outcomes.
     const own = { ...OUTCOME_CONFIGS, ...(TIERED in tiering && { [TIERED]: 'true' }) }
-    const created = await createTopics(requests, [{ name, partitions: 1, replicationFactor, configs: own }], creation)
+    const created = await createTopics(
+      requests,
+      [{ name, partitions: 1, replicationFactor, configs: own }],
+      creation,
+    )
     if (created.length === 0) await followTiering(call, name, tiering)
   }
 }

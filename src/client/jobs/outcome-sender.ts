@@ -7,7 +7,7 @@
  */
 import type { JobOutcome } from '../../base/job-outcome.ts'
 import type { Cancel } from '../../env/index.ts'
-import { outcomeTopic } from '../../protocol/queue-topics.ts'
+import { outcomeTopic } from '../../base/queue-topics.ts'
 import { OUTCOME_PARTITION, outcomeRecord } from '../../records/job-outcomes.ts'
 import { ClientError, isTooLarge, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'

@@ -1,5 +1,5 @@
 /** The first use of `client.jobs()`: creates a missing queue, or adds what an existing one lacks. Control plane. */
-import { DEFAULT_PRIORITY, namesOf, queueTopics } from '../../protocol/queue-topics.ts'
+import { DEFAULT_PRIORITY, namesOf, queueTopics } from '../../base/queue-topics.ts'
 import { describeConfigs } from '../admin/admin-configs.ts'
 import { describeShareGroup, forEachGroup } from '../admin/admin-groups.ts'
 import type { NewQueue, QueuePartition } from '../admin/admin-queue-types.ts'
@@ -143,9 +143,7 @@ async function lacksTopic({ requests, options }: Call, layout: QueueLayout): Pro
   const { groupId, priorities, hasOutcomes } = layout
   const names = queueTopics(groupId, { priorities, outcomes: hasOutcomes }).map(({ name }) => name)
   try {
-    await unlessDenied(
-      describeTopics(requests, names, options),
-    )
+    await unlessDenied(describeTopics(requests, names, options))
     return false
   } catch (error) {
     if (error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION') return true

@@ -4,7 +4,7 @@ import { useRef } from 'react'
 import type { Admin, ClusterDescription, TopicDescription } from '../../browser.ts'
 import { assessHealth, type Health } from '../../health/assess-health.ts'
 import { KEY_STORE_TOPIC, readMirrorStatuses } from '../../health/mirror-status.ts'
-import { queueTopics } from '../../protocol/queue-topics.ts'
+import { queueTopics } from '../../base/queue-topics.ts'
 import { SPACE_CONFIGS, type TopicConfigs } from '../../health/space-advice.ts'
 import { findStuckTransactions, STATE_TOPIC } from '../../health/stuck-transactions.ts'
 import { isDenied } from '../errors.ts'
@@ -60,7 +60,11 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     refetchInterval: QUEUE_POLL_MS,
     queryFn: () => admin.describeQueues(null, READ),
   })
-  const configured = new Set(queues.data?.flatMap(({ groupId, settings, partitions }) => queueTopics(groupId, settings, partitions).map(({ name }) => name)))
+  const configured = new Set(
+    queues.data?.flatMap(({ groupId, settings, partitions }) =>
+      queueTopics(groupId, settings, partitions).map(({ name }) => name),
+    ),
+  )
   const queueTopicNames = topics.map(({ name }) => name).filter((name) => configured.has(name))
   const queueTopicConfigs = useQuery({
     queryKey: ['health-queue-topic-configs', queueTopicNames],

@@ -8,7 +8,9 @@ import { sleep } from '../../base/wait.ts'
 import type { Clock } from '../../env/index.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { COUNT_NAMES } from './share-calls.ts'
+import type { PeerCall } from '../../broker/calls/peer-call.ts'
+import type { QueueServices } from './parts.ts'
+import { handleFindJobs } from './requests/job-apis.ts'
 import { GROUP_RESOURCE, resourceOfKey, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
@@ -29,6 +31,16 @@ const NAMES_UNKNOWN =
 const NAMES_WAIT = { totalMs: 10_000, pauseMs: 200 }
 const CALLS_AT_ONCE = 8
 
+/** Asks a partition's leader how many unfinished jobs have a name. It has its own connection, because the leader may read the jobs first. */
+export const COUNT_NAMES: PeerCall<'FindJobs', QueueServices> = {
+  api: 'FindJobs',
+  connection: 'forward',
+  level: VersionLevel.NAMED_JOBS,
+  timeoutMs: 5000,
+  timesOutLocally: true,
+  handle: handleFindJobs,
+}
+
 type Parts = Pick<NodeParts, 'image' | 'calls' | 'partitions'>
 
 /** @returns The cause for each topic that must not get more partitions. A mirrored topic is exempt, because it must follow its source. */
@@ -48,7 +60,9 @@ export async function findFixedTopics(
     if (topic === undefined || causes.has(name) || isCopy(image.mirrors.get(topic.id))) return
     let unknown = node.partitions
       .topicConfig(name)
-      .retentionShareGroups.flatMap((groupId) => topic.partitions.map((_, partition) => ({ groupId, topicName: name, partition })))
+      .retentionShareGroups.flatMap((groupId) =>
+        topic.partitions.map((_, partition) => ({ groupId, topicName: name, partition })),
+      )
     while (unknown.length > 0) {
       const counts = await mapConcurrently(unknown, CALLS_AT_ONCE, async (place) =>
         clock.monotonicMs() < deadlineMs ? countNames(node, place) : null,
@@ -66,7 +80,7 @@ export async function findFixedTopics(
   return causes
 }
 
-/** @returns Null if the partition's leader cannot tell yet. A leader before 0.8.0 reports 0. */
+/** @returns Null if the partition's leader cannot tell yet. A leader of release 0.7.0 reports 0. */
 async function countNames(
   { image, calls }: Parts,
   place: { readonly groupId: string; readonly topicName: string; readonly partition: number },

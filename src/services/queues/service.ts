@@ -8,14 +8,13 @@ import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import type { GroupParts } from '../groups/parts.ts'
 import { NamedAppends } from './named-appends.ts'
-import { findFixedTopics } from './fixed-topics.ts'
+import { COUNT_NAMES, findFixedTopics } from './fixed-topics.ts'
 import { OutcomeIndex } from './outcome-index.ts'
 import { queueStateKinds, type QueueParts } from './parts.ts'
 import { QueueHolds } from './queue-holds.ts'
 import { releaseHolds } from './release-holds.ts'
 import { shareApis } from './requests/share-apis.ts'
 import {
-  COUNT_NAMES,
   DESCRIBE_QUEUE,
   FIND_TRUNCATION,
   OPEN_STATE,
@@ -32,7 +31,15 @@ export const queueService: ServiceDefinition<
   keyof typeof shareApis
 > = {
   apis: shareApis,
-  calls: [OPEN_STATE, WRITE_STATE, TAKE_PERMITS, FIND_TRUNCATION, WRITE_DEAD_LETTERS, DESCRIBE_QUEUE, COUNT_NAMES],
+  calls: [
+    OPEN_STATE,
+    WRITE_STATE,
+    TAKE_PERMITS,
+    FIND_TRUNCATION,
+    WRITE_DEAD_LETTERS,
+    DESCRIBE_QUEUE,
+    COUNT_NAMES,
+  ],
   topic: null,
   http: null,
   recovery: 'issues no numbers',

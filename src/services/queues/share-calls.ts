@@ -11,7 +11,6 @@ import { VersionLevel } from '../../metadata/features.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { ANONYMOUS } from '../../security/principal.ts'
 import type { QueueServices } from './parts.ts'
-import { handleFindJobs } from './requests/job-apis.ts'
 import { handleDescribeShareGroupOffsets } from './share-group-requests.ts'
 
 /** How long a dead letter may take to be committed. */
@@ -89,16 +88,6 @@ export const DESCRIBE_QUEUE: PeerCall<'DescribeShareGroupOffsets', QueueServices
   level: VersionLevel.SHARE_GROUPS,
   timeoutMs: 10_000,
   handle: handleDescribeShareGroupOffsets,
-}
-
-/** Asks a partition's leader how many unfinished jobs have a name. It has its own connection, because the leader may read the jobs first. */
-export const COUNT_NAMES: PeerCall<'FindJobs', QueueServices> = {
-  api: 'FindJobs',
-  connection: 'forward',
-  level: VersionLevel.NAMED_JOBS,
-  timeoutMs: 5000,
-  timesOutLocally: true,
-  handle: handleFindJobs,
 }
 
 function failureOf(error: unknown): { errorCode: number } {

@@ -6,7 +6,7 @@ import type { Client } from '../../client/client.ts'
 import { ClientError } from '../../client/client-error.ts'
 import { warnIfCompacted, warnOfDropping } from '../../client/dead-letter-warnings.ts'
 import { groupConfigsOf, SETTING_NAMES, typeOfSetting } from '../../client/queue-settings.ts'
-import { namesOf, queueTopics } from '../../protocol/queue-topics.ts'
+import { namesOf, queueTopics } from '../../base/queue-topics.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import {
   DeclarationError,
@@ -52,7 +52,9 @@ export async function planQueue(
     namesOfSettings(declared),
   )
   await (isNew ? located(declared, checkMayRead(client, name)) : checkTopic(client, declared))
-  const stranded = isNew ? null : await located(declared, findStrandedJobs(requestsOf(client), name, stored, final, {}))
+  const stranded = isNew
+    ? null
+    : await located(declared, findStrandedJobs(requestsOf(client), name, stored, final, {}))
   if (stranded !== null)
     throw new DeclarationError(
       [...path, 'priorities'],
@@ -103,7 +105,12 @@ export async function planQueue(
   const changing = new Set(prioritySteps.flatMap((step) => step.differences.map((one) => one.name)))
   const unchanged = extras.filter((one) => willExist(one) && !changing.has(one))
   for (const extra of await findUntiered(client, topicPlan.declared, unchanged))
-    differences.push({ action: 'change', kind: 'topic', name: extra, detail: describeChange(TIERED, 'false', 'true') })
+    differences.push({
+      action: 'change',
+      kind: 'topic',
+      name: extra,
+      detail: describeChange(TIERED, 'false', 'true'),
+    })
   // Run `createQueue` even if only the topics change: new partitions need a start position, and the other topics inherit the
   // main topic's tiering configs.
   if (differences.length + topicPlan.steps.length + prioritySteps.length === 0) return []
@@ -111,7 +118,11 @@ export async function planQueue(
 }
 
 /** Finds the topics among `names` that `createQueue` would tier, because the queue's main topic is or will be tiered. */
-async function findUntiered(client: Client, main: DeclaredTopic, names: readonly string[]): Promise<string[]> {
+async function findUntiered(
+  client: Client,
+  main: DeclaredTopic,
+  names: readonly string[],
+): Promise<string[]> {
   if (names.length === 0) return []
   const admin = client.admin()
   // Skip a topic that is missing, that the user may not alter, or whose configs forbid tiering, as `createQueue` does.
@@ -128,7 +139,9 @@ async function findUntiered(client: Client, main: DeclaredTopic, names: readonly
   for (const name of names) {
     const entry = await entryOf(name)
     if (entry?.value !== 'false' || entry.source === 'topic') continue
-    const validation = admin.alterConfigs([{ type: 'topic', name, set: { [TIERED]: 'true' } }], { validateOnly: true })
+    const validation = admin.alterConfigs([{ type: 'topic', name, set: { [TIERED]: 'true' } }], {
+      validateOnly: true,
+    })
     if ((await validation.catch(skip)) !== null) untiered.push(name)
   }
   return untiered

@@ -14,7 +14,7 @@ import { toError } from '../../client/client-error.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
-import { namesOf, ownDeadLetterTopic, queueTopics, type QueueTopic } from '../../protocol/queue-topics.ts'
+import { namesOf, ownDeadLetterTopic, queueTopics, type QueueTopic } from '../../base/queue-topics.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import {

@@ -32,11 +32,16 @@ export function queueTopics(
 ): QueueTopic[] {
   const withRole = (role: QueueTopic['role'], names: readonly string[]): QueueTopic[] =>
     names.map((name) => ({ name, role }))
-  const main = [...new Set(read.map(({ topic }) => topic))].filter((topic) => !topic.startsWith(priorityTopic(groupId, '')))
+  const main = [...new Set(read.map(({ topic }) => topic))].filter(
+    (topic) => !topic.startsWith(priorityTopic(groupId, '')),
+  )
   const others = (priorities ?? []).filter((priority) => priority !== DEFAULT_PRIORITY)
   return [
     ...withRole('main', main),
-    ...withRole('priority', others.map((priority) => priorityTopic(groupId, priority))),
+    ...withRole(
+      'priority',
+      others.map((priority) => priorityTopic(groupId, priority)),
+    ),
     ...withRole('outcomes', outcomes === true ? [outcomeTopic(groupId)] : []),
     ...withRole('dead-letters', deadLetterTopic ? [deadLetterTopic] : []),
   ]
