@@ -13,6 +13,7 @@ import { gateway } from './workloads/gateway.ts'
 import { groups } from './workloads/groups.ts'
 import { handlers } from './workloads/handlers.ts'
 import { namedJobs } from './workloads/named-jobs.ts'
+import { retries } from './workloads/retries.ts'
 import { jobs } from './workloads/jobs.ts'
 import { jobSpeeds } from './workloads/job-speeds.ts'
 import { keys } from './workloads/keys.ts'
@@ -37,6 +38,7 @@ export const workloads: readonly Workload[] = [
   clients,
   handlers,
   namedJobs,
+  retries,
   mirror,
   gateway,
   resumingPages,

@@ -1,4 +1,5 @@
 /** Health findings about queues. */
+import { findLimitNotes } from './queue-limit-notes.ts'
 import { millraceCommand, nameOrPlaceholder } from '../base/shell-command.ts'
 import type { QueueDescription } from '../client.ts'
 import { describeCompaction } from '../base/compacted-dead-letters.ts'
@@ -34,7 +35,12 @@ export function findDeadLetterFailures(queues: readonly QueueDescription[]): Fin
 
 /** @param nowMs - The wall-clock time. If omitted, losses of any age get a note. */
 export function findQueueNotes(queues: readonly QueueDescription[], nowMs = 0): Note[] {
-  return queues.flatMap((queue) => [...lossNotes(queue, nowMs), ...hotKeyNotes(queue), ...pauseNotes(queue)])
+  return queues.flatMap((queue) => [
+    ...lossNotes(queue, nowMs),
+    ...hotKeyNotes(queue),
+    ...findLimitNotes(queue),
+    ...pauseNotes(queue),
+  ])
 }
 
 /** Returns notes about jobs that need an operator: dead letters, and jobs that no worker reads. */

@@ -1,4 +1,5 @@
 /** Everything that is known about one job, including what it waits for. */
+import { QUEUE_LIMITS } from '../health/queue-limit-notes.ts'
 import { humanCount } from '../base/human-count.ts'
 import type { JobOutcome } from '../base/job-outcome.ts'
 import type { Client, ConsumerRecord, GroupMember, Job, QueueDescription, QueueOffset } from '../client.ts'
@@ -159,6 +160,8 @@ function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], 
       `job ${placeText(blocker)}, which has the same ${isNamed ? 'name' : 'key'} and is ${blocker.state}`,
     )
   if (obstacles.length > 0) return obstacles
+  if (own?.reachedLimit !== undefined)
+    return [`earlier jobs to end: its partition has reached ${QUEUE_LIMITS[own.reachedLimit]}`]
 
   const aheadCount = earlier.filter(({ state }) => state === 'waiting').length
   const isLineKnown = earlier.length < line.length

@@ -102,6 +102,8 @@ export const VersionLevel = {
   COPIED_ZSTD_WINDOWS: 7,
   /** Names of jobs, the group configs for priorities, outcomes and the jitter of retries, and long progress of redrives. */
   NAMED_JOBS: 8,
+  /** Packed retries in the state of a share partition, and the records that hold them. */
+  PACKED_RETRIES: 9,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

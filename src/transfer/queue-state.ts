@@ -1,4 +1,6 @@
 /** Translates the positions of groups and queues to a copied log that is shorter than the original or has different offsets. */
+import { type PackedRetries } from '../bytes/packed-retries.ts'
+import { isSameBytes } from '../bytes/is-same-bytes.ts'
 import { groupBy } from '../base/group-by.ts'
 import { decodeHandled, progressOf, redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
 import type { Position } from '../client/backup/read-group-positions.ts'
@@ -7,13 +9,24 @@ import {
   moveBounds,
   moveMarks,
   moveSpans,
+  NO_MARKS,
+  retriesOf,
   unpackMarks,
+  UNPACKED_RETRIES_MAX,
+  unpackRetries,
   type QueueDelivery,
 } from '../protocol/messages/queue-delivery.ts'
 
 /** Limits a consumer group's or queue's position to a log that ends at `endOffset`. */
 export function clampPosition<P extends Position>(position: P, endOffset: number): P {
-  const moved = move(position, (offset) => Math.min(offset, endOffset))
+  const moved = move(
+    position,
+    (offset) => Math.min(offset, endOffset),
+    (retries) => {
+      retries.set({ startOffset: endOffset, endOffset: Infinity })
+      return retries
+    },
+  )
   // Drop the metadata if the offset changed. It is relative to the offset: some clients use it to list later records that they
   // have handled.
   return position.offset <= endOffset ? moved : { ...moved, metadata: '' }
@@ -29,7 +42,12 @@ export function renumberPosition<P extends Position>(
   position: P,
   newOffsetOf: (offset: number) => number,
 ): P {
-  const moved = move(position, newOffsetOf)
+  const moved = move(position, newOffsetOf, (retries) =>
+    retries.map((retry) => {
+      const offset = newOffsetOf(retry.offset)
+      return offset < newOffsetOf(retry.offset + 1) ? { ...retry, offset } : null
+    }),
+  )
   const handled = groupId.endsWith(redriveGroupOf(''))
     ? decodeHandled(position.offset, position.metadata)
     : []
@@ -51,7 +69,12 @@ export function offsetsIn(groupId: string, position: Position): number[] {
 /** Delivery states are compared only if both clusters report one. */
 export function isSamePosition(a: Position, b: Position): boolean {
   if (a.offset !== b.offset || a.metadata !== b.metadata) return false
-  return a.delivery === undefined || b.delivery === undefined || textOf(a.delivery) === textOf(b.delivery)
+  if (a.delivery === undefined || b.delivery === undefined) return true
+  if (isSameBytes(a.delivery.retries ?? NO_MARKS, b.delivery.retries ?? NO_MARKS))
+    return textOf(a.delivery) === textOf(b.delivery)
+  // A copy has the same bytes, unless its cluster is below feature level 9 and holds the retries as ranges.
+  const mayUnpack = Math.max(retriesOf(a.delivery).count, retriesOf(b.delivery).count) <= UNPACKED_RETRIES_MAX
+  return mayUnpack && textOf(unpackRetries(a.delivery)) === textOf(unpackRetries(b.delivery))
 }
 
 /** How many finished jobs run again, at most, if only the start offset of a queue's position is copied. */
@@ -62,7 +85,7 @@ export function countRepeats({ offset, delivery, depth = 0 }: Position, endOffse
       .filter(({ state }) => state !== CANCELLED_STATE)
       .reduce((sum, range) => sum + range.endOffset - range.startOffset, 0) +
     delivery.spans.reduce((sum, span) => sum + span.recordCount, 0)
-  return Math.max(0, delivery.nextOffset - offset - unfinishedCount)
+  return Math.max(0, delivery.nextOffset - offset - unfinishedCount - retriesOf(delivery).count)
 }
 
 /**
@@ -84,16 +107,22 @@ export function withAddedPartitions(
   })
 }
 
-function move<P extends Position>(position: P, newOffsetOf: (offset: number) => number): P {
+function move<P extends Position>(
+  position: P,
+  newOffsetOf: (offset: number) => number,
+  moveRetries: (retries: PackedRetries) => PackedRetries,
+): P {
   const { delivery } = position
   if (delivery === undefined) return { ...position, offset: newOffsetOf(position.offset) }
   const nextOffset = newOffsetOf(delivery.nextOffset)
   const ranges = moveBounds(delivery.ranges, newOffsetOf)
   const spans = moveSpans(delivery.spans, newOffsetOf)
+  const retries = moveRetries(retriesOf(delivery))
   const offset = Math.min(
     nextOffset,
     ranges[0]?.startOffset ?? nextOffset,
     spans[0]?.startOffset ?? nextOffset,
+    retries.startOffset,
   )
   return {
     ...position,
@@ -103,6 +132,7 @@ function move<P extends Position>(position: P, newOffsetOf: (offset: number) => 
       nextOffset,
       ranges,
       spans,
+      ...(delivery.retries && { retries: retries.pack() }),
       ...(delivery.marks && { marks: moveMarks(delivery.marks, newOffsetOf) }),
     },
   }

@@ -150,6 +150,9 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'Records dead-lettered so far',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetterError': 'Why dead-lettering fails',
   'DescribeShareGroupOffsetsRequest.groups.acceptsPackedMarks': 'Lets that state pack its cancelled jobs',
+  'DescribeShareGroupOffsetsRequest.groups.acceptsPackedRetries': 'Lets that state pack its retries',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.reachedLimit':
+    'The limit that holds back newer records',
   'DescribeShareGroupOffsetsRequest.groups.includeDelivery': 'Asks for the delivery state',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.delivery': 'The delivery state, for a copy',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.droppedCount':

@@ -16,6 +16,7 @@ export const QUICK_SCENARIOS: readonly string[] = [
   'test/sim/scenarios/services/queues/share-delivery.test.ts',
   'test/sim/scenarios/services/queues/share-groups.test.ts',
   'test/sim/scenarios/services/queues/share-jobs.test.ts',
+  'test/sim/scenarios/services/queues/many-retries.test.ts',
 ]
 
 /** The long files of the other folders. */
@@ -60,6 +61,7 @@ export const LONG_RUNNING: readonly string[] = [
   'test/services/groups/state/group-shard.test.ts',
   'test/services/queues/delivery/backoff.test.ts',
   'test/services/queues/delivery/delays.test.ts',
+  'test/services/queues/delivery/retries.test.ts',
   'test/e2e/gateway.test.ts',
   'test/e2e/group-cli.test.ts',
   'test/limits/shares.test.ts',

@@ -191,6 +191,7 @@ export async function restoreFromBucket(
     (timeoutMs) => ({
       url: options.url ?? '',
       acceptsPackedMarks: true,
+      acceptsPackedRetries: true,
       topics: options.topics ?? null,
       prefix: options.prefix ?? '',
       replicationFactor: options.replicationFactor ?? -1,

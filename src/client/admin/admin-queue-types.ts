@@ -40,6 +40,8 @@ export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
    * jobs: the offset of its first job, and the number of its jobs.
    */
   readonly hotKey?: { readonly offset: number; readonly count: number }
+  /** Set while a limit keeps newer jobs from the workers: that on jobs that wait for a retry, or that on jobs in the order of their keys. */
+  readonly reachedLimit?: 'retries' | 'keys'
   /** Every record before it is finished. Null until the first fetch, or while the partition is unavailable. */
   readonly startOffset: number | null
   /** Why records cannot be copied to the dead-letter topic; null if nothing is wrong. */

@@ -1,9 +1,17 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
 import { humanCount } from '../../base/human-count.ts'
 import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../base/queue-topics.ts'
+import { findFeatureLevel } from './admin-features.ts'
+import { REACHED_LIMITS } from '../../protocol/messages/share-state.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
-import { unpackMarks, type QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
+import {
+  retriesOf,
+  unpackMarks,
+  UNPACKED_RETRIES_MAX,
+  unpackRetries,
+  type QueueDelivery,
+} from '../../protocol/messages/queue-delivery.ts'
 import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -46,6 +54,9 @@ type QueuePosition = QueueOffset & { readonly delivery?: QueueDelivery }
  */
 const RANGES_PER_REQUEST = 10_000
 const RANGES_PER_PARTITION = 5
+/** The bytes of packed retries that count as one range. */
+const BYTES_PER_RANGE = 32
+const PACKED_RETRIES_LEVEL = 9
 
 export const ADMIN_OPTIONS = { timeoutMs: true, signal: true } as const satisfies Record<
   keyof AdminOptions,
@@ -155,6 +166,8 @@ function partitionOf(topic: string, wire: WirePartition): QueuePartition {
     deadLetterError: wire.deadLetterError,
     ...jobCounts((name) => known(wire[`${name}Count`])),
     ...(wire.lastLossMs > 0 && { lastLossMs: wire.lastLossMs }),
+    ...(wire.reachedLimit === REACHED_LIMITS.retries && { reachedLimit: 'retries' as const }),
+    ...(wire.reachedLimit === REACHED_LIMITS.keys && { reachedLimit: 'keys' as const }),
     ...(wire.hotKeyCount > 0 && { hotKey: { offset: wire.hotKeyOffset, count: wire.hotKeyCount } }),
   }
 }
@@ -239,11 +252,26 @@ export async function writeQueuePositions<P extends QueuePosition>(
   options: AdminOptions,
 ): Promise<P[]> {
   const partial: P[] = []
-  for (const chunk of chunksOf(positions)) {
+  const hasRetries = positions.some(({ delivery }) => (delivery?.retries?.length ?? 0) > 0)
+  // An earlier release would ignore packed retries, and so lose their jobs.
+  const mayPack = !hasRetries || ((await findFeatureLevel(requests, options)) ?? 0) >= PACKED_RETRIES_LEVEL
+  const problem = mayPack ? null : findUnpackingProblem(groupId, positions)
+  if (problem !== null) throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', problem)
+  const written = positions.map((one) =>
+    mayPack || !one.delivery ? one : { ...one, delivery: unpackRetries(one.delivery) },
+  )
+  for (const chunk of chunksOf(written)) {
     const storesDelivery = await alterPositions(requests, groupId, chunk, options, true)
     for (const one of chunk) if (!storesDelivery || one.delivery === undefined) partial.push(one)
   }
   return partial
+}
+
+/** Why a cluster below feature level 9 cannot store these positions, or null if it can. */
+export function findUnpackingProblem(groupId: string, positions: readonly QueuePosition[]): string | null {
+  const large = positions.find(({ delivery }) => delivery && retriesOf(delivery).count > UNPACKED_RETRIES_MAX)
+  if (large === undefined) return null
+  return `Cannot copy queue '${groupId}': over ${UNPACKED_RETRIES_MAX} jobs of ${large.topic}-${large.partition} wait for a retry, which requires millrace.version ${PACKED_RETRIES_LEVEL}. Upgrade every node of the target, then run "millrace cluster upgrade"`
 }
 
 /**
@@ -256,7 +284,11 @@ function* chunksOf<P extends QueuePosition>(positions: readonly P[]): Iterable<P
   for (const packed of positions) {
     const position = packed.delivery ? { ...packed, delivery: unpackMarks(packed.delivery) } : packed
     const { ranges = [], spans = [] } = position.delivery ?? {}
-    const count = RANGES_PER_PARTITION + ranges.length + spans.length
+    const count =
+      RANGES_PER_PARTITION +
+      ranges.length +
+      spans.length +
+      (position.delivery?.retries?.length ?? 0) / BYTES_PER_RANGE
     if (count > leftCount && chunk.length > 0) {
       yield chunk
       chunk = []

@@ -174,6 +174,7 @@ async function readShareGroups(
     topics: null,
     includeDelivery: true,
     acceptsPackedMarks: true,
+    acceptsPackedRetries: true,
   }))
   const response = await ready.request('DescribeShareGroupOffsets', { groups }, sent)
   return resultsOf(listed, response.groups, ({ topics }, listing) => {

@@ -9,6 +9,7 @@ import {
   int16,
   int32,
   int64,
+  int8,
   message,
   string,
   struct,
@@ -28,6 +29,7 @@ export const DescribeShareGroupOffsetsRequest = message(
         topics: array(struct({ topicName: string(), partitions: array(int32()) }), { nullable: '0+' }), // null: all
         includeDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: also return the delivery state
         acceptsPackedMarks: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: the client can read cancelled offsets in packed form
+        acceptsPackedRetries: bool({ tag: OWN_TAG_FIRST + 2, ignorable: true }), // Millrace extension: likewise for retries
       }),
     ),
   },
@@ -76,6 +78,7 @@ export const DescribeShareGroupOffsetsResponse = message(
                 blockedCount: int64({ tag: OWN_TAG_FIRST + 10, ignorable: true, fallback: -1 }),
                 hotKeyOffset: int64({ tag: OWN_TAG_FIRST + 11, ignorable: true, fallback: -1 }),
                 hotKeyCount: int64({ tag: OWN_TAG_FIRST + 12, ignorable: true, fallback: -1 }),
+                reachedLimit: int8({ tag: OWN_TAG_FIRST + 13, ignorable: true }), // see `REACHED_LIMITS` in share-state.ts
               }),
             ),
           }),

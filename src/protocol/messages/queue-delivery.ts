@@ -1,4 +1,6 @@
 /** The delivery state of a share partition as one cluster hands it to another. See docs/development/share-design.md. */
+import { assert } from '../../base/assert.ts'
+import { PackedRetries, RETRIES_MAX } from '../../bytes/packed-retries.ts'
 import { OffsetRuns } from '../../bytes/offset-runs.ts'
 import { array, bool, bytes, int16, int64, int8, struct, type Infer } from '../schema/fields.ts'
 
@@ -32,18 +34,22 @@ export const deliveryShape = {
   ),
   spans: array(delaySpan),
   marks: bytes({ tag: 0 }), // cancelled offsets as packed `OffsetRuns` instead of ranges; only in a response to a client that asks for them
+  retries: bytes({ tag: 1 }), // records that wait for a retry, as `PackedRetries` instead of ranges; from `millrace.version` 9
 }
 
 type DecodedDelivery = Infer<{ readonly shape: typeof deliveryShape }>
-export type QueueDelivery = Readonly<Omit<DecodedDelivery, 'marks'> & Partial<Pick<DecodedDelivery, 'marks'>>>
+export type QueueDelivery = Readonly<
+  Omit<DecodedDelivery, 'marks' | 'retries'> & Partial<Pick<DecodedDelivery, 'marks' | 'retries'>>
+>
 
 /**
  * The range state for cancelled records that the leader has not passed yet. Such a range may lie beyond `nextOffset`. Needs
  * `millrace.version` 5.
  */
 export const CANCELLED_STATE = 7
+const DELAYED_STATE = 2
 /** The states of a range: available, delayed, rejected, exhausted and cancelled. */
-const COPIED_STATES: readonly number[] = [0, 2, 3, 4, CANCELLED_STATE]
+const COPIED_STATES: readonly number[] = [0, DELAYED_STATE, 3, 4, CANCELLED_STATE]
 const DELIVERY_COUNT_MAX = 32_000
 
 export const NO_MARKS = new Uint8Array()
@@ -64,6 +70,32 @@ export function unpackMarks(delivery: QueueDelivery): QueueDelivery {
     }))
   const ranges = delivery.ranges.concat(cancelled).sort((a, b) => a.startOffset - b.startOffset)
   return { ...delivery, ranges, marks: NO_MARKS }
+}
+
+/** The most packed retries of a partition that are converted to ranges for a client or a cluster of an earlier release. */
+export const UNPACKED_RETRIES_MAX = 50_000
+const RETRIES_BYTES_MAX = 14 * RETRIES_MAX
+
+/** The packed retries of a valid delivery state. */
+export function retriesOf({ retries = NO_MARKS }: Pick<QueueDelivery, 'retries'>): PackedRetries {
+  const table = PackedRetries.unpack(retries)
+  assert(table !== null, 'The packed retries of a delivery state must be valid')
+  return table
+}
+
+/** Returns the same delivery state, with its packed retries converted to delayed ranges. */
+export function unpackRetries<D extends QueueDelivery>(delivery: D): D {
+  if ((delivery.retries?.length ?? 0) === 0) return delivery
+  const delayed = retriesOf(delivery)
+    .within({ startOffset: 0, endOffset: Infinity })
+    .map(({ offset, ...retry }) => ({
+      startOffset: offset,
+      endOffset: offset + 1,
+      state: DELAYED_STATE,
+      ...retry,
+    }))
+  const ranges = delivery.ranges.concat(delayed).sort((a, b) => a.startOffset - b.startOffset)
+  return { ...delivery, ranges, retries: NO_MARKS }
 }
 
 /** Like `moveBounds`, for a set of cancelled offsets in the packed form of `OffsetRuns`. */
@@ -95,6 +127,15 @@ export function findDeliveryProblem(delivery: QueueDelivery): string | null {
   if (!isAscending(ranges) || !isAscending(spans)) return 'its ranges overlap or exceed the next offset'
   if (!spans.every(({ recordCount, cutMs, cutOffset }) => [recordCount - 1, cutMs, cutOffset].every(isCount)))
     return 'a delay span is invalid'
+  const { retries: packed = NO_MARKS } = delivery
+  const retries = packed.length > RETRIES_BYTES_MAX ? null : PackedRetries.unpack(packed)
+  if (
+    retries === null ||
+    retries.count > RETRIES_MAX ||
+    retries.endOffset > nextOffset ||
+    !retries.isValid(DELIVERY_COUNT_MAX)
+  )
+    return 'its packed retries are invalid'
   const isValid = ranges.every(
     ({ state, deliveryCount }) =>
       COPIED_STATES.includes(state) && isCount(deliveryCount) && deliveryCount <= DELIVERY_COUNT_MAX,

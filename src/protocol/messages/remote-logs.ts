@@ -129,6 +129,7 @@ export const RestoreFromBucketRequest = message('RestoreFromBucketRequest', V0, 
   copiesSuperUsers: bool({ tag: OWN_TAG_FIRST + 4 }),
   withSchemas: bool({ tag: OWN_TAG_FIRST + 5 }), // a dry run returns the schemas, and does not wait to verify that the bucket's owner has stopped
   acceptsPackedMarks: bool({ tag: OWN_TAG_FIRST + 6 }),
+  acceptsPackedRetries: bool({ tag: OWN_TAG_FIRST + 7 }),
 })
 export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0, {
   ...outcome,

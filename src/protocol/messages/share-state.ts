@@ -51,6 +51,9 @@ export const keyOrderShape = {
   hotKeyCount: int64(), // the number of records queued for the key with the longest queue; 0 unless records blocked by their keys nearly fill the partition's window of tracked records
 }
 
+/** The limit that keeps a share partition from delivering its newer records. */
+export const REACHED_LIMITS = { none: 0, retries: 1, keys: 2 } as const
+
 const sharePartition = {
   groupId: string(),
   topicId: uuid(),
@@ -82,6 +85,7 @@ export const OpenShareStateResponse = message(
     counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
     deadLetterError: string({ tag: OWN_TAG_FIRST + 1, nullable: '0+', fallback: null }),
     marks: bytes({ tag: OWN_TAG_FIRST + 2 }), // the cancelled offsets, as packed `OffsetRuns`; from `millrace.version` 6
+    retries: bytes({ tag: OWN_TAG_FIRST + 3 }), // `PackedRetries`; from `millrace.version` 9
   },
 )
 
@@ -98,6 +102,7 @@ export const WriteShareStateRequest = message(
     spans: delaySpans,
     counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
     keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 1 }),
+    reachedLimit: int8({ tag: OWN_TAG_FIRST + 2 }), // see `REACHED_LIMITS`; not stored
   },
 )
 

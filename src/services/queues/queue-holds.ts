@@ -54,6 +54,7 @@ export class QueueHolds implements HoldSource {
           topics: [{ topicName: topic, partitions: [index] }],
           includeDelivery: true,
           acceptsPackedMarks: true,
+          acceptsPackedRetries: true,
         },
       ],
     }

@@ -42,6 +42,8 @@ const EPOCHS_MAX = 1000
  */
 const NAME_BYTES_MAX = 256 * 2 ** 20
 const NAME_HEAP_FRACTION = 1 / 16
+/** The most packed retries in the share partitions that a broker leads, at about 16 bytes each. */
+const BROKER_RETRIES_MAX = 8_000_000
 
 export interface ShareCoordinationParts extends Pick<
   NodeParts,
@@ -64,6 +66,7 @@ export class ShareCoordination {
     batches: { freeBytes: CACHED_BATCH_BYTES_MAX, caches: new Set<BatchCache>() },
     times: { freeBytes: DUE_TIMES_BYTES_MAX },
     names: { freeBytes: 0 },
+    retries: { freeCount: BROKER_RETRIES_MAX },
   }
   readonly #ports: DeadLetterPorts
   readonly #parts: ShareCoordinationParts
@@ -241,6 +244,7 @@ export class ShareCoordination {
       spans,
       marks,
       deadLetteredCount,
+      retries: stored.retries,
       consumer,
       deadLetterError,
       counts,

@@ -1,4 +1,5 @@
 /** The requests that a share group's coordinator handles: heartbeats, descriptions and the offset admin APIs (KIP-932). */
+import { UNPACKED_RETRIES_MAX } from '../../protocol/messages/queue-delivery.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
 import type { GroupShard } from '../groups/state/group-shard.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
@@ -6,7 +7,7 @@ import type { ShareFailure } from './delivery/acknowledgements.ts'
 import { RecordState } from '../groups/state/share/record-ranges.ts'
 import type { DescribedShareGroup } from '../groups/state/share/share-groups.ts'
 import type { TopicStates } from '../groups/state/share/share-states.ts'
-import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
+import { NO_OFFSET, type StoredState } from '../groups/state/share/stored-state.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { Handler } from '../../broker/services.ts'
@@ -146,11 +147,14 @@ async function withShard<Result>(
 async function describeTopic(
   { shares }: QueueServices,
   { topicName, topicId, states: stored }: TopicStates,
-  { includeDelivery, acceptsPackedMarks }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
+  { includeDelivery, ...forms }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<GroupOffsets['topics'][number]> {
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
   const responding = await shares.logStarts.refresh(topicName, states)
+  // A client of an earlier release would ignore packed retries, and too many of them do not fit in a response as ranges.
+  const isTooLarge = ({ ranges }: StoredState): boolean =>
+    includeDelivery && !forms.acceptsPackedRetries && ranges.retries.count > UNPACKED_RETRIES_MAX
   // Read the delivery states before querying the leaders for end offsets. The states keep changing, and this order ensures that
   // no end offset is older than its state.
   const described = states.map((state, index) => ({
@@ -162,7 +166,13 @@ async function describeTopic(
       startOffset: state.startOffset,
       leaderEpoch: state.head.leaderEpoch,
       errorCode: errorCode(includeDelivery && checked[index] === null ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
-      ...(includeDelivery ? { delivery: state.toDelivery(acceptsPackedMarks) } : {}),
+      ...(includeDelivery && !isTooLarge(state) ? { delivery: state.toDelivery(forms) } : {}),
+      ...(isTooLarge(state) && {
+        errorCode: errorCode('UNSUPPORTED_VERSION'),
+        errorMessage:
+          'Cannot describe the delivery state: it has too many retries for this client. Upgrade the client',
+      }),
+      reachedLimit: state.reachedLimit,
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
       delayedCount: state.delayedCount,
       ...state.counts,

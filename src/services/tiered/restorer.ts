@@ -289,7 +289,7 @@ export class Restorer {
       offsets.copies,
       topicIds,
       image,
-      request.acceptsPackedMarks,
+      request,
     ).catch((error: unknown) => {
       if (!isObjectLost(error)) throw error
       const remedy = 'Put the object back, choose another point, or add --no-groups'

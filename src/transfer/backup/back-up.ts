@@ -23,6 +23,7 @@ import {
   FORMAT,
   needsFormat4,
   needsFormat5,
+  needsFormat6,
   recordFileName,
   type Manifest,
   type SavedPartition,
@@ -98,6 +99,7 @@ async function backUpOnce(
       needsFormat4({ topics, groups: snapshot.groups }) &&
       (await readFeatureLevel(client, call)) >= VersionLevel.COPIED_DEFAULTS
     const version = Math.max(
+      needsFormat6(snapshot) ? 6 : 0,
       needsFormat5(snapshot) ? 5 : isFormat4 ? 4 : BASE_FORMAT_VERSION,
       maxOf(sections.map(({ section, saved }) => section.formatOf?.(saved) ?? 0)),
     )

@@ -11,7 +11,7 @@ import { TransferError } from '../transfer-error.ts'
 
 export const FORMAT = 'millrace-backup'
 /** The newest supported format. Raise it for any change that an older restore must not ignore, because unknown fields are ignored. */
-export const FORMAT_VERSION = 5
+export const FORMAT_VERSION = 6
 /** The size limit of a manifest, which is enough for a million partitions and group positions. */
 export const MANIFEST_BYTES_MAX = 2 ** 28
 /** The format that a backup uses unless its contents need a newer one. Release 0.2.0 can restore this format. */
@@ -107,6 +107,11 @@ export function needsFormat5({ groups }: Pick<Manifest, 'groups'>): boolean {
         ((delivery.marks?.length ?? 0) > 0 || delivery.ranges.some(({ isMoved }) => isMoved)),
     ),
   )
+}
+
+/** Whether release 0.7.0 would lose jobs that wait for a retry. Only a cluster at feature level 9 packs them. */
+export function needsFormat6({ groups }: Pick<Manifest, 'groups'>): boolean {
+  return groups.some(({ offsets }) => offsets.some(({ delivery }) => (delivery?.retries?.length ?? 0) > 0))
 }
 
 export function formatManifest(manifest: Manifest): string {

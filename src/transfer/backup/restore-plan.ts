@@ -2,6 +2,7 @@
  * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
  * if it holds a prefix of the backup.
  */
+import { findUnpackingProblem } from '../../client/admin/admin-queues.ts'
 import { pushAll } from '../../base/arrays.ts'
 import type { NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
@@ -201,7 +202,12 @@ async function describeRepeats(
 ): Promise<string[]> {
   const queues = groups.filter(({ type }) => type === 'share')
   if (queues.length === 0) return []
-  const storesDelivery = (await readFeatureLevel(client, { signal })) >= VersionLevel.QUEUE_TRUNCATION
+  const level = await readFeatureLevel(client, { signal })
+  for (const { groupId, offsets } of level < VersionLevel.PACKED_RETRIES ? queues : []) {
+    const problem = findUnpackingProblem(groupId, offsets)
+    if (problem !== null) throw new TransferError('failed', problem, 'Nothing was restored')
+  }
+  const storesDelivery = level >= VersionLevel.QUEUE_TRUNCATION
   const byName = new Map(topics.map(({ name, saved }) => [name, saved.partitions]))
   return queues.flatMap(({ groupId, offsets }) => {
     const repeatCount = offsets

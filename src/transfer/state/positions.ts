@@ -9,7 +9,8 @@ import { requestsOf } from '../cluster-queries.ts'
 import { count, InvalidField, list, object } from './fields.ts'
 import type { StateKind } from './state-kind.ts'
 
-const MARKS_LENGTH_MAX = 2 ** 20
+const MARKS_MIB_MAX = 1
+const RETRIES_MIB_MAX = 24
 
 export interface GroupPositions {
   readonly groupId: string
@@ -52,7 +53,7 @@ export function writeGroup(client: Client, group: GroupPositions, options: Admin
 
 /** @throws {InvalidField} */
 export function parseDelivery(value: unknown, at: string): QueueDelivery {
-  const { ranges, spans, marks = '' } = object(value, at)
+  const { ranges, spans, marks = '', retries = '' } = object(value, at)
   const delivery = {
     ...numbers(value, at, ['nextOffset', 'deadLetteredCount']),
     ranges: list(ranges, `${at}.ranges`, (item, path) => ({
@@ -63,18 +64,19 @@ export function parseDelivery(value: unknown, at: string): QueueDelivery {
     spans: list(spans, `${at}.spans`, (item, path) =>
       numbers(item, path, ['startOffset', 'endOffset', 'recordCount', 'dueMs', 'cutMs', 'cutOffset']),
     ),
-    marks: parseMarks(marks, `${at}.marks`),
+    marks: parsePacked(marks, `${at}.marks`, MARKS_MIB_MAX),
+    retries: parsePacked(retries, `${at}.retries`, RETRIES_MIB_MAX),
   }
   const problem = findDeliveryProblem(delivery)
   if (problem !== null) throw new InvalidField(`${at}, but ${problem}`, 'a delivery state')
   return delivery
 }
 
-/** Parses a queue's cancelled jobs (`marks`) from the base64 of their packed form. The text may exceed the protocol's limit for strings. */
-function parseMarks(value: unknown, at: string): Uint8Array {
-  const isText = typeof value === 'string' && value.length <= MARKS_LENGTH_MAX
+/** Parses a queue's cancelled jobs or retries from the base64 of their packed form. The text may exceed the protocol's limit for strings. */
+function parsePacked(value: unknown, at: string, mibMax: number): Uint8Array {
+  const isText = typeof value === 'string' && value.length <= mibMax * 2 ** 20
   const bytes = Buffer.from(isText ? value : '', 'base64')
-  if (bytes.toString('base64') !== value) throw new InvalidField(at, 'at most 1 MiB of base64')
+  if (bytes.toString('base64') !== value) throw new InvalidField(at, `at most ${mibMax} MiB of base64`)
   return new Uint8Array(bytes)
 }
 

@@ -444,7 +444,7 @@ describe('A damaged backup is rejected before anything is written', () => {
     ['a changed manifest', flip('manifest.json', 50), 'does not match its checksum'],
     ['changed checksums', flip('SHA256SUMS', -30), 'does not match manifest.json'],
     ['an interrupted backup', (directory) => rmSync(join(directory, 'SHA256SUMS')), 'incomplete'],
-    ['a newer format', forged((manifest) => (manifest.version = 6)), 'format version is 6'],
+    ['a newer format', forged((manifest) => (manifest.version = 7)), 'format version is 7'],
     ['a path as a name', named('../../etc/passwd'), 'the name of a user topic'],
     ['an escape in a name', named('\u001b[2J'), 'the name of a user topic'],
     ['an internal topic', named('__consumer_offsets'), 'the name of a user topic'],

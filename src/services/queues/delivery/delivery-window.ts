@@ -8,13 +8,14 @@
  *           delayed ┘ ◄─ with backoff ── release, lock expiry
  *
  * Invariants:
- * - Every offset below `nextOffset` is in one range, waits in a delay span or is finished, and a finished offset never returns.
+ * - Every offset below `nextOffset` is in one range, is a packed retry, waits in a delay span or is finished, and a finished offset never returns.
  * - Only an available record is acquired, and only the holder of an unexpired lock acknowledges it.
  * - With a dead-letter topic, a failed record is finished only by `deadLettered`.
  * - A record whose delivery is lost, by lock expiry or the end of a session, is marked as a suspect (a possible cause of crashes)
  *   before its last delivery.
  * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
  */
+import { RETRIES_MAX, type PackedRetries } from '../../../bytes/packed-retries.ts'
 import type { OffsetRuns } from '../../../bytes/offset-runs.ts'
 import type { Clock, Random } from '../../../env/index.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
@@ -35,6 +36,7 @@ import {
   isReplaced,
   kindOf,
   plainRange,
+  rangeOfRetry,
   RecordRanges,
   RecordState,
   sizeOf,
@@ -48,7 +50,7 @@ import type { DelayedRecord } from './due-times.ts'
 import { NO_COUNTS, type DelaySpan, type JobCounts } from '../../groups/state/share/stored-types.ts'
 import { KeyOrder } from './key-order.ts'
 
-const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState
+const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED, PACKED } = RecordState
 
 /** The list `#acquisitions` is not pruned of ended locks until it has at least this many entries. */
 const ACQUISITIONS_MIN = 16
@@ -69,6 +71,8 @@ const SPLIT_RANGES_MAX = 5000
  */
 const EXACT_BACKOFFS_MAX = 1000
 const BACKOFF_STEPS = 16
+/** The most retries that are packed for one write of the state, which bounds its size. */
+const PACKED_PER_WRITE_MAX = 10_000
 /** The most delayed records tracked individually in ranges. Further delayed records wait in delay spans. */
 const TRACKED_DELAYS_MAX = 2000
 /**
@@ -118,6 +122,8 @@ export interface WindowPorts {
    * time. Default false.
    */
   readonly allowsPacking?: () => boolean
+  /** How many more retries the broker may pack. Default 0, as below `millrace.version` 9. */
+  readonly freeRetryCount?: () => number
   /** The random source for backoff jitter. Without it, backoffs have no jitter. */
   readonly random?: Pick<Random, 'below'>
   /** The memory budget for the cached due times of delay spans. Default: no limit. */
@@ -146,6 +152,12 @@ export class DeliveryWindow {
   /** The wall-clock time at which each lock was taken; not stored. Entries for ended locks are dropped whenever the list has doubled. */
   #acquisitions: { readonly lock: RecordRange; readonly timeMs: number }[] = []
   #acquisitionsMax = ACQUISITIONS_MIN
+  /** Whether the ranges may hold a backoff that can be packed. */
+  #hasUnpacked = false
+  /** The retries that were packed for the next write. */
+  #packedCount = 0
+  /** How far the wall clock was ahead of the monotonic one at the last check of the packed retries, in ms. */
+  #wallLeadMs = Infinity
   /** How many records the last fetch asked for. */
   fetchRecordsMax = 0
 
@@ -160,9 +172,10 @@ export class DeliveryWindow {
     spans: readonly DelaySpan[] = [],
     counts: JobCounts = NO_COUNTS,
     marks?: OffsetRuns,
+    retries?: PackedRetries,
   ) {
     this.#ports = ports
-    this.#ranges = new RecordRanges(marks)
+    this.#ranges = new RecordRanges(marks, retries)
     this.spans = new DelaySpans(spans, {
       budget: ports.timesBudget ?? { freeBytes: Infinity },
       isCancelled: (offset) => this.isCancelled(offset),
@@ -183,11 +196,7 @@ export class DeliveryWindow {
 
   /** The first unfinished offset: Kafka's share-partition start offset. */
   get startOffset(): number {
-    return Math.min(
-      this.#nextOffset,
-      this.#ranges.all[0]?.startOffset ?? Infinity,
-      this.spans.all[0]?.startOffset ?? Infinity,
-    )
+    return Math.min(this.#nextOffset, this.#ranges.startOffset, this.spans.all[0]?.startOffset ?? Infinity)
   }
 
   get ranges(): Omit<RecordRanges, 'set'> {
@@ -237,6 +246,19 @@ export class DeliveryWindow {
     return this.#freeSplitCount() === 0 ? 0 : Math.max(0, this.#freeCount())
   }
 
+  /** The limit on waiting records that the window has reached. */
+  get reachedLimit(): 'none' | 'retries' | 'keys' {
+    if (this.#order !== null && this.#order.freeCount <= 0) return 'keys'
+    return this.#freeCount() <= 0 || this.deliveryEndOffset < Infinity ? 'retries' : 'none'
+  }
+
+  /** Whether a fetch would get nothing, although it may lock records and some below `endOffset` may be ready. */
+  holdsBack(endOffset: number): boolean {
+    if (this.freeLockCount === 0 || this.findReadOffset(0) !== null) return false
+    const hasAvailable = this.#order === null && this.#ranges.count(AVAILABLE) > 0
+    return this.#nextOffset < endOffset || this.#hasOverdue || hasAvailable
+  }
+
   /** The offset up to which new records may be taken from the log for delivery in one step. It is at most `endOffset`. */
   admissionEnd(endOffset: number): number {
     const freeCount = this.#freeSplitCount()
@@ -266,8 +288,13 @@ export class DeliveryWindow {
   /** The time until `expire` may have work; Infinity if it has none. */
   get dueInMs(): number {
     const { clock } = this.#ports
+    if (this.#canPack()) return 0
     const lockMs = this.#lockDueMs - clock.monotonicMs()
-    const wallDueMs = Math.min(this.#delayDueMs, this.#canPromote() ? this.spans.dueMs : Infinity)
+    const wallDueMs = Math.min(
+      this.#delayDueMs,
+      this.#canPromote() ? this.spans.dueMs : Infinity,
+      this.#canUnpack() ? this.#ranges.retries.dueMs : Infinity,
+    )
     const stepMs = this.#delayStepMs()
     return wallDueMs === Infinity
       ? lockMs
@@ -299,7 +326,7 @@ export class DeliveryWindow {
    */
   isUnfinished(offset: number, dueMs: number): boolean {
     if (this.isCancelled(offset)) return false
-    if (findSpan(this.#ranges.all, offset) !== null) return true
+    if (this.#ranges.find(offset) !== null) return true
     const span = findSpan(this.spans.all, offset)
     return offset >= this.#nextOffset || (span !== null && isWaitingIn(span, { offset, dueMs }))
   }
@@ -307,9 +334,11 @@ export class DeliveryWindow {
   /** The delivery state of a record of the log, with any delay expressed in wall-clock time; null if the record is finished. */
   findJob(offset: number, dueMs: number): RecordRange | null {
     if (!this.isUnfinished(offset, dueMs)) return null
-    const range = findSpan(this.#ranges.all, offset)
-    if (range !== null) return this.#stored(range)
+    const range = this.#ranges.find(offset)
     const { clock, config } = this.#ports
+    if (range?.state === PACKED)
+      return range.dueMs > clock.wallTimeMs() ? { ...range, state: DELAYED } : availableAgain(range)
+    if (range !== null) return this.#stored(range)
     const isDelayed = dueMs > clock.wallTimeMs() && (offset < this.#nextOffset || config().honorsNotBefore)
     return isDelayed
       ? { ...plainRange(spanOf(offset), DELAYED), dueMs }
@@ -323,7 +352,7 @@ export class DeliveryWindow {
    * @returns False if the record needs a mark and there are too many marks.
    */
   cancelJob(offset: number): boolean {
-    const needsMark = findSpan(this.#ranges.all, offset) === null
+    const needsMark = this.#ranges.find(offset) === null
     if (needsMark && !this.#canMark()) return false
     this.#set(plainRange(spanOf(offset), needsMark ? CANCELLED : FINISHED))
     if (needsMark && offset < this.#nextOffset) this.spans.noteCancelled(findSpan(this.spans.all, offset)!)
@@ -347,11 +376,11 @@ export class DeliveryWindow {
    * @returns False if too many records have been moved.
    */
   moveJob(offset: number, dueMs: number, countBefore: number): boolean {
-    const known = findSpan(this.#ranges.all, offset)
+    const known = this.#ranges.find(offset)
     const isDue = dueMs <= this.#ports.clock.wallTimeMs()
     if (isDue && known?.state === AVAILABLE) return true
     const addsWaiting = !isDue && known?.state !== DELAYED
-    const addsRange = known === null || sizeOf(known) > 1
+    const addsRange = known === null || known.state === PACKED || sizeOf(known) > 1
     if (addsWaiting && this.#waitingCount() >= MOVED_RECORDS_MAX) return false
     if (addsRange && this.#ranges.all.length >= WAITING_RECORDS_MAX) return false
     if (known === null && !this.spans.canSplit) return false
@@ -366,7 +395,7 @@ export class DeliveryWindow {
    * @param dueMs - Wall-clock time; 0 means now.
    */
   delayJob(offset: number, dueMs: number): void {
-    const known = findSpan(this.#ranges.all, offset) ?? plainRange(spanOf(offset), AVAILABLE)
+    const known = this.#ranges.find(offset) ?? plainRange(spanOf(offset), AVAILABLE)
     const range = availableAgain({ ...known, ...spanOf(offset) })
     this.#set(dueMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: range.deliveryCount > 0 })
   }
@@ -378,7 +407,8 @@ export class DeliveryWindow {
   joinSpans(): void {
     if (this.spans.canSplit) return
     this.spans.join((gap) => {
-      if (this.#ranges.within(gap).length > 0 || !this.#canMark()) return false
+      if (this.#ranges.within(gap).length + this.#ranges.retries.countWithin(gap) > 0 || !this.#canMark())
+        return false
       this.#set(plainRange(gap, CANCELLED))
       return true
     })
@@ -439,6 +469,11 @@ export class DeliveryWindow {
   skip(span: OffsetSpan): void {
     for (const range of this.#ranges.within(span))
       if (range.state === AVAILABLE || range.state === DELAYED) this.#finish(range)
+    const { retries } = this.#ranges
+    if (retries.countWithin(span) > 0)
+      for (const gap of gapsOf(span, this.#ranges.within(span)))
+        if (retries.countWithin(gap) > 0)
+          this.#finish({ ...gap, endOffset: Math.min(gap.endOffset, retries.endOffset) })
     if (span.startOffset > this.#nextOffset || span.endOffset <= this.#nextOffset) return
     this.#finish({ startOffset: this.#nextOffset, endOffset: span.endOffset })
     this.#nextOffset = span.endOffset
@@ -562,13 +597,96 @@ export class DeliveryWindow {
     const wallMs = Math.floor(clock.wallTimeMs() / stepMs) * stepMs
     const hasEnded =
       (this.#lockDueMs <= nowMs || this.#delayDueMs <= wallMs) && this.#endRanges(nowMs, wallMs)
+    const hasUnpacked = this.#unpack(wallMs)
+    const hasPacked = this.#pack()
     const hasPromoted = this.spans.dueMs <= wallMs && this.#canPromote() && this.#promote(wallMs)
     this.#hasOverdue = this.spans.dueMs <= wallMs
-    return hasEnded || hasPromoted || (hadOverdue && !this.#hasOverdue)
+    return hasEnded || hasUnpacked || hasPacked || hasPromoted || (hadOverdue && !this.#hasOverdue)
+  }
+
+  /**
+   * Moves backoffs out of the ranges once there are many ranges. A backoff that has kept its last error stays.
+   *
+   * @returns Whether more records may be deliverable now.
+   */
+  #pack(): boolean {
+    if (!this.#canPack()) return false
+    const wasFull = this.reachedLimit !== 'none'
+    let leftCount = Math.min(this.#freeRetryCount(), PACKED_PER_WRITE_MAX - this.#packedCount)
+    for (const range of this.#ranges.all.filter(isPackable)) {
+      const count = Math.min(leftCount, sizeOf(range))
+      if (count <= 0) break
+      this.#set({ ...this.#stored(range), state: PACKED, endOffset: range.startOffset + count })
+      this.#packedCount += count
+      leftCount -= count
+    }
+    this.#hasUnpacked = leftCount <= 0
+    return wasFull
+  }
+
+  /** Makes a round of due packed retries available, lowest offsets first. @returns Whether any retry was unpacked. */
+  #unpack(wallMs: number): boolean {
+    if (this.#ranges.retries.count === 0) return false
+    this.#capRetries()
+    const { order } = this
+    const { retries } = this.#ranges
+    const all = { startOffset: 0, endOffset: Infinity }
+    // Key ordering was turned on after the retries were packed. Each must block its key, so unpack them before they are due.
+    const taken =
+      order !== null
+        ? retries.within(all, order.freeCount)
+        : this.#canUnpack() && retries.dueMs <= wallMs
+          ? retries.within(all, this.#roundCount(), wallMs)
+          : []
+    for (const range of taken.map(rangeOfRetry))
+      this.#set(range.dueMs <= wallMs ? availableAgain(range) : this.#loaded({ ...range, state: DELAYED }))
+    return taken.length > 0
+  }
+
+  /** Shortens packed backoffs to their full duration, as `#loaded` does: after a load, and when the wall clock has gone back. */
+  #capRetries(): void {
+    const { clock } = this.#ports
+    const [nowMs, previousLeadMs] = [Math.ceil(clock.wallTimeMs()), this.#wallLeadMs]
+    this.#wallLeadMs = nowMs - clock.monotonicMs()
+    if (this.#wallLeadMs > previousLeadMs - WALL_CHECK_MS) return
+    const latestMs: number[] = []
+    this.#ranges.changeRetries((retry) => {
+      const dueMs = (latestMs[retry.deliveryCount] ??= nowMs + this.#backoffMs(retry))
+      return retry.isMoved || retry.dueMs <= dueMs ? retry : { ...retry, dueMs }
+    })
+  }
+
+  #canPack(): boolean {
+    return this.#hasUnpacked && this.#ranges.all.length >= EXACT_BACKOFFS_MAX && this.#freeRetryCount() > 0
+  }
+
+  /** Whether less than a round of ranges is left to deliver. Suspects are delivered slowly, so they do not hold back a round. */
+  #canUnpack(): boolean {
+    const ranges = this.#ranges
+    if (ranges.retries.count === 0 || this.#order !== null || ranges.availableRangeCount >= SPLIT_RANGES_MAX)
+      return false
+    return ranges.availableRangeCount - ranges.count(SUSPECT) < this.#roundCount()
+  }
+
+  /** How many more retries may be packed. None with key ordering, where a retry must stay in its key's queue. */
+  #freeRetryCount(): number {
+    const { config, freeRetryCount } = this.#ports
+    return config().ordersByKey
+      ? 0
+      : Math.min(RETRIES_MAX - this.#ranges.retries.count, freeRetryCount?.() ?? 0)
+  }
+
+  /** Whether a backoff may have its own end, because it need not merge with its neighbours. */
+  #isExact(): boolean {
+    return this.#ranges.all.length < EXACT_BACKOFFS_MAX || this.#freeRetryCount() > 0
+  }
+
+  #roundCount(): number {
+    return Math.min(ROUND_RECORDS.max, Math.max(ROUND_RECORDS.min, this.fetchRecordsMax))
   }
 
   #promote(wallMs: number): boolean {
-    const countMax = Math.min(ROUND_RECORDS.max, Math.max(ROUND_RECORDS.min, this.fetchRecordsMax))
+    const countMax = this.#roundCount()
     const taken = this.spans.takeDue(wallMs, countMax, this.order !== null)
     // If cancellation marks are stored packed (as runs of offsets), keep each mark until its delay span ends. Removing marks one
     // by one would split the runs and exceed their size limit.
@@ -615,7 +733,7 @@ export class DeliveryWindow {
     const changes: RecordRange[] = []
     for (const span of union(this.#changed)) {
       let offset = span.startOffset
-      for (const range of this.#ranges.withMarks(span)) {
+      for (const range of this.#ranges.withRetries(span)) {
         if (offset < range.startOffset)
           changes.push(plainRange({ startOffset: offset, endOffset: range.startOffset }, FINISHED))
         changes.push(this.#stored(range))
@@ -625,12 +743,14 @@ export class DeliveryWindow {
         changes.push(plainRange({ startOffset: offset, endOffset: span.endOffset }, FINISHED))
     }
     this.#changed = []
+    this.#packedCount = 0
     return withStorableReasons(changes)
   }
 
   /** Makes the next `takeChanges` include offsets whose write may have failed. */
   restoreChanges(spans: readonly OffsetSpan[]): void {
     this.#changed = union([...this.#changed, ...spans])
+    this.#packedCount += spans.length
   }
 
   #findObstacle(
@@ -717,7 +837,7 @@ export class DeliveryWindow {
     const { config, random } = this.#ports
     const jitterMs = random === undefined ? 0 : Math.floor((backoffMs * config().retryJitterPercent) / 100)
     for (let { startOffset } = range; startOffset < range.endOffset;) {
-      const isApart = jitterMs > 0 && this.#ranges.all.length < EXACT_BACKOFFS_MAX
+      const isApart = jitterMs > 0 && this.#isExact()
       const endOffset = isApart ? startOffset + 1 : range.endOffset
       this.#backOff(
         { ...range, startOffset, endOffset },
@@ -728,7 +848,7 @@ export class DeliveryWindow {
   }
 
   #endOfDelay(nowMs: number, delayMs: number): number {
-    const stepMs = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? 1 : Math.ceil(delayMs / BACKOFF_STEPS)
+    const stepMs = this.#isExact() ? 1 : Math.ceil(delayMs / BACKOFF_STEPS)
     return Math.ceil((nowMs + delayMs) / stepMs) * stepMs
   }
 
@@ -770,7 +890,7 @@ export class DeliveryWindow {
   }
 
   #delayStepMs(): number {
-    return this.spans.all.length > 0 && this.#order === null ? SPAN_STEP_MS : 1
+    return this.spans.all.length + this.#ranges.retries.count > 0 && this.#order === null ? SPAN_STEP_MS : 1
   }
 
   #canMark(): boolean {
@@ -785,8 +905,10 @@ export class DeliveryWindow {
   #unmark(span: OffsetSpan): void {
     const { marks } = this.#ranges
     if (marks.count === 0) return
-    for (const gap of gapsOf(span, this.#ranges.within(span)))
-      if (marks.countWithin(gap) > 0) this.#finish(gap)
+    for (const gap of gapsOf(span, this.#ranges.within(span))) {
+      if (this.#ranges.retries.countWithin(gap) > 0) for (const run of marks.within(gap)) this.#finish(run)
+      else if (marks.countWithin(gap) > 0) this.#finish(gap)
+    }
   }
 
   /**
@@ -837,7 +959,7 @@ export class DeliveryWindow {
     )
   }
 
-  #backoffMs({ deliveryCount }: RecordRange): number {
+  #backoffMs({ deliveryCount }: Pick<RecordRange, 'deliveryCount'>): number {
     const { retryBackoffMs, retryBackoffMsMax } = this.#ports.config()
     return Math.min(retryBackoffMs * 2 ** (deliveryCount - 1), Math.max(retryBackoffMs, retryBackoffMsMax))
   }
@@ -856,6 +978,7 @@ export class DeliveryWindow {
   #place(range: RecordRange): void {
     this.#ranges.set(range)
     this.#order?.update(range)
+    this.#hasUnpacked ||= isPackable(range)
     this.#noteDue(range)
   }
 
@@ -874,6 +997,10 @@ export function throttleThreshold(deliveryCountLimit: number): number {
 /** Whether the range waits for a not-before time on the wall clock. Any other delay is a backoff on the monotonic clock. */
 function isNotBefore({ state, deliveryCount, isMoved }: RecordRange): boolean {
   return state === DELAYED && (deliveryCount === 0 || isMoved)
+}
+
+function isPackable(range: RecordRange): boolean {
+  return isBackoff(range) && range.reason === ''
 }
 
 function availableAgain(range: RecordRange): RecordRange {

@@ -73,14 +73,14 @@ export class JobChanges {
     const admitted = await this.#admit(offset)
     if (admitted !== DONE) return admitted
     window.joinSpans()
-    const span = findSpan(window.ranges.all, offset) === null ? findSpan(window.spans.all, offset) : null
+    const span = window.ranges.find(offset) === null ? findSpan(window.spans.all, offset) : null
     const earlier = await this.#readDelayed(span?.startOffset ?? offset, offset)
     if (earlier === null) return LEADER_CHANGING
     // Check the job again after the awaits. It may have started, and another request may have split the delay span (offset range
     // of delayed records) that holds it.
     const job = this.#findJob(record)
     if ('error' in job) return job
-    const isInSpan = findSpan(window.ranges.all, offset) === null
+    const isInSpan = window.ranges.find(offset) === null
     if (isInSpan && findSpan(window.spans.all, offset) !== span)
       return notYet('another job was moved at the same time')
     if (isInSpan && !window.spans.canSplit) {

@@ -95,5 +95,11 @@ function findCandidate(
   const range = ranges.all.find(({ endOffset, state }) => endOffset > fromOffset && matches(state, states))
   const spanOffset = spans.all[indexAfter(spans.all, fromOffset)]?.startOffset ?? nextOffset
   const needsLog = (states & (JOB_STATES.waiting | JOB_STATES.delayed)) !== 0
-  return Math.max(fromOffset, Math.min(range?.startOffset ?? Infinity, needsLog ? spanOffset : Infinity))
+  return Math.max(
+    fromOffset,
+    Math.min(
+      range?.startOffset ?? Infinity,
+      needsLog ? Math.min(spanOffset, ranges.retries.findFirst(fromOffset)?.offset ?? Infinity) : Infinity,
+    ),
+  )
 }

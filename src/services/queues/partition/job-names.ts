@@ -255,7 +255,7 @@ export class JobNames {
       if (waiting.has(offset)) continue
       this.#withheld.delete(offset)
       // Leave the delay alone if an operator has chosen another time.
-      if (findSpan(window.ranges.all, offset)?.dueMs !== dueMs) continue
+      if (window.ranges.find(offset)?.dueMs !== dueMs) continue
       window.delayJob(offset, 0)
       hasChanged = true
     }
@@ -290,7 +290,15 @@ export class JobNames {
       const range = window.ranges.all[indexAfter(window.ranges.all, offset)]
       const denseOffset =
         window.spans.all[indexAfter(window.spans.all, offset)]?.startOffset ?? window.nextOffset
-      offset = Math.max(offset, partition.startOffset, Math.min(range?.startOffset ?? Infinity, denseOffset))
+      offset = Math.max(
+        offset,
+        partition.startOffset,
+        Math.min(
+          range?.startOffset ?? Infinity,
+          window.ranges.retries.findFirst(offset)?.offset ?? Infinity,
+          denseOffset,
+        ),
+      )
       if (offset >= Math.min(endOffset, partition.log.logEndOffset)) break
       const bytesMax = offset < denseOffset ? READ_BYTES.sparse : READ_BYTES.dense
       let nextOffset = offset

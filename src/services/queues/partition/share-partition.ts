@@ -5,6 +5,8 @@
  * Invariant: a client learns of a lock, a renewal or an acknowledgement only after `commit` has succeeded. So a leader that has
  * been replaced can neither deliver nor confirm anything, and its successor knows every lock.
  */
+import { REACHED_LIMITS } from '../../../protocol/messages/share-state.ts'
+import { retriesOf } from '../../../protocol/messages/queue-delivery.ts'
 import { Alarm } from '../../../base/alarm.ts'
 import { within } from '../../../base/wait.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../delivery/acknowledgements.ts'
@@ -36,8 +38,7 @@ import {
 import { DeadLetters, type DeadLetterPorts } from './dead-letters.ts'
 import { DelayReader, type ReadBatches } from './delay-reader.ts'
 import { StateWriter, type StateChanges } from './state-writer.ts'
-import type { JobCounts } from '../../groups/state/share/stored-types.ts'
-import { NOTHING_BLOCKED, type DelaySpan } from '../../groups/state/share/stored-types.ts'
+import { NOTHING_BLOCKED, type DelaySpan, type JobCounts } from '../../groups/state/share/stored-types.ts'
 import { BatchCache, type BatchBudget } from './batch-cache.ts'
 import { DeliveryGate } from './delivery-gate.ts'
 import { IndexedBatch } from './indexed-batch.ts'
@@ -83,6 +84,8 @@ export interface SharePartitionOptions {
   readonly spans: readonly DelaySpan[]
   /** The offsets of cancelled records, run-length encoded. */
   readonly marks: Uint8Array
+  /** The packed retries. */
+  readonly retries: Uint8Array
   readonly deadLetteredCount: number
   /** The consumer whose request opens the share partition; null for an admin request. */
   readonly consumer: Requester | null
@@ -92,6 +95,7 @@ export interface SharePartitionOptions {
     readonly batches: BatchBudget
     readonly times: SpanPorts['budget']
     readonly names: NameBudget
+    readonly retries: { freeCount: number }
   }
   /** Whether the names of jobs apply to this queue and topic. */
   readonly honorsNames: () => boolean
@@ -122,6 +126,7 @@ export class SharePartition {
     if (!this.#isLed()) this.close()
     else if (this.names.enforce()) this.#changed()
     else this.#wake()
+    this.#reportLimit()
   }
   /**
    * The promise of the last queued acquisition (a fetch's attempt to lock records). Acquisitions run one at a time, because
@@ -133,6 +138,9 @@ export class SharePartition {
   #hasStoppedEarly = false
   #wakeCount = 0
   #wasUsed = true
+  /** The packed retries that are charged to the broker's budget. */
+  #chargedCount = 0
+  #reportedLimit: number = REACHED_LIMITS.none
   /** When the next periodic ownership check is due, on the monotonic clock. */
   #nextCheckMs: number
   #isClosed = false
@@ -142,13 +150,24 @@ export class SharePartition {
     const { groupId, partition, config } = options
     const allowsSpans = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_STATE)
     const allowsPacking = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_CONTROLS)
+    const freeRetryCount = (): number =>
+      isVersionFinalized(ports.image(), VersionLevel.PACKED_RETRIES) ? options.budgets.retries.freeCount : 0
     const window = new DeliveryWindow(
-      { clock, random, config, allowsSpans, allowsPacking, timesBudget: options.budgets.times },
+      {
+        clock,
+        random,
+        config,
+        allowsSpans,
+        allowsPacking,
+        freeRetryCount,
+        timesBudget: options.budgets.times,
+      },
       options.nextOffset,
       options.ranges,
       options.spans,
       options.counts,
       OffsetRuns.unpack(options.marks),
+      retriesOf(options),
     )
     this.#ports = ports
     this.#options = options
@@ -459,6 +478,7 @@ export class SharePartition {
     this.#cache.close()
     this.names.close()
     this.#window.spans.close()
+    this.#charge(0)
     this.#options.onClosed()
     this.#wake()
   }
@@ -703,6 +723,7 @@ export class SharePartition {
       deadLetterError: this.#deadLetters.error,
       counts: this.#window.counts,
       keyOrder: this.#window.order?.report ?? NOTHING_BLOCKED,
+      reachedLimit: (this.#reportedLimit = this.#findLimit()),
       ...changes,
     })
   }
@@ -760,6 +781,27 @@ export class SharePartition {
     this.#alarm.set(Math.min(this.#nextCheckMs, Math.ceil(dueMs / TIMER_STEP_MS) * TIMER_STEP_MS))
     this.#deadLetters.start()
     this.#delayReader.start()
+    this.#charge(this.#window.ranges.retries.count)
+    this.#reportLimit()
+  }
+
+  #charge(retryCount: number): void {
+    this.#options.budgets.retries.freeCount -= retryCount - this.#chargedCount
+    this.#chargedCount = retryCount
+  }
+
+  #findLimit(): number {
+    const limit = this.#window.reachedLimit
+    return limit !== 'none' &&
+      this.#window.holdsBack(this.#visibleEndOffset()) &&
+      !this.#options.config().isPaused
+      ? REACHED_LIMITS[limit]
+      : REACHED_LIMITS.none
+  }
+
+  /** Reports to the coordinator that a limit has begun or ceased to hold records back. */
+  #reportLimit(): void {
+    if (!this.#isClosed && this.#findLimit() !== this.#reportedLimit) void this.commit()
   }
 
   #wake(): void {

@@ -79,7 +79,7 @@ it('Q9: packs the marks of four in five of a million records into one snapshot, 
   for (; isAccepted; offset++) if (random.chance(0.8)) isAccepted = window.cancelJob(offset)
   expect(offset).toBeGreaterThan(1_000_000)
   const stored = new StoredState({ groupId: 'g', topicId: ZERO_UUID, partition: 0 })
-  const record = stored.update(
+  const [record] = stored.update(
     { ...stored.head, nextOffset: 0, ranges: window.takeChanges(), spans: [] },
     true,
   )

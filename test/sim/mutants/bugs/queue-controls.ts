@@ -7,6 +7,48 @@ const scenario = (file: string, name: string) => ({
 
 export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   {
+    id: 'packed-retries-unstored',
+    file: 'src/services/queues/delivery/delivery-window.ts',
+    find: 'this.#ranges.withRetries(span)',
+    replace: 'this.#ranges.withMarks(span)',
+    what: 'a packed retry is stored as finished',
+    breaks: ['Q13'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/services/queues/delivery/retries.test.ts',
+        name: 'Q13: retries keep their attempts',
+      },
+    },
+  },
+  {
+    id: 'packed-retries-cancelled-late',
+    file: 'src/services/queues/delivery/delivery-window.ts',
+    find: 'needsMark = this.#ranges.find(offset) === null',
+    replace: 'needsMark = findSpan(this.#ranges.all, offset) === null',
+    what: 'a packed retry is cancelled like a record of a delay span',
+    breaks: ['Q13'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/services/queues/delivery/retries.test.ts',
+        name: 'Q13: retries keep their attempts',
+      },
+    },
+  },
+  {
+    id: 'parts-overwritten',
+    file: 'src/services/groups/state/share/stored-state.ts',
+    find: 'PARTS_MAX - used.firstPart',
+    replace: 'used.firstPart',
+    what: 'new parts replace those that the last snapshot uses',
+    breaks: ['Q13'],
+    scenarios: [],
+    catcher: {
+      test: { file: 'test/services/queues/delivery/retries.test.ts', name: 'Q13: a crash between the parts' },
+    },
+  },
+  {
     id: 'redrive-progress-expires',
     file: 'src/services/groups/state/offset-store.ts',
     find: 'groupId.endsWith(REDRIVE_GROUP_SUFFIX)',

@@ -3,6 +3,7 @@
  * tools skip them. They need `millrace.version` 2. Later features need higher levels: delay spans need level 3, because a level 2
  * broker skips the tagged fields that hold them.
  * Ranges of cancelled records need level 5, and their packed form (`marks`) needs level 6. Older brokers skip the job counts.
+ * Packed retries need level 9.
  *
  * @see docs/development/share-design.md
  */
@@ -73,4 +74,19 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
   counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST + 1 }),
   keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 2 }),
   marks: bytes({ tag: OWN_TAG_FIRST + 3 }), // run-length encoded cancelled offsets, used in snapshots instead of cancelled ranges; see src/bytes/offset-runs.ts
+  // In a snapshot: the ShareRetries records that hold its packed retries, the CRC-32C of their joined bytes, and their offsets.
+  retries: struct(
+    { firstPart: int16(), partCount: int16(), checksum: int32(), startOffset: int64(), endOffset: int64() },
+    { tag: OWN_TAG_FIRST + 4 },
+  ),
 })
+
+export const ShareRetriesKey = message('ShareRetriesKey', VERSION_0, {
+  groupId: string(),
+  topicId: uuid(),
+  partition: int32(),
+  part: int16(),
+})
+
+/** A part of the bytes of src/bytes/packed-retries.ts. It has no effect until a snapshot refers to it. */
+export const ShareRetriesValue = message('ShareRetriesValue', VERSION_0, { bytes: bytes() })

@@ -4,10 +4,11 @@
  *
  * Invariants: ranges are ascending, disjoint and not empty; equal neighbours are merged; none is `FINISHED`. The offsets of
  * cancelled records are kept in a separate set, the cancellation marks, so that scans of the ranges need not pass over them. No
- * offset has both a range and a mark.
+ * offset has both a range and a mark. Records in the state `PACKED` are kept apart in the same way.
  *
  * Data plane: a change costs a binary search and one splice.
  */
+import { PackedRetries, type Retry } from '../../../../bytes/packed-retries.ts'
 import { replaceRange } from '../../../../base/arrays.ts'
 import { OffsetRuns, type OffsetSpan } from '../../../../bytes/offset-runs.ts'
 import { CANCELLED_STATE, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
@@ -29,6 +30,8 @@ export const RecordState = {
    * offset that delivery has not reached yet.
    */
   CANCELLED: CANCELLED_STATE,
+  /** In retry backoff, and kept among the packed retries. `dueMs` is on the wall clock. Needs `millrace.version` 9. */
+  PACKED: 8,
 } as const
 
 /**
@@ -139,9 +142,12 @@ export function sizeOf({ startOffset, endOffset }: OffsetSpan): number {
   return endOffset - startOffset
 }
 
+const NO_RETRIES: readonly Retry[] = []
+
 export class RecordRanges {
   #ranges: RecordRange[] = []
   #marks: OffsetRuns
+  #retries: PackedRetries
   /** The number of records of each kind, indexed by `kindOf`. */
   #counts = [0, 0, 0, 0, 0, 0, 0]
   #suspectCount = 0
@@ -150,13 +156,24 @@ export class RecordRanges {
   #availableRangeCount = 0
 
   /** @param marks - The offsets of cancelled records. This object takes ownership of the set. */
-  constructor(marks = new OffsetRuns()) {
+  constructor(marks = new OffsetRuns(), retries = new PackedRetries()) {
+    this.#retries = retries
     this.#marks = marks
   }
 
   /** The cancelled records. */
   get marks(): Omit<OffsetRuns, 'set'> {
     return this.#marks
+  }
+
+  /** The packed retries, which `all`, `within` and the counts leave out. */
+  get retries(): Omit<PackedRetries, 'set'> {
+    return this.#retries
+  }
+
+  /** The first offset of the ranges and the packed retries; Infinity if there is none. */
+  get startOffset(): number {
+    return Math.min(this.#ranges[0]?.startOffset ?? Infinity, this.#retries.startOffset)
   }
 
   /** Whether the set of cancelled offsets exceeds the limits of its run-length encoded form. */
@@ -190,7 +207,12 @@ export class RecordRanges {
 
   /** The estimated memory of the ranges and of the set of cancelled offsets. */
   get memoryBytes(): number {
-    return this.#ranges.length * RANGE_BYTES + 2 * this.#reasonsLength + this.#marks.memoryBytes
+    return (
+      this.#ranges.length * RANGE_BYTES +
+      2 * this.#reasonsLength +
+      this.#marks.memoryBytes +
+      this.#retries.memoryBytes
+    )
   }
 
   /** The number of records, in any state, that are suspected of crashing workers. */
@@ -212,7 +234,7 @@ export class RecordRanges {
   }
 
   clone(): RecordRanges {
-    const copy = new RecordRanges(this.#marks.clone())
+    const copy = new RecordRanges(this.#marks.clone(), this.#retries.clone())
     copy.#ranges = [...this.#ranges]
     copy.#counts = [...this.#counts]
     copy.#suspectCount = this.#suspectCount
@@ -245,6 +267,25 @@ export class RecordRanges {
     return marks.length === 0 ? ranges : ranges.concat(marks).sort((a, b) => a.startOffset - b.startOffset)
   }
 
+  /** Like `withMarks`, but also returns each packed retry as a range. */
+  withRetries(span: OffsetSpan): RecordRange[] {
+    const [ranges, packed] = [this.withMarks(span), this.#retries.within(span).map(rangeOfRetry)]
+    return packed.length === 0 ? ranges : ranges.concat(packed).sort((a, b) => a.startOffset - b.startOffset)
+  }
+
+  /** The range or the packed retry that holds the offset. */
+  find(offset: number): RecordRange | null {
+    const range = findSpan(this.#ranges, offset)
+    if (range !== null || offset < this.#retries.startOffset) return range
+    const retry = this.#retries.findFirst(offset)
+    return retry?.offset === offset ? rangeOfRetry(retry) : null
+  }
+
+  /** Replaces each packed retry by the result of `change`, which must keep its offset. */
+  changeRetries(change: (retry: Retry) => Retry): void {
+    this.#retries = this.#retries.map(change)
+  }
+
   /**
    * Returns the ranges and the cancelled offsets in their stored form, for a snapshot or a new leader.
    * @param mayPack - Whether `millrace.version` 6 is finalized.
@@ -268,7 +309,9 @@ export class RecordRanges {
     const unread = { startOffset: nextOffset, endOffset: Math.max(nextOffset, logStartOffset) }
     const waitingCount =
       this.countWithin(RecordState.AVAILABLE, deleted) + this.countWithin(RecordState.DELAYED, deleted)
-    return waitingCount + sizeOf(unread) - this.#marks.countWithin(unread)
+    return (
+      waitingCount + this.#retries.countWithin(deleted) + sizeOf(unread) - this.#marks.countWithin(unread)
+    )
   }
 
   /** Returns the whole range that contains `offset`, which must be an unfinished record. */
@@ -292,6 +335,8 @@ export class RecordRanges {
     const ranges = this.#ranges
     const isMark = range.state === RecordState.CANCELLED
     this.#marks.set(range, isMark)
+    const isPacked = range.state === RecordState.PACKED
+    this.#retries.set(range, isPacked ? retriesIn(range) : NO_RETRIES)
     // Neighbours that only touch the range are included, so that they can be merged with it.
     const first = indexAfter(this.#ranges, range.startOffset - 1)
     let end = first
@@ -300,7 +345,7 @@ export class RecordRanges {
     const head = first < end ? ranges[first]! : range
     const tail = first < end ? ranges[end - 1]! : range
     if (head.startOffset < range.startOffset) pieces.push({ ...head, endOffset: range.startOffset })
-    if (range.state !== RecordState.FINISHED && !isMark) append(pieces, range)
+    if (range.state !== RecordState.FINISHED && !isMark && !isPacked) append(pieces, range)
     if (tail.endOffset > range.endOffset) append(pieces, { ...tail, startOffset: range.endOffset })
     for (const removed of replaceRange(ranges, first, end - first, pieces))
       this.#tally(removed, -sizeOf(removed))
@@ -340,6 +385,24 @@ export function kindOf({ state, isSuspect }: RecordRange): number {
 /** Whether the range is delayed for a retry. A delay before the first delivery is a not-before time instead. */
 export function isBackoff({ state, deliveryCount }: RecordRange): boolean {
   return state === RecordState.DELAYED && deliveryCount > 0
+}
+
+export function rangeOfRetry({ offset, deliveryCount, dueMs, isSuspect, isMoved }: Retry): RecordRange {
+  return { ...plainRange(spanOf(offset), RecordState.PACKED, deliveryCount), dueMs, isSuspect, isMoved }
+}
+
+function retriesIn({
+  startOffset,
+  endOffset,
+  dueMs,
+  deliveryCount,
+  isSuspect,
+  isMoved,
+}: RecordRange): Retry[] {
+  const retries: Retry[] = []
+  for (let offset = startOffset; offset < endOffset; offset++)
+    retries.push({ offset, dueMs, deliveryCount, isSuspect, isMoved })
+  return retries
 }
 
 function append(ranges: RecordRange[], range: RecordRange): void {

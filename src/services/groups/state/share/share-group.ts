@@ -13,16 +13,21 @@ import type {
   CoordinatorValueOf,
 } from '../records/coordinator-record.ts'
 import { assignShares, type AssignedTopic } from './share-assignor.ts'
-import { NO_OFFSET, StoredState } from './stored-state.ts'
+import { deletesState, NO_OFFSET, StoredState, type StateRecord } from './stored-state.ts'
 
-export type ShareRecord = CoordinatorRecordOf<'ShareGroup' | 'ShareMember' | 'ShareState'>
+export type ShareRecord = CoordinatorRecordOf<'ShareGroup' | 'ShareMember' | 'ShareState' | 'ShareRetries'>
 export type ShareMember = CoordinatorValueOf<'ShareMember'>
 export type MemberProfile = Omit<ShareMember, 'epoch' | 'previousEpoch'>
 
 type GroupTopic = CoordinatorValueOf<'ShareGroup'>['topics'][number]
 
 export function isShareRecord(record: CoordinatorRecord): record is ShareRecord {
-  return record.kind === 'ShareGroup' || record.kind === 'ShareMember' || record.kind === 'ShareState'
+  return (
+    record.kind === 'ShareGroup' ||
+    record.kind === 'ShareMember' ||
+    record.kind === 'ShareState' ||
+    record.kind === 'ShareRetries'
+  )
 }
 
 /** As in Kafka, the first member gets the epoch after this one. */
@@ -188,7 +193,7 @@ export class ShareGroup {
   }
 
   replay(record: ShareRecord): void {
-    if (record.kind === 'ShareState') {
+    if (record.kind === 'ShareState' || record.kind === 'ShareRetries') {
       this.#replayState(record)
     } else if (record.kind === 'ShareGroup') {
       this.#isStored = record.value !== null
@@ -202,13 +207,14 @@ export class ShareGroup {
     }
   }
 
-  #replayState({ key: { topicId, partition, slot }, value }: CoordinatorRecordOf<'ShareState'>): void {
+  #replayState(record: StateRecord): void {
+    const { topicId, partition } = record.key
     const states = this.#states.get(topicId) ?? new Map<number, StoredState>()
-    if (value === null) {
+    if (deletesState(record)) {
       states.delete(partition)
-    } else {
+    } else if (record.value !== null || states.has(partition)) {
       const state = this.stateOf(topicId, partition)
-      state.replay(slot, value)
+      state.apply(record)
       states.set(partition, state)
     }
     if (states.size === 0) this.#states.delete(topicId)

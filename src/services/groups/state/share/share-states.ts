@@ -9,6 +9,7 @@
  *
  * Methods reject with `CoordinatorFailure`, whose error applies to the whole group.
  */
+import { assert } from '../../../../base/assert.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../../metadata/cluster-image.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../../metadata/features.ts'
@@ -57,7 +58,8 @@ export class ShareStates {
     const { nextOffset, deadLetteredCount, deadLetterError, counts } = state.head
     const { ranges, marks } = state.ranges.toStored(this.#mayPack())
     const { spans } = state
-    await this.#context.write([
+    const retries = state.ranges.retries.pack()
+    await this.#store(
       state.update(
         {
           ...state.head,
@@ -70,7 +72,7 @@ export class ShareStates {
         },
         this.#mayPack(),
       ),
-    ])
+    )
     return {
       errorCode: errorCode('NONE'),
       nextOffset,
@@ -80,6 +82,7 @@ export class ShareStates {
       ranges,
       spans,
       marks,
+      retries,
     }
   }
 
@@ -88,26 +91,25 @@ export class ShareStates {
    * owns the state.
    */
   async write(request: RequestOf<'WriteShareState'>): Promise<void> {
-    const { groupId, topicId, partition, ...update } = request
+    const { groupId, topicId, partition, reachedLimit, ...update } = request
     const state = this.#groups.find(groupId)?.stateOf(topicId, partition)
     if (state?.head.ownerId !== update.ownerId) throw stateFailure('FENCED_STATE_EPOCH')
     if (update.ownerId === ZERO_UUID || !update.ranges.every(isWellFormed))
       throw stateFailure('INVALID_REQUEST')
     const { head } = state
+    if (update.sequence > head.sequence) state.noteLimit(reachedLimit)
     const isChange =
       update.ranges.length + update.spans.length > 0 ||
       update.nextOffset !== head.nextOffset ||
       update.keyOrder.blockedCount !== head.keyOrder.blockedCount ||
       update.deadLetterError !== head.deadLetterError
     const isNew = isChange && update.sequence > head.sequence
-    await this.#context.write(
+    await this.#store(
       isNew
-        ? [
-            state.update(
-              { ...head, ...update, counts: largerCounts(head.counts, update.counts) },
-              this.#mayPack(),
-            ),
-          ]
+        ? state.update(
+            { ...head, ...update, counts: largerCounts(head.counts, update.counts) },
+            this.#mayPack(),
+          )
         : [],
     )
   }
@@ -157,7 +159,7 @@ export class ShareStates {
     if (isFirstState.length === 0 || isFirstState.includes(false)) checkEmpty(group)
     const allowsDelivery = isVersionFinalized(this.#context.image(), VersionLevel.QUEUE_STATE)
     let storesDelivery = false
-    const resets: ShareRecord[] = []
+    const resets: ShareRecord[][] = []
     const topics: TopicImage[] = []
     const responses = request.topics.map(({ topicName, partitions }) => {
       const topic = topicsByName.get(topicName)
@@ -190,7 +192,7 @@ export class ShareStates {
       })
       return { topicName, topicId: topic?.id ?? ZERO_UUID, partitions: results }
     })
-    await this.#context.write([group.addTopicsRecord(topics), ...resets])
+    await this.#store([group.addTopicsRecord(topics), ...resets.flat()])
     return { errorCode: errorCode('NONE'), responses, storesDelivery }
   }
 
@@ -220,6 +222,27 @@ export class ShareStates {
     return { errorCode: errorCode('NONE'), responses }
   }
 
+  /** Writes each new part of packed retries alone, and then the other records atomically. All writes start in this turn. */
+  async #store(records: readonly ShareRecord[]): Promise<void> {
+    if (records.length <= 1) return this.#context.write(records)
+    const writes: Promise<void>[] = []
+    const others: ShareRecord[] = []
+    for (const record of records) {
+      if (record.kind !== 'ShareRetries' || record.value === null) {
+        others.push(record)
+        continue
+      }
+      writes.push(this.#context.write([record]))
+      const { groupId, topicId, partition, part } = record.key
+      if (this.#groups.find(groupId)?.stateOf(topicId, partition).hasPart(part, record.value.bytes) === true)
+        continue
+      // The write was rejected. The snapshot is smaller and might be accepted, so do not attempt it.
+      await Promise.all(writes)
+      assert(false, 'A write that was not replayed must be rejected')
+    }
+    await Promise.all([...writes, this.#context.write(others)])
+  }
+
   #mayPack(): boolean {
     return isVersionFinalized(this.#context.image(), VersionLevel.QUEUE_CONTROLS)
   }
@@ -238,7 +261,9 @@ function validEndOf(state: StoredState, { epochs, lossEpoch }: RequestOf<'OpenSh
   return epochs.find(({ epoch }) => epoch > state.logEpoch)?.startOffset ?? Infinity
 }
 
-function findLevelProblem(image: ClusterImage, { ranges }: QueueDelivery): string | null {
+function findLevelProblem(image: ClusterImage, { ranges, retries }: QueueDelivery): string | null {
+  if ((retries?.length ?? 0) > 0 && !isVersionFinalized(image, VersionLevel.PACKED_RETRIES))
+    return `it has packed retries, and ${upgradeRequired(image, VersionLevel.PACKED_RETRIES)}`
   const count = ranges.reduce(
     (sum, range) => sum + (range.state === RecordState.CANCELLED ? sizeOf(range) : 0),
     0,
@@ -260,8 +285,11 @@ function stateFailure(error: ErrorName): CoordinatorFailure {
   return new CoordinatorFailure(error, `Cannot use the state of the share partition: ${error}`)
 }
 
-function isWellFormed({ startOffset, endOffset, state }: RecordRange): boolean {
+function isWellFormed({ startOffset, endOffset, state, dueMs, deliveryCount }: RecordRange): boolean {
+  const isRetry = endOffset === startOffset + 1 && deliveryCount > 0 && dueMs >= 0
   const isKnownState =
-    (state >= RecordState.AVAILABLE && state <= RecordState.FINISHED) || state === RecordState.CANCELLED
+    (state >= RecordState.AVAILABLE && state <= RecordState.FINISHED) ||
+    state === RecordState.CANCELLED ||
+    (state === RecordState.PACKED && isRetry)
   return isKnownState && startOffset >= 0 && startOffset < endOffset && Number.isSafeInteger(endOffset)
 }

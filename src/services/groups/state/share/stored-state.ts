@@ -4,7 +4,15 @@
  *
  * The slot is part of the record key, which makes compaction safe. Updates since the last snapshot have distinct keys, so all
  * survive. Older ones may survive too, but they precede that snapshot in the log, and it replaces their effect.
+ *
+ * Packed retries can exceed a batch, so a snapshot refers to parts, which are written before it. New parts never have the keys of
+ * the parts in use. So a crash between the parts and their snapshot leaves the previous state whole, also after compaction.
  */
+import { REACHED_LIMITS } from '../../../../protocol/messages/share-state.ts'
+import { joinBytes } from '../../../../bytes/join-bytes.ts'
+import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
+import { crc32c } from '../../../../bytes/crc32c.ts'
+import { PackedRetries } from '../../../../bytes/packed-retries.ts'
 import { minOf } from '../../../../base/arrays.ts'
 import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
@@ -12,16 +20,31 @@ import {
   moveBounds,
   moveSpans,
   NO_MARKS,
+  retriesOf,
+  unpackRetries,
   type QueueDelivery,
 } from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
-import { isReplaced, RecordRanges, RecordState, withStorableReasons } from './record-ranges.ts'
+import {
+  gapsOf,
+  isReplaced,
+  plainRange,
+  RecordRanges,
+  RecordState,
+  withStorableReasons,
+} from './record-ranges.ts'
 import { NO_COUNTS, NOTHING_BLOCKED, type DelaySpan, type JobCounts } from './stored-types.ts'
 
-type StateRecord = CoordinatorRecordOf<'ShareState'>
+export type StateRecord = CoordinatorRecordOf<'ShareState' | 'ShareRetries'>
 export type StateValue = CoordinatorValueOf<'ShareState'>
-export type StateHead = Omit<StateValue, 'ranges' | 'spans' | 'marks'>
-export type SharePartitionKey = Omit<StateRecord['key'], 'slot'>
+export type StateHead = Omit<StateValue, 'ranges' | 'spans' | 'marks' | 'retries'>
+export type SharePartitionKey = Omit<CoordinatorRecordOf<'ShareState'>['key'], 'slot'>
+
+/** The packed forms that the receiver of a delivery state can read. */
+export interface PackedForms {
+  readonly acceptsPackedMarks: boolean
+  readonly acceptsPackedRetries: boolean
+}
 
 export const NO_OFFSET = -1
 export const NO_EPOCH = -1
@@ -35,6 +58,25 @@ const SMALL_RANGE_COUNT = 4
  * form and so fits in a batch.
  */
 const UPDATE_RANGES_MAX = 10_000
+/** A state gets one more update between snapshots for this many packed retries, which amortizes their parts to 2 KiB per write. */
+const RETRIES_PER_UPDATE = 256
+/** The bound on the keys of those further updates, whose tombstones must fit in one batch. */
+const FURTHER_KEYS_BYTES_MAX = 524_288
+const PART_BYTES = 524_288
+/** The parts of a snapshot are numbered from 0 or from this number. */
+const PARTS_MAX = 64
+const NO_PARTS: StateValue['retries'] = {
+  firstPart: 0,
+  partCount: 0,
+  checksum: 0,
+  startOffset: 0,
+  endOffset: 0,
+}
+
+/** Whether the record deletes its whole state. Other tombstones remove parts and updates that a snapshot has replaced. */
+export function deletesState({ kind, key, value }: StateRecord): boolean {
+  return value === null && kind === 'ShareState' && key.slot <= UPDATES_MAX
+}
 
 export class StoredState {
   readonly key: SharePartitionKey
@@ -60,6 +102,13 @@ export class StoredState {
   #lastSlot = SNAPSHOT_SLOT
   /** The highest slot that may have a record in the log. The slot is part of the record key: 0 for the snapshot, and n for the nth update. */
   #highestSlot = SNAPSHOT_SLOT
+  /** The number of ranges in the updates since the snapshot. */
+  #updatedCount = 0
+  /** The parts that have a record in the log, by number, and those of them that the snapshot uses. */
+  #parts = new Map<number, Uint8Array>()
+  #usedParts = NO_PARTS
+  /** The limit that a leader last reported. It is not stored. */
+  #reached: { readonly ownerId: string; readonly limit: number } | null = null
 
   /** @param nextOffset - The position to use until a record is replayed. */
   constructor({ groupId, topicId, partition }: SharePartitionKey, nextOffset = NO_OFFSET) {
@@ -76,11 +125,7 @@ export class StoredState {
   }
 
   get startOffset(): number {
-    return Math.min(
-      this.#head.nextOffset,
-      this.#ranges.all[0]?.startOffset ?? Infinity,
-      minOf(this.#spans.keys()),
-    )
+    return Math.min(this.#head.nextOffset, this.#ranges.startOffset, minOf(this.#spans.keys()))
   }
 
   get spans(): DelaySpan[] {
@@ -88,16 +133,23 @@ export class StoredState {
   }
 
   get delayedCount(): number {
+    const { retries } = this.#ranges
     const deleted = { startOffset: 0, endOffset: this.#logStart?.offset ?? 0 }
     const deletedCount = this.#ranges.countWithin(RecordState.DELAYED, deleted) + this.#countDeletedInSpans()
-    return this.#ranges.count(RecordState.DELAYED) + this.#countInSpans() - deletedCount
+    return (
+      this.#ranges.count(RecordState.DELAYED) +
+      this.#countInSpans() -
+      deletedCount +
+      retries.count -
+      retries.countWithin(deleted)
+    )
   }
 
   /** The number of unfinished records below `nextOffset`, minus the records from `nextOffset` on that are already cancelled or deleted. */
   get unfinishedCount(): number {
     const unread = { startOffset: this.#head.nextOffset, endOffset: Infinity }
     const goneCount = this.#ranges.marks.countWithin(unread) + this.#countDeleted()
-    return this.#ranges.recordCount + this.#countInSpans() - goneCount
+    return this.#ranges.recordCount + this.#ranges.retries.count + this.#countInSpans() - goneCount
   }
 
   /** The job counts, including expired records that no leader has counted yet. */
@@ -109,6 +161,19 @@ export class StoredState {
       expiredCount: counts.expiredCount + count,
       lastLossMs: Math.max(counts.lastLossMs, this.#logStart!.sinceMs),
     }
+  }
+
+  /** The limit that keeps the present owner from delivering newer records, out of `REACHED_LIMITS`. */
+  get reachedLimit(): number {
+    return this.#reached?.ownerId === this.#head.ownerId ? this.#reached.limit : REACHED_LIMITS.none
+  }
+
+  noteLimit(limit: number): void {
+    this.#reached = { ownerId: this.#head.ownerId, limit }
+  }
+
+  hasPart(part: number, bytes: Uint8Array): boolean {
+    return isSameBytes(this.#parts.get(part) ?? NO_MARKS, bytes)
   }
 
   noteLogStart(offset: number, nowMs: number): void {
@@ -138,19 +203,26 @@ export class StoredState {
       ranges,
       spans,
       marks: NO_MARKS,
+      retries: NO_PARTS,
     })
+    const retries = this.#ranges.retries.clone()
+    retries.set({ startOffset: endOffset, endOffset: Infinity })
+    const kept = copy.#ranges.withMarks()
+    copy.#ranges = new RecordRanges(undefined, retries)
+    for (const range of kept) copy.#ranges.set(range)
+    copy.#parts = this.#parts
+    copy.#usedParts = this.#usedParts
+    copy.#highestSlot = this.#highestSlot
     // An update would apply to the state before the truncation, so the next record must be a snapshot.
-    copy.#lastSlot = UPDATES_MAX
+    copy.#lastSlot = Infinity
     return copy
   }
 
   /**
    * Exports the state for another cluster. A locked record becomes available, and its interrupted delivery does not count. A
    * locked job that a newer job of the same name has replaced becomes finished.
-   *
-   * @param mayPack - Whether the receiver can read cancelled offsets in packed form.
    */
-  toDelivery(mayPack: boolean): Required<QueueDelivery> {
+  toDelivery({ acceptsPackedMarks: mayPack, acceptsPackedRetries }: PackedForms): Required<QueueDelivery> {
     const { nextOffset, deadLetteredCount } = this.#head
     const { ranges: stored, marks } = this.#ranges.toStored(mayPack)
     const ranges = stored
@@ -165,29 +237,48 @@ export class StoredState {
       this.spans.sort((a, b) => a.startOffset - b.startOffset),
       (offset) => Math.min(offset, nextOffset),
     )
-    return { nextOffset, deadLetteredCount, ranges, spans, marks }
+    const delivery = {
+      nextOffset,
+      deadLetteredCount,
+      ranges,
+      spans,
+      marks,
+      retries: this.#ranges.retries.pack(),
+    }
+    return acceptsPackedRetries ? delivery : unpackRetries(delivery)
   }
 
   /**
-   * Returns the record that replaces this delivery state with one from another cluster. It also fences the partition leader that
+   * Returns the records that replace this delivery state with one from another cluster. It also fences the partition leader that
    * has the state open.
    *
    * @param mayPack - Whether `millrace.version` 6 is finalized, so that cancelled offsets may be run-length encoded.
    */
-  replace(delivery: QueueDelivery, resetEpoch: number, mayPack = false): StateRecord {
-    return this.#record(SNAPSHOT_SLOT, {
-      ...this.reset(delivery.nextOffset, resetEpoch).value!,
+  replace(delivery: QueueDelivery, resetEpoch: number, mayPack = false): StateRecord[] {
+    const ranges = rangesOf(delivery)
+    return this.#snapshot(ranges.retries, {
+      ...this.#resetValue(delivery.nextOffset, resetEpoch),
       ...delivery,
       // Keep the counts as they are. A mirror replaces the state repeatedly, and records missing from the new state were finished
       // at the source.
       counts: this.#head.counts,
-      ...rangesOf(delivery).toStored(mayPack),
+      ...ranges.toStored(mayPack),
     })
   }
 
-  replay(slot: number, { ranges, spans, marks, ...head }: StateValue): void {
+  /** Replays a record for which `deletesState` is false. */
+  apply({ kind, key, value }: StateRecord): void {
+    if (kind === 'ShareRetries') {
+      if (value === null) this.#parts.delete(key.part)
+      else this.#parts.set(key.part, new Uint8Array(value.bytes))
+    } else if (value === null) this.#highestSlot = Math.min(this.#highestSlot, UPDATES_MAX)
+    else this.replay(key.slot, value)
+  }
+
+  replay(slot: number, { ranges, spans, marks, retries, ...head }: StateValue): void {
     this.#spans = applySpans(slot === SNAPSHOT_SLOT ? new Map<number, DelaySpan>() : this.#spans, spans)
-    if (slot === SNAPSHOT_SLOT) this.#ranges = new RecordRanges(OffsetRuns.unpack(marks))
+    if (slot === SNAPSHOT_SLOT) this.#load(OffsetRuns.unpack(marks), retries)
+    this.#updatedCount = slot === SNAPSHOT_SLOT ? 0 : this.#updatedCount + ranges.length
     for (const range of ranges) this.#ranges.set(range)
     this.#head = head
     this.#lastSlot = slot
@@ -195,35 +286,28 @@ export class StoredState {
   }
 
   /**
-   * Builds the record that stores the changed ranges and the state's new header fields (`head`).
+   * Builds the records that store the changed ranges and the state's new header fields (`head`).
    * @param mayPack - Whether `millrace.version` 6 is finalized.
    */
-  update(value: Omit<StateValue, 'marks'>, mayPack = false): StateRecord {
+  update(value: Omit<StateValue, 'marks' | 'retries'>, mayPack = false): StateRecord[] {
     const isSmall =
-      this.#ranges.all.length + this.#ranges.marks.runCount + this.#spans.size <= SMALL_RANGE_COUNT
-    if (!isSmall && this.#lastSlot < UPDATES_MAX && value.ranges.length <= UPDATE_RANGES_MAX)
-      return this.#record(this.#lastSlot + 1, { ...value, marks: NO_MARKS })
+      this.#ranges.all.length + this.#ranges.marks.runCount + this.#spans.size + this.#ranges.retries.count <=
+      SMALL_RANGE_COUNT
+    if (!isSmall && this.#lastSlot < this.#updatesMax() && value.ranges.length <= UPDATE_RANGES_MAX)
+      return [this.#record(this.#lastSlot + 1, { ...value, marks: NO_MARKS, retries: NO_PARTS })]
     const updated = this.#ranges.clone()
     for (const range of value.ranges) updated.set(range)
     const { ranges, marks } = updated.toStored(mayPack)
     const spans = [...applySpans(new Map(this.#spans), value.spans).values()]
-    return this.#record(SNAPSHOT_SLOT, { ...value, ranges: withStorableReasons(ranges), spans, marks })
+    return this.#snapshot(updated.retries, { ...value, ranges: withStorableReasons(ranges), spans, marks })
   }
 
   /**
-   * Builds the record that restarts delivery at an offset. It also clears the owner, which fences the partition leader that has
+   * Builds the records that restart delivery at an offset. It also clears the owner, which fences the partition leader that has
    * the state open.
    */
-  reset(nextOffset: number, resetEpoch = NO_EPOCH): StateRecord {
-    const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null, resetEpoch }
-    return this.#record(SNAPSHOT_SLOT, {
-      ...head,
-      counts: this.counts,
-      keyOrder: NOTHING_BLOCKED,
-      ranges: [],
-      spans: [],
-      marks: NO_MARKS,
-    })
+  reset(nextOffset: number, resetEpoch = NO_EPOCH): StateRecord[] {
+    return this.#snapshot(new PackedRetries(), this.#resetValue(nextOffset, resetEpoch))
   }
 
   /**
@@ -231,7 +315,65 @@ export class StoredState {
    * bring finished records back.
    */
   tombstones(): StateRecord[] {
-    return Array.from({ length: this.#highestSlot + 1 }, (_, slot) => this.#record(slot, null))
+    const slots = Array.from({ length: this.#highestSlot + 1 }, (_, slot) => this.#record(slot, null))
+    return slots.concat(Array.from(this.#parts.keys(), (part) => this.#partRecord(part, null)))
+  }
+
+  #resetValue(nextOffset: number, resetEpoch: number): Omit<StateValue, 'retries'> {
+    const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null, resetEpoch }
+    return { ...head, counts: this.counts, keyOrder: NOTHING_BLOCKED, ranges: [], spans: [], marks: NO_MARKS }
+  }
+
+  /** The updates beyond `UPDATES_MAX` end once they have half as many ranges as there are packed retries, which bounds a load. */
+  #updatesMax(): number {
+    const { count } = this.#ranges.retries
+    if (2 * this.#updatedCount >= count) return UPDATES_MAX
+    const keyBytesMax = 3 * this.key.groupId.length + 64
+    return (
+      UPDATES_MAX + Math.floor(Math.min(count / RETRIES_PER_UPDATE, FURTHER_KEYS_BYTES_MAX / keyBytesMax))
+    )
+  }
+
+  /** Returns the new parts, if the packed retries have changed, then the snapshot, then tombstones for what it replaces. */
+  #snapshot(table: Omit<PackedRetries, 'set'>, value: Omit<StateValue, 'retries'>): StateRecord[] {
+    const [packed, used] = [table.pack(), this.#usedParts]
+    const parts = Array.from({ length: Math.ceil(packed.length / PART_BYTES) }, (_, index) =>
+      packed.subarray(index * PART_BYTES, (index + 1) * PART_BYTES),
+    )
+    const isStored = parts.every((bytes, index) => this.hasPart(used.firstPart + index, bytes))
+    const firstPart = isStored ? used.firstPart : PARTS_MAX - used.firstPart
+    const { startOffset, endOffset } = table
+    const retries =
+      parts.length === 0
+        ? NO_PARTS
+        : { firstPart, partCount: parts.length, checksum: crc32c(packed) | 0, startOffset, endOffset }
+    const records = isStored ? [] : parts.map((bytes, index) => this.#partRecord(firstPart + index, bytes))
+    records.push(this.#record(SNAPSHOT_SLOT, { ...value, retries }))
+    for (const part of this.#parts.keys())
+      if (part < firstPart || part >= firstPart + parts.length) records.push(this.#partRecord(part, null))
+    for (let slot = UPDATES_MAX + 1; slot <= this.#highestSlot; slot++) records.push(this.#record(slot, null))
+    return records
+  }
+
+  #load(marks: OffsetRuns, used: StateValue['retries']): void {
+    const packed = joinBytes(
+      Array.from(
+        { length: used.partCount },
+        (_, index) => this.#parts.get(used.firstPart + index) ?? NO_MARKS,
+      ),
+    )
+    const retries = (crc32c(packed) | 0) === used.checksum ? PackedRetries.unpack(packed) : null
+    this.#usedParts = used
+    this.#ranges = new RecordRanges(marks, retries ?? undefined)
+    // Compaction removes the parts of a snapshot that a later one replaces. If none follows, the log is damaged. Deliver all
+    // offsets of the retries again then, because treating them as finished would lose jobs.
+    if (retries === null)
+      for (const gap of gapsOf(used, marks.within(used)))
+        this.#ranges.set(plainRange(gap, RecordState.AVAILABLE))
+  }
+
+  #partRecord(part: number, bytes: Uint8Array | null): StateRecord {
+    return { kind: 'ShareRetries', key: { ...this.key, part }, value: bytes && { bytes } }
   }
 
   #countDeleted(): number {
@@ -261,7 +403,7 @@ export class StoredState {
 }
 
 function rangesOf(delivery: QueueDelivery): RecordRanges {
-  const ranges = new RecordRanges()
+  const ranges = new RecordRanges(undefined, retriesOf(delivery))
   for (const range of delivery.ranges) ranges.set({ ...range, memberId: '', reason: '' })
   return ranges
 }

@@ -76,7 +76,7 @@ it('Q3: the stored state equals the window, through lost writes and compaction',
       continue
     }
     const { key, value } = encodeCoordinatorRecord(
-      stored.update({ ...stored.head, nextOffset: window.nextOffset, ranges }),
+      stored.update({ ...stored.head, nextOffset: window.nextOffset, ranges })[0],
     )
     const record = decodeCoordinatorRecord(key, value)
     stored.replay(record.key.slot, record.value)

@@ -153,7 +153,14 @@ it('Q3: a topic that is restored from the bucket gets the state of its queues', 
   const ranges = [
     { startOffset: 1, endOffset: 2, state: 0, deliveryCount: 2, dueMs: 0, isSuspect: false, isMoved: false },
   ]
-  const delivery = { nextOffset: 7, deadLetteredCount: 1, ranges, spans: [], marks: new Uint8Array() }
+  const delivery = {
+    nextOffset: 7,
+    deadLetteredCount: 1,
+    ranges,
+    spans: [],
+    marks: new Uint8Array(),
+    retries: new Uint8Array(),
+  }
   const positions = [{ topic: TOPIC, partition: 0, offset: 1, metadata: '', delivery }]
   await write(world.cluster, positions)
   await world.run(world.admin.createRestorePoint({ timeoutMs: 40_000 }))

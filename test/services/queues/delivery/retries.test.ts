@@ -1,0 +1,234 @@
+/** Packed retries, in a delivery window and in its stored state, against a model with one entry for each job. */
+import { expect, it } from 'vitest'
+import { PackedRetries } from '../../../../src/bytes/packed-retries.ts'
+import { ZERO_UUID } from '../../../../src/bytes/uuid.ts'
+import { Prng } from '../../../../src/env/sim/prng.ts'
+import { resolveConfigs } from '../../../../src/metadata/config-resolution.ts'
+import { shareConfigShape } from '../../../../src/metadata/config-share.ts'
+import { findDeliveryProblem } from '../../../../src/protocol/messages/queue-delivery.ts'
+import {
+  decodeCoordinatorRecord,
+  encodeCoordinatorRecord,
+} from '../../../../src/services/groups/state/records/coordinator-record.ts'
+import { RecordState, spanOf } from '../../../../src/services/groups/state/share/record-ranges.ts'
+import { ShareGroup } from '../../../../src/services/groups/state/share/share-group.ts'
+import { DeliveryWindow } from '../../../../src/services/queues/delivery/delivery-window.ts'
+import { seedFromEnv } from '../../../support/seed.ts'
+
+const seed = seedFromEnv('packed retries')
+const ALL = { startOffset: 0, endOffset: Infinity }
+const [ACCEPT, RELEASE] = [1, 2]
+const HOUR_MS = 3_600_000
+
+function start(settings = {}) {
+  const config = { ...resolveConfigs(shareConfigShape, []), deliveryCountLimit: 25, ...settings }
+  const time = { nowMs: 0, wallLeadMs: 1e9 }
+  const clock = { monotonicMs: () => time.nowMs, wallTimeMs: () => time.nowMs + time.wallLeadMs }
+  const ports = {
+    clock,
+    config: () => config,
+    allowsSpans: () => true,
+    allowsPacking: () => true,
+    freeRetryCount: () => world.freeCount,
+  }
+  const world = {
+    config,
+    time,
+    clock,
+    freeCount: Infinity,
+    log: [],
+    group: new ShareGroup('g'),
+    window: new DeliveryWindow(ports, 0, []),
+    state: () => world.group.stateOf(ZERO_UUID, 0),
+    recordsOf: (ranges) =>
+      world
+        .state()
+        .update({ ...world.state().head, nextOffset: world.window.nextOffset, ranges, spans: [] }, true),
+    append(records) {
+      for (const record of records) {
+        world.log.push(encodeCoordinatorRecord(record))
+        world.group.replay(record)
+      }
+    },
+    write: () => world.append(world.recordsOf(world.window.takeChanges())),
+    /** Compacts the log, and loads a new coordinator and a new leader from it. */
+    failOver(keepsOld = () => false) {
+      const newest = new Map(world.log.map((record) => [record.key.join(), record]))
+      world.log = world.log.filter((record) => newest.get(record.key.join()) === record || keepsOld())
+      world.group = new ShareGroup('g')
+      for (const { key, value } of world.log) world.group.replay(decodeCoordinatorRecord(key, value))
+      const { head, ranges } = world.state()
+      world.window = new DeliveryWindow(
+        ports,
+        head.nextOffset,
+        ranges.all,
+        [],
+        head.counts,
+        undefined,
+        PackedRetries.unpack(ranges.retries.pack()),
+      )
+    },
+    /** Runs the available jobs. `delayOf` returns the delay of a retry, -1 for the backoff, or null for a success. */
+    work(delayOf) {
+      const { window } = world
+      for (const { startOffset, endOffset, deliveryCount } of window.acquire('a', ALL, Infinity))
+        for (let offset = startOffset; offset < endOffset; offset++) {
+          const delayMs = delayOf(offset, deliveryCount)
+          window.acknowledge('a', [
+            {
+              firstOffset: offset,
+              lastOffset: offset,
+              acknowledgeTypes: [delayMs === null ? ACCEPT : RELEASE],
+              retryAfterMs: delayMs ?? -1,
+            },
+          ])
+        }
+      window.expire()
+    },
+    /** Adds jobs until that many have failed or the window is full. Every other job fails. */
+    fill(count, delayOf = (offset) => HOUR_MS + ((offset * 7919) % HOUR_MS)) {
+      const endOffset = world.window.nextOffset + 2 * count
+      while (world.window.nextOffset < endOffset && world.window.freeWaitingCount > 0) {
+        world.window.admit(world.window.nextOffset + 200)
+        world.work((offset) => (offset % 2 === 0 ? delayOf(offset) : null))
+        world.write()
+      }
+    },
+  }
+  return world
+}
+
+it('Q13: retries keep their attempts and due times through lost writes, cancellations, moves, trims and failovers', () => {
+  const random = new Prng(seed, 'model')
+  const world = start()
+  const model = new Map()
+  let packedMax = 0
+  const work = (failureRate) =>
+    world.work((offset, deliveryCount) => {
+      const job = model.get(offset)
+      expect([deliveryCount, job?.dueMs <= world.clock.wallTimeMs()], 'Q13').toEqual([job?.count + 1, true])
+      const delayMs = deliveryCount < 9 && random.chance(failureRate) ? 1 + random.below(100_000) : null
+      if (delayMs === null) model.delete(offset)
+      else model.set(offset, { count: deliveryCount, dueMs: world.clock.wallTimeMs() + delayMs })
+      return delayMs
+    })
+  for (let step = 0; step < 200; step++) {
+    const { window } = world
+    world.time.nowMs += random.below(500)
+    for (let index = 0; index < 60; index++) model.set(window.nextOffset + index, { count: 0, dueMs: 0 })
+    window.admit(window.nextOffset + 60)
+    work(0.7)
+    const [cancelled, moved] = [random.below(window.nextOffset), random.below(window.nextOffset)]
+    if (model.delete(cancelled)) window.cancelJob(cancelled)
+    const dueMs = world.clock.wallTimeMs() + random.pick([0, 50_000])
+    if (model.has(moved) && window.moveJob(moved, dueMs, 0)) model.get(moved).dueMs = dueMs
+    if (step % 50 === 49) {
+      window.skipBelow(step * 20)
+      for (const offset of model.keys()) if (offset < step * 20) model.delete(offset)
+    }
+    if (random.chance(0.2)) window.restoreChanges(window.takeChanges())
+    else world.write()
+    packedMax = Math.max(packedMax, window.ranges.retries.count)
+    if (step % 40 !== 39) continue
+    world.write()
+    world.failOver(() => random.chance(0.3))
+    expect([world.state().unfinishedCount, world.state().startOffset], 'Q13').toEqual([
+      model.size,
+      model.keys().next().value,
+    ])
+    for (const [offset, job] of model)
+      if (job.dueMs > world.clock.wallTimeMs())
+        expect(world.window.findJob(offset, 0).dueMs, 'Q13').toBe(job.dueMs)
+  }
+  world.time.nowMs += HOUR_MS
+  for (let round = 0; round < 100; round++) work(0)
+  expect([model.size, world.window.startOffset], 'Q13').toEqual([0, world.window.nextOffset])
+  expect(packedMax).toBeGreaterThan(1000)
+})
+
+it('Q13: a crash between the parts and their snapshot keeps the previous state, and a reset removes the parts', () => {
+  const world = start()
+  world.fill(120_000)
+  const snapshot = () =>
+    world
+      .state()
+      .truncated(world.window.nextOffset - 1000)
+      .update({ ...world.state().head, ranges: [], spans: [] }, true)
+  const count = world.state().delayedCount
+  const parts = snapshot().filter(({ kind, value }) => kind === 'ShareRetries' && value !== null)
+  expect([count, parts.length]).toEqual([120_000, 2])
+  for (const part of parts) {
+    world.append([part])
+    world.failOver()
+    expect(world.state().delayedCount, 'Q13').toBe(count)
+  }
+  world.append(snapshot())
+  world.failOver()
+  expect(world.state().delayedCount, 'Q13').toBe(count - 500)
+  const { log } = world
+  const lost = encodeCoordinatorRecord(parts[0]).key.join()
+  world.log = log.filter(({ key }) => key.join() !== lost)
+  world.failOver()
+  expect(world.state().unfinishedCount, 'a damaged log loses no job').toBeGreaterThan(count)
+  world.append(world.state().reset(0))
+  expect([world.state().unfinishedCount, world.state().tombstones().length]).toEqual([0, 128])
+}, 60_000)
+
+it('names its limit while it may not pack, and continues once it may', () => {
+  const world = start()
+  world.freeCount = 0
+  world.fill(12_000)
+  expect([world.window.reachedLimit, world.window.holdsBack(1e6), world.window.ranges.retries.count]).toEqual(
+    ['retries', true, 0],
+  )
+  world.freeCount = Infinity
+  expect(world.window.expire()).toBe(true)
+  expect(world.window.reachedLimit).toBe('none')
+})
+
+it('Q7: puts packed retries back in line when key ordering is turned on', () => {
+  const world = start()
+  world.fill(12_000)
+  world.config.ordersByKey = true
+  world.window.expire()
+  expect(
+    [world.window.ranges.find(0).state, world.window.freeWaitingCount, world.window.reachedLimit],
+    'Q7',
+  ).toEqual([RecordState.DELAYED, 0, 'keys'])
+})
+
+it('waits at most a whole backoff after the wall clock has gone back', () => {
+  const world = start({ retryBackoffMs: 5000 })
+  world.fill(2000, () => -1)
+  world.time.wallLeadMs -= HOUR_MS
+  world.window.expire()
+  expect(world.window.ranges.retries.dueMs).toBe(world.clock.wallTimeMs() + 5000)
+})
+
+it('reads the golden bytes, and accepts changed bytes only if they are consistent', () => {
+  const retries = [
+    { offset: 5, dueMs: 1000, deliveryCount: 1, isSuspect: true, isMoved: false },
+    { offset: 300, dueMs: 900, deliveryCount: 3, isSuspect: false, isMoved: true },
+  ]
+  const table = new PackedRetries()
+  for (const retry of retries) table.set(spanOf(retry.offset), [retry])
+  const golden = '0d0205a8028407006405a602000e'
+  expect(Buffer.from(table.pack()).toString('hex')).toBe(golden)
+  const random = new Prng(seed, 'fuzz')
+  for (let step = 0; step < 2000; step++) {
+    const bytes = Buffer.from(golden, 'hex')
+    bytes[random.below(bytes.length)] = random.below(256)
+    if (
+      findDeliveryProblem({
+        nextOffset: 400,
+        deadLetteredCount: 0,
+        ranges: [],
+        spans: [],
+        retries: bytes,
+      }) !== null
+    )
+      continue
+    const [first, last] = PackedRetries.unpack(bytes).within(ALL)
+    expect(first.offset < last.offset && last.offset < 400).toBe(true)
+  }
+})

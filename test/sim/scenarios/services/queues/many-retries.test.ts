@@ -1,0 +1,117 @@
+/** More jobs wait for a retry than a snapshot's ranges can hold. */
+import { PackedRetries } from '../../../../../src/bytes/packed-retries.ts'
+import { expect, it } from 'vitest'
+import { writeQueuePositions } from '../../../../../src/client/admin/admin-queues.ts'
+import { Admin } from '../../../../../src/client/admin/admin.ts'
+import { readGroupPositions } from '../../../../../src/client/backup/read-group-positions.ts'
+import { findQueueNotes } from '../../../../../src/health/queue-findings.ts'
+import { RetryError } from '../../../../../src/index.ts'
+import { inspectJob } from '../../../../../src/inspection/inspect-job.ts'
+import { clampPosition, isSamePosition } from '../../../../../src/transfer/queue-state.ts'
+import { QueueWorld } from '../../../support/queue-world.ts'
+
+const HOUR_MS = 3_600_000
+
+async function fail(world, count) {
+  await world.send(
+    Array.from({ length: count }, (_, index) => ({
+      key: `${index}`,
+      value: index % 10 === 9 ? 'up' : 'down',
+    })),
+  )
+  const queue = world.client.queue({ group: 'q', topics: ['q'] })
+  const handler = ({ offset, value }) => {
+    if (value.length > 2) throw new RetryError('down', { afterMs: HOUR_MS + ((offset * 7919) % HOUR_MS) })
+  }
+  void queue.run(handler, { concurrency: 64, prefetch: 1000, onError: () => undefined })
+  await world.run(queue.ready())
+  await world.pass(10_000)
+  return queue
+}
+
+it('Q13: retries keep their state and name through a power cut, a copy and a backup, and stop no other job', async () => {
+  const world = await QueueWorld.start()
+  await world.run((await fail(world, 12_000)).close())
+  await world.run(world.client.jobs('q').add('down', { name: 'last' }))
+  await world.run((await fail(world, 10)).close())
+  const find = async () => {
+    const { state, deliveryCount, dueMs, offset } = await world.run(world.client.jobs('q').get('last'))
+    return { state, deliveryCount, dueMs, offset }
+  }
+  const named = await find()
+  expect(named).toMatchObject({ state: 'delayed', offset: 12_000 })
+  await world.restart()
+  expect(await find(), 'Q13').toEqual(named)
+  const requests = Admin.requestsOf(world.admin)
+  const read = async () =>
+    (await world.run(readGroupPositions(requests, { types: ['share'] }))).groups[0].offsets[0]
+  const position = await read()
+  await world.run(writeQueuePositions(requests, 'q', [clampPosition(position, 6000)], {}))
+  expect([(await world.describe()).delayed, isSamePosition(await read(), position)]).toEqual([5400, false])
+  await world.run(writeQueuePositions(requests, 'q', [position], {}))
+  expect(isSamePosition(await read(), position)).toBe(true)
+  await world.moveByBackup()
+  expect([world.backup.manifest.version, (await world.describe()).delayed]).toEqual([6, 10_810])
+  expect(await find(), 'Q13').toEqual(named)
+  await world.send(['healthy'])
+  expect(await world.work()).toEqual(['healthy'])
+  await world.leap(2 * HOUR_MS)
+  expect(await world.work(20_000, { concurrency: 64, prefetch: 1000 }), 'Q13').toHaveLength(10_810)
+}, 120_000)
+
+it('names the limit on waiting keys in a health note, and as what a job waits for', async () => {
+  const world = await QueueWorld.start({ queue: { orderByKey: true } })
+  await fail(world, 12_000)
+  const queue = await world.describe()
+  expect(findQueueNotes([queue]).map(({ message }) => message)).toEqual([
+    expect.stringContaining('limit of 10,000 jobs'),
+  ])
+  const job = await world.run(
+    inspectJob(world.client, queue, { topic: 'q', partition: 0, offset: 11_999 }, {}),
+  )
+  expect(job.waitsFor).toEqual([expect.stringContaining('limit of 10,000 jobs')])
+}, 120_000)
+
+it('Q13: a mirror copies the retries', async () => {
+  const world = await QueueWorld.start()
+  await world.run((await fail(world, 12_000)).close())
+  const mirror = world.mirrors.follow()
+  await world.pass(30_000)
+  const read = async (cluster) => {
+    const requests = Admin.requestsOf(world.mirrors.admin(cluster))
+    return (await world.run(readGroupPositions(requests, { types: ['share'] }))).groups[0].offsets[0]
+  }
+  const [original, copy] = [await read(world.mirrors.east), await read(world.mirrors.west)]
+  expect([mirror.errors(), isSamePosition(original, copy)], 'Q13').toEqual([[], true])
+  expect(PackedRetries.unpack(copy.delivery.retries).count).toBeGreaterThan(9000)
+  await mirror.stop()
+}, 120_000)
+
+it('at level 8, packs nothing, names the limit on retries, and takes copied retries as ranges', async () => {
+  const world = await QueueWorld.start({ level: 8 })
+  const worker = await fail(world, 16_000)
+  expect(findQueueNotes([await world.describe()])).toMatchObject([
+    { advice: expect.stringContaining('cluster upgrade') },
+  ])
+  await world.run(worker.close())
+  const write = (count) => {
+    const table = new PackedRetries()
+    const retry = { dueMs: world.nowMs() + HOUR_MS, deliveryCount: 1, isSuspect: false, isMoved: true }
+    table.set(
+      { startOffset: 0, endOffset: count },
+      Array.from({ length: count }, (_, offset) => ({ ...retry, offset })),
+    )
+    const delivery = { nextOffset: count, deadLetteredCount: 0, ranges: [], spans: [], retries: table.pack() }
+    return world.run(
+      writeQueuePositions(
+        Admin.requestsOf(world.admin),
+        'q',
+        [{ topic: 'q', partition: 0, offset: 0, delivery }],
+        {},
+      ),
+    )
+  }
+  await write(500)
+  await expect(write(50_001)).rejects.toThrow('millrace.version 9')
+  expect((await world.describe()).delayed).toBe(500)
+}, 120_000)
