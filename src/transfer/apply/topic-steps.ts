@@ -14,7 +14,7 @@ import { toError } from '../../client/client-error.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
-import { namesOf, ownDeadLetterTopic, queueTopics, type QueueTopic } from '../../base/queue-topics.ts'
+import { ownDeadLetterTopic, queueTopics, type QueueTopic } from '../../base/queue-topics.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import {
@@ -176,7 +176,9 @@ function roleOf(topic: string, declared: readonly DeclaredQueue[]): Role {
     declared
       .filter((queue) => {
         const settings = { ...queue.settings, deadLetterTopic: deadLetterTopicOf(queue) }
-        return namesOf(queueTopics(queue.name, settings, [queue]), ...roles).includes(topic)
+        return queueTopics(queue.name, settings, [queue]).some(
+          ({ name, role }) => name === topic && roles.includes(role),
+        )
       })
       .map(({ name }) => name)
   const queues = usersAs('main', 'priority')

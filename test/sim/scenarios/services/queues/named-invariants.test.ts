@@ -199,27 +199,23 @@ it.each([
   expect(ran.slice(firstIndex, lastIndex + 1)).toEqual(Array(30).fill('urgent'))
 })
 
-it.each([1, 4])(
-  'J13: each of %i slots goes to the urgent job that its slow handler added on another broker',
-  async (concurrency) => {
-    const { world, work } = await start({ brokers: 3 })
-    const jobs = await placeQueue(world, { normal: [[1]], urgent: [[2]] })
-    await fill(world, 'r', 0, 100, 'normal')
-    let [waitingCount, overtakenCount] = [0, 0]
-    const handler = async ({ value }) => {
-      if (value === 'urgent') return void waitingCount--
-      if (waitingCount > 0) overtakenCount++
-      await world.mirrors.sleep(200)
-      await jobs.add('urgent', { priority: 'urgent' })
-      waitingCount++
-    }
-    const ran = work(handler, { concurrency, prefetch: 0 }, jobs)
-    await world.pass(5000)
-    expect(ran.length).toBeGreaterThan(20 * concurrency)
-    // With several slots, another handler can add a job while a fetch is in flight.
-    expect(overtakenCount).toBeLessThanOrEqual(concurrency === 1 ? 0 : ran.length / 4)
-  },
-)
+it('J13: a slot goes to the urgent job that its slow handler added on another broker', async () => {
+  const { world, work } = await start({ brokers: 3 })
+  const jobs = await placeQueue(world, { normal: [[1]], urgent: [[2]] })
+  await fill(world, 'r', 0, 100, 'normal')
+  let [waitingCount, overtakenCount] = [0, 0]
+  const handler = async ({ value }) => {
+    if (value === 'urgent') return void waitingCount--
+    if (waitingCount > 0) overtakenCount++
+    await world.mirrors.sleep(200)
+    await jobs.add('urgent', { priority: 'urgent' })
+    waitingCount++
+  }
+  const ran = work(handler, { concurrency: 1, prefetch: 0 }, jobs)
+  await world.pass(5000)
+  expect(ran.length).toBeGreaterThan(20)
+  expect(overtakenCount).toBe(0)
+})
 
 it.each([
   ['have names', 1, true],

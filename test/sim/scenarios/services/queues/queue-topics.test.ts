@@ -177,6 +177,15 @@ describe('names', () => {
     },
   )
 
+  it('do not block a large queue without names, also while a broker is down', async () => {
+    const world = await QueueWorld.start({ brokers: 3, queue: { partitions: 60, deduplicationWindowMs: 0 } })
+    await world.send(Array.from({ length: 600 }, (_, at) => ({ value: 'job', partition: at % 60 })))
+    world.cluster.host(3).node.pause()
+    await world.pass(20_000)
+    await grow(world, 'q', 61)
+    expect(await world.run(world.admin.describeTopics(['q']))).toHaveProperty('0.partitions.length', 61)
+  })
+
   it('and IDs are not copied with the headers of a job', async () => {
     const { world, jobs } = await start()
     await world.run(
