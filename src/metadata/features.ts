@@ -104,6 +104,8 @@ export const VersionLevel = {
   NAMED_JOBS: 8,
   /** Packed retries in the state of a share partition, and the records that hold them. */
   PACKED_RETRIES: 9,
+  /** The request with which a coordinator counts the delayed records that no fetch has reached. */
+  UNREAD_DELAYS: 9,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

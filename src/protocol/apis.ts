@@ -183,6 +183,8 @@ import { UpdateFeaturesRequest, UpdateFeaturesResponse } from './messages/update
 import {
   OpenShareStateRequest,
   OpenShareStateResponse,
+  FindDelayedRequest,
+  FindDelayedResponse,
   TakePermitsRequest,
   TakePermitsResponse,
   WriteShareStateRequest,
@@ -493,6 +495,7 @@ const extensionApis = {
   TakePermits: peerApi('TakePermits', 1073, TakePermitsRequest, TakePermitsResponse),
   FindJobs: api('FindJobs', 1074, FindJobsRequest, FindJobsResponse),
   FindOutcome: api('FindOutcome', 1075, FindOutcomeRequest, FindOutcomeResponse),
+  FindDelayed: peerApi('FindDelayed', 1076, FindDelayedRequest, FindDelayedResponse),
 
   // Cluster management: 1040 to 1049.
   BalanceCluster: api('BalanceCluster', 1040, BalanceClusterRequest, BalanceClusterResponse),

@@ -136,3 +136,18 @@ export const TakePermitsResponse = message(
     waitMs: int32({ fallback: 0 }), // the time until the permits may be used
   },
 )
+
+/** FindDelayed (API key 1076): a coordinator asks a leader which records of a backlog are not due. Needs `millrace.version` 9. */
+export const FindDelayedRequest = message(
+  'FindDelayedRequest',
+  { versions: '0', flexible: '0+' },
+  { groupId: string(), topicName: string(), partition: int32(), fromOffset: int64(), bytesMax: int32() },
+)
+
+export const FindDelayedResponse = message(
+  'FindDelayedResponse',
+  { versions: '0', flexible: '0+' },
+  {
+    offsets: bytes(), // packed `OffsetRuns`; empty if the log cannot be read
+  },
+)

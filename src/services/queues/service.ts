@@ -3,6 +3,7 @@
  *
  * @see docs/development/share-design.md
  */
+import { FIND_DELAYED } from './unread-delays.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
@@ -33,6 +34,7 @@ export const queueService: ServiceDefinition<
   apis: shareApis,
   calls: [
     OPEN_STATE,
+    FIND_DELAYED,
     WRITE_STATE,
     TAKE_PERMITS,
     FIND_TRUNCATION,

@@ -1,4 +1,5 @@
 /** The requests that a share group's coordinator handles: heartbeats, descriptions and the offset admin APIs (KIP-932). */
+import { countUnreadDelays } from './unread-delays.ts'
 import { UNPACKED_RETRIES_MAX } from '../../protocol/messages/queue-delivery.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
 import type { GroupShard } from '../groups/state/group-shard.ts'
@@ -145,10 +146,11 @@ async function withShard<Result>(
  * other fields are still reported.
  */
 async function describeTopic(
-  { shares }: QueueServices,
+  services: QueueServices,
   { topicName, topicId, states: stored }: TopicStates,
   { includeDelivery, ...forms }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<GroupOffsets['topics'][number]> {
+  const { shares } = services
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
   const responding = await shares.logStarts.refresh(topicName, states)
@@ -183,10 +185,17 @@ async function describeTopic(
     },
   }))
   const endOffsets = await shares.links.logOffsets(topicName, responding, LATEST)
+  const behind = states.filter(
+    ({ key }, index) =>
+      (endOffsets.get(key.partition) ?? 0) > described[index]!.nextOffset &&
+      described[index]!.nextOffset !== NO_OFFSET,
+  )
+  const unreadCounts = await countUnreadDelays(services, topicName, includeDelivery ? [] : behind)
   const partitions = described.map(({ partition, nextOffset, finishedCount }) => {
     const endOffset = endOffsets.get(partition.partitionIndex)
     return {
       ...partition,
+      delayedCount: partition.delayedCount + (unreadCounts.get(partition.partitionIndex) ?? 0),
       lag: endOffset === undefined ? NO_OFFSET : Math.max(0, Math.max(endOffset, nextOffset) - finishedCount),
     }
   })

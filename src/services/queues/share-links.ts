@@ -1,4 +1,5 @@
 /** Builds the requests of the queues' calls (share-calls.ts), and interprets their outcomes. */
+import { FIND_DELAYED } from './unread-delays.ts'
 import type { Calls } from '../../broker/calls/calls.ts'
 import { findLeaderEpochEnd } from '../../broker/calls/leader-epoch-end.ts'
 import { LIST_OFFSETS, listOffsets } from '../../broker/calls/leader-offsets.ts'
@@ -36,6 +37,12 @@ export class ShareLinks {
   async takePermits(request: RequestOf<'TakePermits'>): Promise<{ count: number; waitMs: number }> {
     const outcome = await this.#calls.toCoordinator(GROUP_KEY_TYPE, request.groupId, TAKE_PERMITS, request)
     return typeof outcome === 'string' ? { count: 0, waitMs: 0 } : outcome
+  }
+
+  /** @returns The offsets as packed `OffsetRuns`, or null if the leader does not respond. */
+  async findDelayed(leaderId: number, request: RequestOf<'FindDelayed'>): Promise<Uint8Array | null> {
+    const outcome = await this.#calls.toNode(leaderId, FIND_DELAYED, request)
+    return typeof outcome === 'string' ? null : outcome.offsets
   }
 
   /** Appends a batch with acks=all. The caller has checked that this is authorized. */

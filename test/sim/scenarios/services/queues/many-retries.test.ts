@@ -115,3 +115,13 @@ it('at level 8, packs nothing, names the limit on retries, and takes copied retr
   await expect(write(50_001)).rejects.toThrow('millrace.version 9')
   expect((await world.describe()).delayed).toBe(500)
 }, 120_000)
+
+it('counts the delayed jobs of a paused queue, except cancelled ones and those beyond the first MiB', async () => {
+  const world = await QueueWorld.start({ brokers: 3, queue: { paused: true } })
+  const delayed = { value: 'later', dueMs: world.nowMs() + HOUR_MS }
+  await world.send(['ready', delayed, delayed, delayed, { value: 'due', dueMs: 1 }])
+  await world.run(world.admin.cancelJob('q', { topic: 'q', partition: 0, offset: 2 }))
+  expect(await world.describe()).toMatchObject({ depth: 4, delayed: 2 })
+  for (const job of [...Array(3).fill('x'.repeat(500_000)), delayed]) await world.send([job])
+  expect((await world.describe()).delayed).toBe(2)
+})

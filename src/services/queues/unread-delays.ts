@@ -1,0 +1,86 @@
+/**
+ * Counts the delayed records that no fetch has reached, as in a paused or busy queue. The stored state does not know them, so the
+ * coordinator has the partition's leader read them from the log. The delivery state does not change. Control plane.
+ */
+import type { PeerCall } from '../../broker/calls/peer-call.ts'
+import { storageErrorOf } from '../../broker/storage-error.ts'
+import { OffsetRuns } from '../../bytes/offset-runs.ts'
+import { VersionLevel } from '../../metadata/features.ts'
+import type { RequestOf } from '../../protocol/apis.ts'
+import { CodecSet } from '../../records/compression/codec-set.ts'
+import { RecordError } from '../../records/record-error.ts'
+import { sizeOf, spanOf } from '../groups/state/share/record-ranges.ts'
+import type { StoredState } from '../groups/state/share/stored-state.ts'
+import { batchesOf, hasRecordsToDeliver, loadCodecs } from './partition/acquisition.ts'
+import { IndexedBatch } from './partition/indexed-batch.ts'
+import type { QueueServices } from './parts.ts'
+
+/** What one description reads of a backlog, in decompressed bytes. A partition is read at least to the end of a batch. */
+const READ_BYTES_MAX = { partition: 2 ** 20, topic: 16 * 2 ** 20 }
+
+export const FIND_DELAYED: PeerCall<'FindDelayed', QueueServices> = {
+  api: 'FindDelayed',
+  connection: 'share-state',
+  level: VersionLevel.UNREAD_DELAYS,
+  timeoutMs: 2000,
+  timesOutLocally: true,
+  handle: async (services, request) => ({ offsets: (await findDelayed(services, request)).pack() }),
+}
+
+/** @returns The counts by partition. A partition whose leader does not respond counts none. */
+export async function countUnreadDelays(
+  { image, shares }: QueueServices,
+  topicName: string,
+  states: readonly StoredState[],
+): Promise<Map<number, number>> {
+  const bytesMax = Math.min(READ_BYTES_MAX.partition, Math.ceil(READ_BYTES_MAX.topic / states.length))
+  const counts = states.map(async (state): Promise<[number, number]> => {
+    const { groupId, partition } = state.key
+    const leaderId = image().topicsByName.get(topicName)?.partitions[partition]?.leader ?? null
+    if (leaderId === null || !shares.configOf(groupId).honorsNotBefore) return [partition, 0]
+    const request = { groupId, topicName, partition, fromOffset: state.head.nextOffset, bytesMax }
+    const outcome = await shares.links.findDelayed(leaderId, request)
+    if (outcome === null) return [partition, 0]
+    // Read the state again, because a fetch may have reached some of the records meanwhile.
+    const runs = OffsetRuns.unpack(outcome).within({
+      startOffset: state.head.nextOffset,
+      endOffset: Infinity,
+    })
+    return [partition, runs.reduce((sum, run) => sum + sizeOf(run) - state.ranges.marks.countWithin(run), 0)]
+  })
+  return new Map(await Promise.all(counts))
+}
+
+async function findDelayed(
+  { clock, logger, partitions, shares }: QueueServices,
+  { groupId, topicName, partition: index, fromOffset, bytesMax }: RequestOf<'FindDelayed'>,
+): Promise<OffsetRuns> {
+  const delayed = new OffsetRuns()
+  const partition = partitions.lookup(topicName, index)
+  if (typeof partition === 'string') return delayed
+  const startOffset = Math.max(fromOffset, partition.startOffset)
+  // Read nothing from the bucket, because writes of the delivery state wait behind this call.
+  if (startOffset < partition.log.logStartOffset) return delayed
+  const codecs = new CodecSet({ canWrite: false })
+  let leftBytes = Math.min(bytesMax, READ_BYTES_MAX.partition)
+  try {
+    const slice = await (shares.configOf(groupId).isolationLevel === 'read_committed'
+      ? partition.readStable(startOffset, leftBytes, true)
+      : partition.readToHighWatermark(startOffset, leftBytes, true))
+    await loadCodecs(codecs, slice)
+    const nowMs = clock.wallTimeMs()
+    for (const stored of batchesOf(slice)) {
+      if (leftBytes <= 0) break
+      if (!hasRecordsToDeliver(stored, slice)) continue
+      const batch = IndexedBatch.of(stored, codecs)
+      for (let at = batch.indexOf(startOffset); at < batch.count; at++) {
+        if (batch.dueAt(at) > nowMs) delayed.set(spanOf(batch.offsetAt(at)), true)
+        leftBytes -= batch.sizeAt(at)
+      }
+    }
+  } catch (error) {
+    // Ignore a corrupt batch, which a fetch will report. Its records count as waiting.
+    if (!(error instanceof RecordError)) storageErrorOf(logger, error)
+  }
+  return delayed
+}
