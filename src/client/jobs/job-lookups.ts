@@ -1,6 +1,6 @@
 /** The requests that find single jobs, at the leaders of their partitions and of the outcome topic. Control plane. */
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
-import { outcomeTopic } from '../../protocol/queue-topics.ts'
+import { outcomeTopic } from '../../base/queue-topics.ts'
 import { OUTCOME_PARTITION, parseOutcome, type StoredOutcome } from '../../records/job-outcomes.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
@@ -24,19 +24,19 @@ export interface FoundOutcome {
   readonly progress: Extract<StoredOutcome, { state: 'running' }> | null
 }
 
-/** @returns For each query, its unfinished job or the offset `NO_JOB`. */
+/** @returns In `found`, for each query, its unfinished job or the offset `NO_JOB`. */
 export function findJobs(
   { requests, attempted, options }: Lookup,
   groupId: string,
   { topic, partition }: TopicPartition,
   queries: RequestOf<'FindJobs'>['queries'],
-): Promise<FoundJob[]> {
+): Promise<Pick<ResponseOf<'FindJobs'>, 'found' | 'partitionCount'>> {
   return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
     const request = { groupId, topicName: topic, partition, queries }
     const response = await link.request('FindJobs', request, { signal: options.signal, timeoutMs })
     if (response.errorCode !== 0)
       throw brokerError(attempted, response.errorCode, response.errorMessage, { topic, partition })
-    return response.found
+    return response
   })
 }
 

@@ -72,6 +72,7 @@ export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {
 export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
   ...queuePartition,
   queries: array(struct({ name: bytes(), offset: int64() })), // a query with an empty name finds the job by offset
+  countsNames: bool({ tag: OWN_TAG_FIRST }), // asks for `nameCount`
 })
 
 export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
@@ -88,6 +89,8 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
       error: string(),
     }),
   ),
+  nameCount: int32({ tag: OWN_TAG_FIRST }), // the partition's unfinished jobs that have a name, if `countsNames` was set
+  partitionCount: int32({ tag: OWN_TAG_FIRST + 1 }), // of the topic, so that a client notices when names have moved
 })
 
 /** FindOutcome: looks up the outcome and progress records of one job. Needs `millrace.version` 8. */

@@ -37,7 +37,7 @@ export const recordRanges = array(
 /** The ranges of a share partition's delayed records. Needs `millrace.version` 3. */
 export const delaySpans = array(delaySpan, { tag: 0 })
 
-/** See src/services/groups/state/delivery/job-counts.ts. */
+/** See src/services/groups/state/share/stored-types.ts. */
 export const jobCountsShape = {
   droppedCount: int64(),
   expiredCount: int64(),
@@ -50,6 +50,9 @@ export const keyOrderShape = {
   hotKeyOffset: int64(), // the offset of the first record of the key with the longest queue
   hotKeyCount: int64(), // the number of records queued for the key with the longest queue; 0 unless records blocked by their keys nearly fill the partition's window of tracked records
 }
+
+/** The limit that keeps a share partition from delivering its newer records. */
+export const REACHED_LIMITS = { none: 0, retries: 1, keys: 2 } as const
 
 const sharePartition = {
   groupId: string(),
@@ -82,6 +85,7 @@ export const OpenShareStateResponse = message(
     counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
     deadLetterError: string({ tag: OWN_TAG_FIRST + 1, nullable: '0+', fallback: null }),
     marks: bytes({ tag: OWN_TAG_FIRST + 2 }), // the cancelled offsets, as packed `OffsetRuns`; from `millrace.version` 6
+    retries: bytes({ tag: OWN_TAG_FIRST + 3 }), // `PackedRetries`; from `millrace.version` 9
   },
 )
 
@@ -98,6 +102,7 @@ export const WriteShareStateRequest = message(
     spans: delaySpans,
     counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
     keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 1 }),
+    reachedLimit: int8({ tag: OWN_TAG_FIRST + 2 }), // see `REACHED_LIMITS`; not stored
   },
 )
 
@@ -129,5 +134,20 @@ export const TakePermitsResponse = message(
     errorCode: int16(),
     count: int32({ fallback: 0 }), // 0: ask again later
     waitMs: int32({ fallback: 0 }), // the time until the permits may be used
+  },
+)
+
+/** FindDelayed (API key 1076): a coordinator asks a leader which records of a backlog are not due. Needs `millrace.version` 9. */
+export const FindDelayedRequest = message(
+  'FindDelayedRequest',
+  { versions: '0', flexible: '0+' },
+  { groupId: string(), topicName: string(), partition: int32(), fromOffset: int64(), bytesMax: int32() },
+)
+
+export const FindDelayedResponse = message(
+  'FindDelayedResponse',
+  { versions: '0', flexible: '0+' },
+  {
+    offsets: bytes(), // packed `OffsetRuns`; empty if the log cannot be read
   },
 )

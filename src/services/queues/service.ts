@@ -3,17 +3,18 @@
  *
  * @see docs/development/share-design.md
  */
+import { FIND_DELAYED } from './unread-delays.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import type { GroupParts } from '../groups/parts.ts'
 import { NamedAppends } from './named-appends.ts'
-import { findOrderedTopics } from './ordered-queues.ts'
+import { COUNT_NAMES, findFixedTopics } from './fixed-topics.ts'
 import { OutcomeIndex } from './outcome-index.ts'
 import { queueStateKinds, type QueueParts } from './parts.ts'
 import { QueueHolds } from './queue-holds.ts'
 import { releaseHolds } from './release-holds.ts'
-import { shareApis } from './share-apis.ts'
+import { shareApis } from './requests/share-apis.ts'
 import {
   DESCRIBE_QUEUE,
   FIND_TRUNCATION,
@@ -31,7 +32,16 @@ export const queueService: ServiceDefinition<
   keyof typeof shareApis
 > = {
   apis: shareApis,
-  calls: [OPEN_STATE, WRITE_STATE, TAKE_PERMITS, FIND_TRUNCATION, WRITE_DEAD_LETTERS, DESCRIBE_QUEUE],
+  calls: [
+    OPEN_STATE,
+    FIND_DELAYED,
+    WRITE_STATE,
+    TAKE_PERMITS,
+    FIND_TRUNCATION,
+    WRITE_DEAD_LETTERS,
+    DESCRIBE_QUEUE,
+    COUNT_NAMES,
+  ],
   topic: null,
   http: null,
   recovery: 'issues no numbers',
@@ -48,7 +58,7 @@ export const queueService: ServiceDefinition<
         outcomes,
         queueKinds,
         jobNames: new NamedAppends(env.clock, node.partitions, shares),
-        findFixedTopics: (names) => findOrderedTopics(node.image(), shares, names),
+        findFixedTopics: (names) => findFixedTopics(env.clock, node, shares, names),
       },
       coordinator: null,
       stateKinds: Object.values(queueKinds),

@@ -6,7 +6,7 @@ import { GROUP_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import type { GroupCoordination } from '../groups/group-coordination.ts'
 import { DESCRIBE_QUEUE, OPEN_STATE } from './share-calls.ts'
-import type { ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
+import type { ShareFailure } from './delivery/acknowledgements.ts'
 import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import { configsOf, GROUP_RESOURCE } from '../../metadata/cluster-image.ts'
@@ -20,12 +20,13 @@ import { CodecSet } from '../../records/compression/codec-set.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Requester } from '../../broker/authorization/authorizer.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
-import type { DeadLetterPorts } from './dead-letters.ts'
-import { isTransient, ShareLinks } from './share-links.ts'
-import { SharePartition, visibleEndOffset } from './share-partition.ts'
+import type { DeadLetterPorts } from './partition/dead-letters.ts'
+import { isTransient } from './partition/state-writer.ts'
+import { ShareLinks } from './share-links.ts'
+import { SharePartition, visibleEndOffset } from './partition/share-partition.ts'
 import { ShareSessions } from './share-sessions.ts'
-import { DUE_TIMES_BYTES_MAX } from '../groups/state/delivery/due-times.ts'
-import { CACHED_BATCH_BYTES_MAX, type BatchCache } from './batch-cache.ts'
+import { DUE_TIMES_BYTES_MAX } from './delivery/due-times.ts'
+import { CACHED_BATCH_BYTES_MAX, type BatchCache } from './partition/batch-cache.ts'
 import { LogStarts } from './log-starts.ts'
 import { RateSchedule, type PermitRequest } from './rate-schedule.ts'
 import type { ShareGroup } from '../groups/state/share/share-group.ts'
@@ -41,6 +42,8 @@ const EPOCHS_MAX = 1000
  */
 const NAME_BYTES_MAX = 256 * 2 ** 20
 const NAME_HEAP_FRACTION = 1 / 16
+/** The most packed retries in the share partitions that a broker leads, at about 16 bytes each. */
+const BROKER_RETRIES_MAX = 8_000_000
 
 export interface ShareCoordinationParts extends Pick<
   NodeParts,
@@ -63,6 +66,7 @@ export class ShareCoordination {
     batches: { freeBytes: CACHED_BATCH_BYTES_MAX, caches: new Set<BatchCache>() },
     times: { freeBytes: DUE_TIMES_BYTES_MAX },
     names: { freeBytes: 0 },
+    retries: { freeCount: BROKER_RETRIES_MAX },
   }
   readonly #ports: DeadLetterPorts
   readonly #parts: ShareCoordinationParts
@@ -170,6 +174,11 @@ export class ShareCoordination {
     return known instanceof SharePartition && known.isOpen ? known : null
   }
 
+  /** The groups that have share partitions on this broker. */
+  groupIds(): string[] {
+    return [...this.#loaded.keys()]
+  }
+
   /** The number of the group's share partitions that are loaded or loading. */
   loadedCount(groupId: string): number {
     return this.#loaded.get(groupId)?.size ?? 0
@@ -235,6 +244,7 @@ export class ShareCoordination {
       spans,
       marks,
       deadLetteredCount,
+      retries: stored.retries,
       consumer,
       deadLetterError,
       counts,

@@ -7,7 +7,7 @@
  */
 import type { RequestContext } from '../../broker/services.ts'
 import { DeadlineQueue } from '../../coordinator/deadline-queue.ts'
-import type { ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
+import type { ShareFailure } from './delivery/acknowledgements.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 
@@ -32,6 +32,8 @@ export interface SessionPartition {
   lastError: ErrorName | null
   /** Whether the share partition has been asked, once for this session, to confirm that its state is current. */
   isChecked: boolean
+  /** Since when the session has found the partition unavailable or searching, on the monotonic clock. Absent while it is neither. */
+  undecidedSinceMs?: number | undefined
 }
 
 export interface ShareSession {

@@ -7,6 +7,48 @@ const scenario = (file: string, name: string) => ({
 
 export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   {
+    id: 'packed-retries-unstored',
+    file: 'src/services/queues/delivery/delivery-window.ts',
+    find: 'this.#ranges.withRetries(span)',
+    replace: 'this.#ranges.withMarks(span)',
+    what: 'a packed retry is stored as finished',
+    breaks: ['Q13'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/services/queues/delivery/retries.test.ts',
+        name: 'Q13: retries keep their attempts',
+      },
+    },
+  },
+  {
+    id: 'packed-retries-cancelled-late',
+    file: 'src/services/queues/delivery/delivery-window.ts',
+    find: 'needsMark = this.#ranges.find(offset) === null',
+    replace: 'needsMark = findSpan(this.#ranges.all, offset) === null',
+    what: 'a packed retry is cancelled like a record of a delay span',
+    breaks: ['Q13'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/services/queues/delivery/retries.test.ts',
+        name: 'Q13: retries keep their attempts',
+      },
+    },
+  },
+  {
+    id: 'parts-overwritten',
+    file: 'src/services/groups/state/share/stored-state.ts',
+    find: 'PARTS_MAX - used.firstPart',
+    replace: 'used.firstPart',
+    what: 'new parts replace those that the last snapshot uses',
+    breaks: ['Q13'],
+    scenarios: [],
+    catcher: {
+      test: { file: 'test/services/queues/delivery/retries.test.ts', name: 'Q13: a crash between the parts' },
+    },
+  },
+  {
     id: 'redrive-progress-expires',
     file: 'src/services/groups/state/offset-store.ts',
     find: 'groupId.endsWith(REDRIVE_GROUP_SUFFIX)',
@@ -18,7 +60,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'marks-split-without-bound',
-    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    file: 'src/services/queues/delivery/delivery-window.ts',
     find: 'Math.max(0, SPLIT_RANGES_MAX - this.#ranges.availableRangeCount)',
     replace: 'Infinity',
     what: 'the cancelled jobs of one batch make any number of ranges',
@@ -28,7 +70,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'turn-ignores-distance',
-    file: 'src/services/queues/delivery-gate.ts',
+    file: 'src/services/queues/partition/delivery-gate.ts',
     find: 'Math.min(before, this.#lastCycleMs)',
     replace: '0',
     what: 'a distant worker gets a fraction of the rate limit',
@@ -68,7 +110,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'packed-marks-not-loaded',
-    file: 'src/services/queues/share-partition.ts',
+    file: 'src/services/queues/partition/share-partition.ts',
     find: 'OffsetRuns.unpack(options.marks)',
     replace: 'new OffsetRuns()',
     what: 'a new leader ignores packed cancellations',
@@ -88,7 +130,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'cancel-stops-at-open-transaction',
-    file: 'src/services/queues/job-changes.ts',
+    file: 'src/services/queues/partition/job-changes.ts',
     find: 'offset >= partition.log.logEndOffset',
     replace: 'offset >= stableEndOffset()',
     what: 'a job behind an open transaction is reported as missing',
@@ -98,7 +140,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'cancel-stops-at-high-watermark',
-    file: 'src/services/queues/job-changes.ts',
+    file: 'src/services/queues/partition/job-changes.ts',
     find: "notYet('its record is not yet replicated')",
     replace: 'MISSING',
     what: 'a job that is not yet replicated is reported as missing',
@@ -108,7 +150,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'moved-job-stays-in-span',
-    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    file: 'src/services/queues/delivery/delivery-window.ts',
     find: 'this.spans.splitAt(offset, countBefore, this.#nextOffset)',
     replace: 'void countBefore',
     what: 'a moved job also runs at its first time',
@@ -118,7 +160,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'moved-retry-keeps-backoff',
-    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    file: 'src/services/queues/delivery/delivery-window.ts',
     find: '(deliveryCount === 0 || isMoved)',
     replace: 'deliveryCount === 0',
     what: 'a postponed retry is taken for a backoff',
@@ -128,7 +170,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'pause-ignored',
-    file: 'src/services/queues/delivery-gate.ts',
+    file: 'src/services/queues/partition/delivery-gate.ts',
     find: 'return !isPaused &&',
     replace: 'return',
     what: 'a paused queue delivers',
@@ -148,7 +190,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'permit-spent-twice',
-    file: 'src/services/queues/share-partition.ts',
+    file: 'src/services/queues/partition/share-partition.ts',
     find: 'this.#gate.spend(acquisition.recordCount)',
     replace: 'this.#gate.spend(0)',
     what: 'a lock spends no permit',

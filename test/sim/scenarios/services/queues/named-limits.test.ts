@@ -1,6 +1,6 @@
 /** The limits of names and outcomes: memory, marks, a full disk, and feature levels below 8. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { PACKED_MARKS_MAX } from '../../../../../src/services/groups/state/delivery/record-ranges.ts'
+import { PACKED_MARKS_MAX } from '../../../../../src/services/groups/state/share/record-ranges.ts'
 import { OutcomeIndex } from '../../../../../src/services/queues/outcome-index.ts'
 import { queueService } from '../../../../../src/services/queues/service.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
@@ -39,6 +39,36 @@ describe('the memory for names', () => {
     expect(await world.run(jobs.add('without a name'))).toMatchObject({ offset: 11 })
     expect(await world.work()).toHaveLength(11)
     expect(await add(0, 'new')).toMatchObject({ offset: 12 })
+  })
+
+  it('fails only the new names of a batch', async () => {
+    const { world, jobs } = await startFull()
+    const names = ['n-0', 'new', 'n-1', 'other', 'new', 'n-0']
+    const adds = await world.run(
+      Promise.allSettled(names.map((name) => jobs.add(name, { name, ifExists: 'replace' }))),
+    )
+    expect(adds.map(({ value, reason }) => value?.offset ?? reason)).toMatchObject([
+      10,
+      FULL,
+      11,
+      FULL,
+      FULL,
+      12,
+    ])
+  })
+
+  it('is noted before it is full, until its jobs finish', async () => {
+    const { world, jobs } = await startFull()
+    const notes = async () => {
+      await world.pass(1100)
+      return (await world.run(world.admin.describeLogDirs())).flatMap(({ appendNotes = [] }) => appendNotes)
+    }
+    for (const name of ['n-0', 'n-1']) await world.run(jobs.cancel(name))
+    expect(await notes()).toMatchObject([
+      { message: expect.stringContaining('memory for names'), partitions: ['q-0'] },
+    ])
+    await world.run(jobs.cancel('n-2'))
+    expect(await notes()).toEqual([])
   })
 
   it('has room for another queue, and gets back all of a deleted one', async () => {
