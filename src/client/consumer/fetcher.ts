@@ -77,8 +77,8 @@ const FETCH_BYTES_MAX = 4 * 1024 * 1024
  */
 const FULL_MS_MAX = 250
 /**
- * A partition with more unfetched records than this has a backlog. Such a partition may use only the first half of the
- * overdraft: the bytes that `#mayOverdraw` allows beyond `prefetchBytesMax`. The second half is kept for partitions
+ * A partition with more unfetched records than this has a backlog. Such a partition may use only a part of the
+ * overdraft: the bytes that `#mayOverdraw` allows beyond `prefetchBytesMax`. The rest is kept for partitions
  * that are nearly caught up.
  */
 export const BACKLOG_RECORDS = 100
@@ -350,8 +350,9 @@ export class Fetcher {
   /**
    * Whether a partition may fetch one batch although the prefetch buffer is full. Both of these must hold:
    * - The partition has no data in memory.
-   * - `overdraftBytes` is below the larger of `prefetchBytesMax` and 2 x `partitionBytesMax`. That limit is halved for
-   *   a partition with more than `BACKLOG_RECORDS` unfetched records.
+   * - `overdraftBytes` is below the larger of `prefetchBytesMax` and 2 x `partitionBytesMax`. An ordinary fetch may already
+   *   have exceeded the budget by `partitionBytesMax`. A partition with more than `BACKLOG_RECORDS` unfetched records gets only half of
+   *   what remains after that.
    *
    * @param overdraftBytes - The bytes that the whole consumer has buffered or requested beyond `prefetchBytesMax`.
    *   Decompressed bytes do not count: they have their own limit, and would leave no overdraft for partitions with a backlog.
@@ -360,9 +361,12 @@ export class Fetcher {
     { heldBytes, highWatermark, fetchOffset }: AssignedPartition,
     overdraftBytes: number,
   ): boolean {
-    const limit = Math.max(this.#config.prefetchBytesMax, 2 * this.#config.partitionBytesMax)
+    const { prefetchBytesMax, partitionBytesMax } = this.#config
+    const limit = Math.max(prefetchBytesMax, 2 * partitionBytesMax)
+    const backlogLimit = (limit + partitionBytesMax) / 2
     return (
-      heldBytes === 0 && overdraftBytes < (highWatermark - fetchOffset > BACKLOG_RECORDS ? limit / 2 : limit)
+      heldBytes === 0 &&
+      overdraftBytes < (highWatermark - fetchOffset > BACKLOG_RECORDS ? backlogLimit : limit)
     )
   }
 

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { FetchedChunk } from '../../../src/client/consumer/fetched-chunk.ts'
 import { CodecSet, loadCodec } from '../../../src/records/compression/codec-set.ts'
+import { range, repeat, startScene } from '../group/service-scene.ts'
 import { ScriptedBroker } from '../scripted-broker.ts'
 import { logRules, ScriptedLog } from '../scripted-log.ts'
 
@@ -98,6 +99,26 @@ it.each([
     expect(bytesMax).toBeLessThan(2 * 8 * MIB)
   },
 )
+
+it('serves a partition with a backlog although one fetch has exceeded a small budget', async () => {
+  await using scene = await startScene({ t: 20 })
+  const producer = scene.driver.producer({ batchBytesMax: 1_100 })
+  const records = range(20).flatMap((partition) =>
+    repeat({ topic: 't', partition, value: 'a'.repeat(1_000) }, partition === 10 ? 300 : 95),
+  )
+  await scene.world.run(producer.sendAll(records))
+  const options = { topics: ['t'], from: 0, prefetchBytesMax: 1_000, partitionBytesMax: 100_000 }
+  const counts = repeat(0, 20)
+  await scene.world.run(async () => {
+    let count = 0
+    for await (const { partition } of scene.world.client('a').consumer(options)) {
+      counts[partition]++
+      if (++count === 200) return
+      await scene.sleep(100)
+    }
+  })
+  expect(Math.min(...counts)).toBeGreaterThan(3)
+})
 
 it.each([1, 500, 3_000, 20_000])(
   'returns each record once if only %i bytes may be kept',
