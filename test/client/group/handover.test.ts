@@ -173,7 +173,8 @@ describe('orderByKey', () => {
 
   it.each([
     ['every call fails', () => true, []],
-    ['single records fail', (offset) => [1, 6, 7].includes(offset), ['1', '6', '7']],
+    ['single records fail', (offset) => [1, 14, 15].includes(offset), ['1', '14', '15']],
+    ['every second call fails', (offset) => offset % 4 < 2, []],
   ])('makes dead letters in a grace only while other calls succeed: %s', async (_, fails, dead) => {
     await using scene = await startScene({ t: 1, dead: 1 })
     await scene.sendKeys([...range(20).map((index) => `k${index % 2}`), 'last'])

@@ -19,10 +19,10 @@ const CAUSES_MAX = 8
 const MIXED_FAILURES_MAX = 2
 /**
  * An application may close its database when a stop begins, which would turn a whole backlog into dead letters. So during a grace,
- * each dead letter needs a call that has succeeded, and at most this many successes are saved up.
+ * each dead letter needs two calls that have succeeded: each success earns half a credit, up to this many credits.
  */
 const GRACE_CREDITS_MAX = 3
-/** How long a record without such a success waits for one, in ms. */
+/** How long a record without a credit waits for one, in ms. */
 const GRACE_RETRY_MS = 250
 
 /**
@@ -108,7 +108,7 @@ export class CallOutcomes<K, V> {
 
   /** Called when a call that began during a grace has succeeded. */
   succeededInGrace(): void {
-    this.#graceCredits = Math.min(GRACE_CREDITS_MAX, this.#graceCredits + 1)
+    this.#graceCredits = Math.min(GRACE_CREDITS_MAX, this.#graceCredits + 0.5)
   }
 
   afterThrow(call: UnfinishedCall<K, V>, signal: AbortSignal, thrown: unknown): Step {
@@ -124,7 +124,7 @@ export class CallOutcomes<K, V> {
     }
     const needsCredit =
       this.#handover.isStopping && !(thrown instanceof RejectError) && retries.isLastAttempt(attempts, record)
-    if (needsCredit && this.#graceCredits === 0) {
+    if (needsCredit && this.#graceCredits < 1) {
       retries.reportOnly(attempts, record, thrown)
       if (this.#excused.has(attempts)) return AGAIN
       this.#excused.add(attempts)
