@@ -45,11 +45,6 @@ const LOGIN_SLICE_MS = 2
 export const HELD_BYTES_MAX = 32 * 1024 * 1024
 /** One connection's part of `heldBudget`. Most producers have at most five requests of 1 MiB in flight. */
 const CONNECTION_HELD_BYTES_MAX = 8 * 1024 * 1024
-/**
- * The same for requests that start when their connection closes, and so exceed the quota: as much as one usual request. The client's
- * excess is subtracted, because it would otherwise gain this much with each new connection.
- */
-const UNAWAITED_HELD_BYTES_MAX = 1024 * 1024
 /** The memory of a held request besides its frame, so that `heldBudget` also bounds their number. */
 const HELD_OVERHEAD_BYTES = 512
 /** The shortest mute after which the peer is probed, in ms. Between shorter ones, the responses serve as probes. */
@@ -143,7 +138,11 @@ export class ServerChannel {
   #heldBytes = 0
   #heldCount = 0
   #heldBytesMax = CONNECTION_HELD_BYTES_MAX
-  #unawaitedBytesMax = UNAWAITED_HELD_BYTES_MAX
+  /**
+   * The limit for held requests that start when the connection closes, and so exceed the quota. The client's excess is subtracted,
+   * because it would otherwise gain this much with each new connection.
+   */
+  #unawaitedBytesMax = CONNECTION_HELD_BYTES_MAX
   /** This connection's share of `responseBudget`; 0 unless it is congested. */
   #congestedBytes = 0
   #account: WaitingAccount | null = null
@@ -280,7 +279,7 @@ export class ServerChannel {
     }
     wait(durationMs)
     this.#wasMuted = true
-    this.#unawaitedBytesMax = Math.max(1, UNAWAITED_HELD_BYTES_MAX - excessBytes)
+    this.#unawaitedBytesMax = Math.max(1, CONNECTION_HELD_BYTES_MAX - excessBytes)
     if (isLifted !== undefined) this.#heldWindow = 1
     if (this.#waiting.count > this.#heldCount) this.#holdWaiting()
     this.#regulate()

@@ -64,6 +64,9 @@ interface ClientRates {
   readonly mutations: Rate | null
 }
 
+/** The part of a fetch quota that job lookups may take, so that they leave some to a consumer of the same client. */
+const LOOKUP_SHARE = 0.8
+
 export class ClientQuotas {
   readonly #clock: Clock
   readonly #image: () => ClusterImage
@@ -135,13 +138,13 @@ export class ClientQuotas {
   }
 
   /**
-   * Charges the records of a lookup to the fetch quota, unless lookups alone have exceeded it. A consumer keeps the quota used up, and
-   * must not starve them. A lookup is rejected instead of muted, because it shares its connection with the client's writes.
+   * Charges the records of a lookup to the fetch quota, unless lookups alone have exceeded their share. A consumer keeps the quota used up,
+   * and must not starve them. A lookup is rejected instead of muted, because it shares its connection with the client's writes.
    */
   #admitLookup(rate: Rate, bytes: number): boolean {
     if (bytes === 0) return true
     const own = {
-      ...rate,
+      perSecond: LOOKUP_SHARE * rate.perSecond,
       account: `lookups ${rate.account}`,
       overflowAccount: `lookups ${rate.overflowAccount}`,
     }

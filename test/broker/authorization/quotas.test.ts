@@ -273,11 +273,11 @@ describe('quotas (A6)', () => {
     const seconds = await secondsOf(async () => {
       for (let count = 0; count < 6; count++) {
         const jobs = kind === 'one client' ? shared : open(`reader-${count}`)
-        expect((await cluster.run(jobs.get('monthly'))).result).toHaveLength(2 * RATE)
+        expect((await cluster.run(jobs.get('monthly', { timeoutMs: 30_000 }))).result).toHaveLength(2 * RATE)
       }
     })
-    expect(seconds).toBeGreaterThan(7.5)
-    expect(seconds).toBeLessThan(12)
+    expect(seconds).toBeGreaterThan(11)
+    expect(seconds).toBeLessThan(15)
   })
 
   it('delay neither the lookups nor the sends of a client whose consumer has used its quota', async () => {

@@ -66,14 +66,14 @@ describe.each(['tcp', 'ws'])('a throttled producer over %s', (scheme) => {
   it('gains no allowance for acks=0 with each new connection', async () => {
     const { raw, storedCount, url } = await start(scheme, 1000)
     raw.close()
-    const body = { ...produceBody(['t'], recordsOf(10_000)), acks: 0 }
+    const body = { ...produceBody(['t'], recordsOf(50_000)), acks: 0 }
     for (let round = 0; round < 8; round++) {
       const next = await connect(url)
       for (let index = 0; index < 60; index++) next.tell('Produce', 12, body)
       next.close()
       for (let index = 0; index < 20; index++) await storedCount()
     }
-    expect(await storedCount()).toSatisfy((count) => count >= 60 && count < 180)
+    expect(await storedCount()).toSatisfy((count) => count >= 120 && count < 200)
   })
 
   it('stores large records with acks=0 after an orderly close', async () => {

@@ -7,7 +7,7 @@ export const ACCEPTED_CHANGES: readonly AcceptedChange[] = [
     covers: (program, key) =>
       program.kind === 'raw' && program.writers[Number(key.split('-').at(-1))]?.acks === 0,
     reason: 'writes that waited behind a close would land behind newer records',
-    note: 'can exceed its quota once by about 1 MiB',
+    note: 'can exceed its quota by about 8 MiB',
   },
   {
     measure: 'requests',
