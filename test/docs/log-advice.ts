@@ -414,6 +414,8 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The failed jobs stay in the queue. Run `millrace queue describe`, which says why the dead-letter topic cannot be written.',
   'share.delayed_unreadable':
     'Delayed jobs of this partition wait until the broker can read them. Check `error` for [corruption](../operations/recovery.md#corruption).',
+  'share.retries_damaged':
+    'No job is lost, but the jobs from `startOffset` up to `endOffset` are delivered again at once, even finished ones, and their attempts count from 1. If that is harmful, pause the queue. Check `__consumer_offsets` for [corruption](../operations/recovery.md#corruption).',
   'simulation.stalled':
     'A test awaits something that needs virtual time, and nothing advances that time. Change the test as the message says; see [testing](../applications/testing.md).',
   'tls.handshake_failed':

@@ -12,7 +12,7 @@ import {
   type CoordinatorRecord,
 } from '../../../../src/services/groups/state/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../../src/coordinator/shard-context.ts'
-import { silentLogger, type Clock } from '../../../../src/env/index.ts'
+import { silentLogger, type Clock, type Logger } from '../../../../src/env/index.ts'
 import { Simulation } from '../../../../src/env/sim/simulation.ts'
 import type { ClusterImage } from '../../../../src/metadata/cluster-image.ts'
 import type { ImageDelta } from '../../../../src/metadata/image-delta.ts'
@@ -25,6 +25,8 @@ export class TestShard {
   readonly config: GroupConfig
   image: ClusterImage
   shard: GroupShard
+  /** The logger of the shards that are opened from now on. */
+  logger: Logger = silentLogger
   /** Ms by which the wall clock is off from now on. */
   wallOffMs = 0
   /** Largest write that the log takes. */
@@ -65,9 +67,11 @@ export class TestShard {
     return [...last.values()].filter(({ value }) => value !== null)
   }
 
-  /** Makes the log what it is when all but the last record of each key, and all tombstones, are gone. */
-  compact(): void {
-    const left = this.compacted.map((record) => encodeCoordinatorRecord(record))
+  /** Makes the log what `compacted` returns, without the records for which `isLost` holds. */
+  compact(isLost: (record: CoordinatorRecord) => boolean = () => false): void {
+    const left = this.compacted
+      .filter((record) => !isLost(record))
+      .map((record) => encodeCoordinatorRecord(record))
     this.#batches.splice(0, Infinity, left)
     this.commit()
   }
@@ -196,7 +200,7 @@ export class TestShard {
       endOfTurn: (task) => env.clock.endOfTurn(task),
     }
     const shard: GroupShard = new GroupShard({
-      ...{ clock, random: env.random, logger: silentLogger, config: this.config },
+      ...{ clock, random: env.random, logger: this.logger, config: this.config },
       image: () => this.image,
       batchBytesMax: () => this.batchBytesMax,
       write: (records) => this.#write(shard, life, records),

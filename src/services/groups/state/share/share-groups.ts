@@ -16,6 +16,7 @@ import type { GroupContext } from '../group-context.ts'
 import { CoordinatorFailure, errorOf } from '../../../../coordinator/shard-context.ts'
 import { SHARE_ASSIGNOR_NAME } from './share-assignor.ts'
 import { ShareGroup, type ShareRecord } from './share-group.ts'
+import type { StoredState } from './stored-state.ts'
 
 type Heartbeat = RequestOf<'ShareGroupHeartbeat'>
 export type DescribedShareGroup = ResponseInputOf<'ShareGroupDescribe'>['groups'][number]
@@ -90,6 +91,7 @@ export class ShareGroups {
   loaded(): void {
     for (const { groupId, members } of this.all())
       for (const memberId of members.keys()) this.#keepAlive(groupId, memberId)
+    for (const group of this.all()) for (const state of group.states()) this.#warnOfDamage(state)
     this.removeDeletedTopics()
   }
 
@@ -214,6 +216,18 @@ export class ShareGroups {
       event: 'share.member_expired',
       groupId,
       memberId,
+    })
+  }
+
+  #warnOfDamage({ key: { groupId, topicId, partition }, damagedSpan }: StoredState): void {
+    if (damagedSpan === null) return
+    this.#context.logger.warn('Cannot load the retries of a queue: their stored state is damaged', {
+      event: 'share.retries_damaged',
+      groupId,
+      topic: this.#context.image().topicsById.get(topicId)?.name ?? topicId,
+      partition,
+      startOffset: damagedSpan.startOffset,
+      endOffset: damagedSpan.endOffset,
     })
   }
 }

@@ -14,7 +14,7 @@ import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import { crc32c } from '../../../../bytes/crc32c.ts'
 import { PackedRetries } from '../../../../bytes/packed-retries.ts'
 import { minOf } from '../../../../base/arrays.ts'
-import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
+import { OffsetRuns, type OffsetSpan } from '../../../../bytes/offset-runs.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
 import {
   moveBounds,
@@ -107,6 +107,7 @@ export class StoredState {
   /** The parts that have a record in the log, by number, and those of them that the snapshot uses. */
   #parts = new Map<number, Uint8Array>()
   #usedParts = NO_PARTS
+  #damagedSpan: OffsetSpan | null = null
   /** The limit that a leader last reported. It is not stored. */
   #reached: { readonly ownerId: string; readonly limit: number } | null = null
 
@@ -166,6 +167,11 @@ export class StoredState {
   /** The limit that keeps the present owner from delivering newer records, out of `REACHED_LIMITS`. */
   get reachedLimit(): number {
     return this.#reached?.ownerId === this.#head.ownerId ? this.#reached.limit : REACHED_LIMITS.none
+  }
+
+  /** The offsets that are delivered again because the parts of the last snapshot are damaged, or null if the parts are whole. */
+  get damagedSpan(): OffsetSpan | null {
+    return this.#damagedSpan
   }
 
   noteLimit(limit: number): void {
@@ -364,6 +370,7 @@ export class StoredState {
     )
     const retries = (crc32c(packed) | 0) === used.checksum ? PackedRetries.unpack(packed) : null
     this.#usedParts = used
+    this.#damagedSpan = retries === null ? used : null
     this.#ranges = new RecordRanges(marks, retries ?? undefined)
     // Compaction removes the parts of a snapshot that a later one replaces. If none follows, the log is damaged. Deliver all
     // offsets of the retries again then, because treating them as finished would lose jobs.
