@@ -1,8 +1,9 @@
 /** Packed retries, in a delivery window and in its stored state, against a model with one entry for each job. */
 import { expect, it } from 'vitest'
-import { PackedRetries } from '../../../../src/bytes/packed-retries.ts'
+import { PackedRetries, RETRIES_MAX } from '../../../../src/bytes/packed-retries.ts'
 import { ZERO_UUID } from '../../../../src/bytes/uuid.ts'
 import { Prng } from '../../../../src/env/sim/prng.ts'
+import { findLimitNotes } from '../../../../src/health/queue-limit-notes.ts'
 import { resolveConfigs } from '../../../../src/metadata/config-resolution.ts'
 import { shareConfigShape } from '../../../../src/metadata/config-share.ts'
 import { findDeliveryProblem } from '../../../../src/protocol/messages/queue-delivery.ts'
@@ -13,6 +14,7 @@ import {
 import { RecordState, spanOf } from '../../../../src/services/groups/state/share/record-ranges.ts'
 import { ShareGroup } from '../../../../src/services/groups/state/share/share-group.ts'
 import { DeliveryWindow } from '../../../../src/services/queues/delivery/delivery-window.ts'
+import { packRetries } from '../../../support/pack-retries.ts'
 import { seedFromEnv } from '../../../support/seed.ts'
 
 const seed = seedFromEnv('packed retries')
@@ -185,6 +187,39 @@ it('names its limit while it may not pack, and continues once it may', () => {
   expect(world.window.expire()).toBe(true)
   expect(world.window.reachedLimit).toBe('none')
 })
+
+it('at the limit on packed retries, holds newer jobs back with a health note, and loses none', () => {
+  const world = start()
+  const oldCount = RETRIES_MAX - 1000
+  const retries = packRetries(oldCount, world.clock.wallTimeMs() + 24 * HOUR_MS)
+  const delivery = { nextOffset: oldCount, deadLetteredCount: 0, ranges: [], spans: [], retries }
+  world.append(world.state().replace(delivery, 0, true))
+  world.failOver()
+  const notes = () => {
+    const partitions = [{ topic: 'q', partition: 0, reachedLimit: world.window.reachedLimit }]
+    return findLimitNotes({ groupId: 'q', members: [{}], partitions }).map(({ message }) => message)
+  }
+  world.fill(12_000)
+  world.failOver()
+  const { nextOffset } = world.window
+  expect([world.window.ranges.retries.count, world.window.holdsBack(nextOffset + 1), notes()]).toEqual([
+    RETRIES_MAX,
+    true,
+    [expect.stringContaining('the limit on jobs that wait for a retry')],
+  ])
+  // The delays are under two hours, but at the limit each is rounded up by as much as a sixteenth.
+  world.time.nowMs += 3 * HOUR_MS
+  const ran = []
+  for (let round = 0; round < 20; round++) world.work((offset) => (ran.push(offset), null))
+  expect(ran.sort((a, b) => a - b)).toEqual(
+    Array.from({ length: (nextOffset - oldCount) / 2 }, (_, index) => oldCount + 2 * index),
+  )
+  expect([world.window.ranges.retries.count, world.window.holdsBack(nextOffset + 1), notes()]).toEqual([
+    oldCount,
+    false,
+    [],
+  ])
+}, 60_000)
 
 it('Q7: puts packed retries back in line when key ordering is turned on', () => {
   const world = start()

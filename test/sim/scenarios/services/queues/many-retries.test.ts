@@ -59,6 +59,27 @@ it('Q13: retries keep their state and name through a power cut, a copy and a bac
   expect(await world.work(20_000, { concurrency: 64, prefetch: 1000 }), 'Q13').toHaveLength(10_810)
 }, 120_000)
 
+it('result() of a packed job waits through a power cut, and returns what its retry returns', async () => {
+  const world = await QueueWorld.start({ queue: { outcomes: true } })
+  await world.run((await fail(world, 1500)).close())
+  const jobs = world.client.jobs('q')
+  const added = [await world.run(jobs.add('down')), await world.run(jobs.add('down', { name: 'last' }))]
+  await world.run((await fail(world, 10)).close())
+  const { groups } = await world.run(readGroupPositions(Admin.requestsOf(world.admin), { types: ['share'] }))
+  const packed = PackedRetries.unpack(groups[0].offsets[0].delivery.retries)
+  expect(packed.countWithin({ startOffset: 1500, endOffset: 1502 })).toBe(2)
+  const results = Promise.all(added.map((job) => job.result().catch((error) => error)))
+  await world.restart()
+  await world.pass(10_000)
+  for (const { offset } of added)
+    await world.run(world.admin.runJobNow('q', { topic: 'q', partition: 0, offset }))
+  void jobs.run(({ offset, deliveryCount }) => [offset, deliveryCount])
+  expect(await world.run(results)).toEqual([
+    [1500, 2],
+    [1501, 2],
+  ])
+}, 120_000)
+
 it('names the limit on waiting keys in a health note, and as what a job waits for', async () => {
   const world = await QueueWorld.start({ queue: { orderByKey: true } })
   await fail(world, 12_000)
