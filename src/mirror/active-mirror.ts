@@ -12,6 +12,7 @@ import {
   type MirrorStatus,
 } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
+import { fingerprintOf } from '../transfer/queue-state.ts'
 import { Copier } from './copier.ts'
 import { copyCut } from './copy-cut.ts'
 import { CoveredPositions } from './covered-positions.ts'
@@ -140,7 +141,11 @@ export class ActiveMirror {
   }
 
   #notePositions({ groups }: Positions): void {
-    const text = JSON.stringify(groups.toSorted((a, b) => (a.groupId < b.groupId ? -1 : 1)))
+    const text = JSON.stringify(
+      groups
+        .toSorted((a, b) => (a.groupId < b.groupId ? -1 : 1))
+        .map((group) => ({ ...group, offsets: group.offsets.map(fingerprintOf) })),
+    )
     if (text !== this.#positions) this.#paces.get('positions')!.wake()
     this.#positions = text
   }

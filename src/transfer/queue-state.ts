@@ -1,5 +1,6 @@
 /** Translates the positions of groups and queues to a copied log that is shorter than the original or has different offsets. */
 import { type PackedRetries } from '../bytes/packed-retries.ts'
+import { crc32c } from '../bytes/crc32c.ts'
 import { isSameBytes } from '../bytes/is-same-bytes.ts'
 import { groupBy } from '../base/group-by.ts'
 import { decodeHandled, progressOf, redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
@@ -75,6 +76,17 @@ export function isSamePosition(a: Position, b: Position): boolean {
   // A copy has the same bytes, unless its cluster is below feature level 9 and holds the retries as ranges.
   const mayUnpack = Math.max(retriesOf(a.delivery).count, retriesOf(b.delivery).count) <= UNPACKED_RETRIES_MAX
   return mayUnpack && textOf(unpackRetries(a.delivery)) === textOf(unpackRetries(b.delivery))
+}
+
+/**
+ * A text that changes with the position, unless two checksums collide. Packed retries enter by their checksum: as JSON, a million
+ * of them take about a second of CPU time.
+ */
+export function fingerprintOf({ delivery, ...position }: Position): string {
+  return JSON.stringify([
+    position,
+    delivery && { ...delivery, retries: crc32c(delivery.retries ?? NO_MARKS) },
+  ])
 }
 
 /** How many finished jobs run again, at most, if only the start offset of a queue's position is copied. */

@@ -7,7 +7,8 @@ import { readGroupPositions } from '../../../../../src/client/backup/read-group-
 import { findQueueNotes } from '../../../../../src/health/queue-findings.ts'
 import { RetryError } from '../../../../../src/index.ts'
 import { inspectJob } from '../../../../../src/inspection/inspect-job.ts'
-import { clampPosition, isSamePosition } from '../../../../../src/transfer/queue-state.ts'
+import { clampPosition, fingerprintOf, isSamePosition } from '../../../../../src/transfer/queue-state.ts'
+import { packRetries } from '../../../../support/pack-retries.ts'
 import { QueueWorld } from '../../../support/queue-world.ts'
 
 const HOUR_MS = 3_600_000
@@ -107,6 +108,18 @@ it('Q13: a mirror copies the retries', async () => {
   expect(PackedRetries.unpack(copy.delivery.retries).count).toBeGreaterThan(9000)
   await mirror.stop()
 }, 120_000)
+
+it('the text by which a mirror notices changed positions follows the packed retries, and stays short', () => {
+  const textOf = (dueMs) => {
+    const delivery = { nextOffset: 5000, ranges: [], spans: [], retries: packRetries(5000, dueMs) }
+    return fingerprintOf({ topic: 'q', partition: 0, offset: 0, metadata: '', delivery })
+  }
+  expect([textOf(1) === textOf(1), textOf(1) === textOf(2), textOf(1).length < 200]).toEqual([
+    true,
+    false,
+    true,
+  ])
+})
 
 it('at level 8, packs nothing, names the limit on retries, and takes copied retries as ranges', async () => {
   const world = await QueueWorld.start({ level: 8 })
