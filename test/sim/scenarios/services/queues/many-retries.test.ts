@@ -7,7 +7,8 @@ import { readGroupPositions } from '../../../../../src/client/backup/read-group-
 import { findQueueNotes } from '../../../../../src/health/queue-findings.ts'
 import { RetryError } from '../../../../../src/index.ts'
 import { inspectJob } from '../../../../../src/inspection/inspect-job.ts'
-import { clampPosition, isSamePosition } from '../../../../../src/transfer/queue-state.ts'
+import { clampPosition, fingerprintOf, isSamePosition } from '../../../../../src/transfer/queue-state.ts'
+import { packRetries } from '../../../../support/pack-retries.ts'
 import { QueueWorld } from '../../../support/queue-world.ts'
 
 const HOUR_MS = 3_600_000
@@ -59,6 +60,27 @@ it('Q13: retries keep their state and name through a power cut, a copy and a bac
   expect(await world.work(20_000, { concurrency: 64, prefetch: 1000 }), 'Q13').toHaveLength(10_810)
 }, 120_000)
 
+it('result() of a packed job waits through a power cut, and returns what its retry returns', async () => {
+  const world = await QueueWorld.start({ queue: { outcomes: true } })
+  await world.run((await fail(world, 1500)).close())
+  const jobs = world.client.jobs('q')
+  const added = [await world.run(jobs.add('down')), await world.run(jobs.add('down', { name: 'last' }))]
+  await world.run((await fail(world, 10)).close())
+  const { groups } = await world.run(readGroupPositions(Admin.requestsOf(world.admin), { types: ['share'] }))
+  const packed = PackedRetries.unpack(groups[0].offsets[0].delivery.retries)
+  expect(packed.countWithin({ startOffset: 1500, endOffset: 1502 })).toBe(2)
+  const results = Promise.all(added.map((job) => job.result().catch((error) => error)))
+  await world.restart()
+  await world.pass(10_000)
+  for (const { offset } of added)
+    await world.run(world.admin.runJobNow('q', { topic: 'q', partition: 0, offset }))
+  void jobs.run(({ offset, deliveryCount }) => [offset, deliveryCount])
+  expect(await world.run(results)).toEqual([
+    [1500, 2],
+    [1501, 2],
+  ])
+}, 120_000)
+
 it('names the limit on waiting keys in a health note, and as what a job waits for', async () => {
   const world = await QueueWorld.start({ queue: { orderByKey: true } })
   await fail(world, 12_000)
@@ -86,6 +108,18 @@ it('Q13: a mirror copies the retries', async () => {
   expect(PackedRetries.unpack(copy.delivery.retries).count).toBeGreaterThan(9000)
   await mirror.stop()
 }, 120_000)
+
+it('the text by which a mirror notices changed positions follows the packed retries, and stays short', () => {
+  const textOf = (dueMs) => {
+    const delivery = { nextOffset: 5000, ranges: [], spans: [], retries: packRetries(5000, dueMs) }
+    return fingerprintOf({ topic: 'q', partition: 0, offset: 0, metadata: '', delivery })
+  }
+  expect([textOf(1) === textOf(1), textOf(1) === textOf(2), textOf(1).length < 200]).toEqual([
+    true,
+    false,
+    true,
+  ])
+})
 
 it('at level 8, packs nothing, names the limit on retries, and takes copied retries as ranges', async () => {
   const world = await QueueWorld.start({ level: 8 })
