@@ -38,6 +38,8 @@ interface Page extends OffsetSpan {
   readonly dueMs: number
   bytes: Uint8Array | null
   retries: readonly Retry[] | null
+  /** The last result of `#countLaterIn`, which holds from `startMs` until the next retry is due at `endMs`. It is not stored. */
+  later?: { readonly count: number; readonly startMs: number; readonly endMs: number }
 }
 
 export class PackedRetries {
@@ -137,6 +139,19 @@ export class PackedRetries {
     return count
   }
 
+  /** Counts the retries from `fromOffset` on that are due after `nowMs`. */
+  countLater(fromOffset: number, nowMs: number): number {
+    let count = 0
+    for (let index = this.#indexAfter(fromOffset); index < this.#pages.length; index++) {
+      const page = this.#pages[index]!
+      count +=
+        page.startOffset >= fromOffset
+          ? this.#countLaterIn(page, nowMs)
+          : this.#read(page).filter(({ offset, dueMs }) => offset >= fromOffset && dueMs > nowMs).length
+    }
+    return count
+  }
+
   /** Replaces the retries of the span. @param added - Ascending, and within the span. */
   set({ startOffset, endOffset }: OffsetSpan, added: readonly Retry[] = []): void {
     if (added.length === 0 && (startOffset >= this.endOffset || endOffset <= startOffset)) return
@@ -194,6 +209,21 @@ export class PackedRetries {
 
   pack(): Uint8Array {
     return joinBytes(this.#pages.map(bytesOf))
+  }
+
+  /** Decodes the page only if one of its retries has become due since the last call, or the clock has gone back. */
+  #countLaterIn(page: Page, nowMs: number): number {
+    if (page.dueMs > nowMs) return page.count
+    if (page.later !== undefined && nowMs >= page.later.startMs && nowMs < page.later.endMs)
+      return page.later.count
+    let [count, endMs] = [0, Infinity]
+    for (const { dueMs } of page.retries ?? decode(page)) {
+      if (dueMs <= nowMs) continue
+      count++
+      endMs = Math.min(endMs, dueMs)
+    }
+    page.later = { count, startMs: nowMs, endMs }
+    return count
   }
 
   #read(page: Page): readonly Retry[] {

@@ -66,6 +66,7 @@ export const queueService: ServiceDefinition<
         shareFamilies(
           [...groups.reportedPositions()].filter((position) => 'state' in position),
           findEnd,
+          env.clock.wallTimeMs(),
         ),
       drain: () => shares.sessions.keepLocks(),
       close() {

@@ -176,7 +176,7 @@ async function describeTopic(
       }),
       reachedLimit: state.reachedLimit,
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
-      delayedCount: state.delayedCount,
+      delayedCount: state.countDelayed(services.clock.wallTimeMs()),
       ...state.counts,
       ...state.head.keyOrder,
       deadLetterPendingCount: state.ranges.deadLetterCount,

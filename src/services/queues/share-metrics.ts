@@ -9,6 +9,7 @@ import { labelsOf, type MetricFamily } from '../../base/metric-family.ts'
 export function shareFamilies(
   places: readonly SharePosition[],
   findPartition: (topic: string, index: number) => { readonly highWatermark: number } | null,
+  nowMs: number,
 ): MetricFamily[] {
   const labeled = places.map((place) => ({
     place,
@@ -46,7 +47,7 @@ export function shareFamilies(
     family(
       'millrace_share_delayed_records',
       'Records in retry backoff or before their not-before time.',
-      ({ state }) => state.delayedCount,
+      ({ state }) => state.countDelayed(nowMs),
     ),
     family(
       'millrace_share_dead_letters_total',

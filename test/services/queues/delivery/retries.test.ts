@@ -156,17 +156,17 @@ it('Q13: a crash between the parts and their snapshot keeps the previous state, 
       .state()
       .truncated(world.window.nextOffset - 1000)
       .update({ ...world.state().head, ranges: [], spans: [] }, true)
-  const count = world.state().delayedCount
+  const count = world.state().countDelayed(0)
   const parts = snapshot().filter(({ kind, value }) => kind === 'ShareRetries' && value !== null)
   expect([count, parts.length]).toEqual([120_000, 2])
   for (const part of parts) {
     world.append([part])
     world.failOver()
-    expect(world.state().delayedCount, 'Q13').toBe(count)
+    expect(world.state().countDelayed(0), 'Q13').toBe(count)
   }
   world.append(snapshot())
   world.failOver()
-  expect(world.state().delayedCount, 'Q13').toBe(count - 500)
+  expect(world.state().countDelayed(0), 'Q13').toBe(count - 500)
   const { log } = world
   const lost = encodeCoordinatorRecord(parts[0]).key.join()
   world.log = log.filter(({ key }) => key.join() !== lost)

@@ -133,16 +133,15 @@ export class StoredState {
     return [...this.#spans.values()]
   }
 
-  get delayedCount(): number {
-    const { retries } = this.#ranges
+  /** @param nowMs - Wall clock. A packed retry stays packed after it is due, so only the time tells whether it is delayed. */
+  countDelayed(nowMs: number): number {
     const deleted = { startOffset: 0, endOffset: this.#logStart?.offset ?? 0 }
     const deletedCount = this.#ranges.countWithin(RecordState.DELAYED, deleted) + this.#countDeletedInSpans()
     return (
       this.#ranges.count(RecordState.DELAYED) +
       this.#countInSpans() -
       deletedCount +
-      retries.count -
-      retries.countWithin(deleted)
+      this.#ranges.retries.countLater(deleted.endOffset, nowMs)
     )
   }
 

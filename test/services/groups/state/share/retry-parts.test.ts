@@ -25,7 +25,7 @@ function start() {
     const topics = [{ topicName: 'q', partitions: [{ partitionIndex: 0, startOffset: 0, delivery }] }]
     return world.settle(world.shard.shareStates.alter({ groupId: 'g', topics }))
   }
-  const delayedCount = () => world.shard.shareGroups.get('g').stateOf(idOf('q'), 0).delayedCount
+  const delayedCount = () => world.shard.shareGroups.get('g').stateOf(idOf('q'), 0).countDelayed(0)
   return { world, warnings, store, delayedCount }
 }
 

@@ -60,6 +60,33 @@ it('Q13: retries keep their state and name through a power cut, a copy and a bac
   expect(await world.work(20_000, { concurrency: 64, prefetch: 1000 }), 'Q13').toHaveLength(10_810)
 }, 120_000)
 
+it('counts packed retries as waiting once they are due, although no worker takes them', async () => {
+  const world = await QueueWorld.start()
+  await world.run((await fail(world, 12_000)).close())
+  expect(await world.describe()).toMatchObject({ depth: 10_800, delayed: 10_800 })
+  await world.leap(2 * HOUR_MS)
+  await world.pass(2000)
+  expect(await world.describe()).toMatchObject({ depth: 10_800, delayed: 0 })
+}, 120_000)
+
+it('countLater() agrees with the due times from any offset, also when the clock goes back', () => {
+  const retries = Array.from({ length: 1000 }, (_, offset) => ({
+    offset,
+    dueMs: 100 + ((offset * 7919) % 500),
+    deliveryCount: 1,
+    isSuspect: false,
+    isMoved: true,
+  }))
+  const built = new PackedRetries()
+  built.set({ startOffset: 0, endOffset: 1000 }, retries)
+  const table = PackedRetries.unpack(built.pack())
+  for (const nowMs of [0, 100, 101, 101, 102, 350, 599, 1000, 350, 99])
+    for (const fromOffset of [0, 130, 1000])
+      expect(table.countLater(fromOffset, nowMs)).toBe(
+        retries.filter(({ offset, dueMs }) => offset >= fromOffset && dueMs > nowMs).length,
+      )
+})
+
 it('result() of a packed job waits through a power cut, and returns what its retry returns', async () => {
   const world = await QueueWorld.start({ queue: { outcomes: true } })
   await world.run((await fail(world, 1500)).close())
