@@ -54,6 +54,8 @@ interface TopicPlan extends QueueTopicPlan {
   readonly policy: string | undefined
   /** The configs that `--prune` removes. */
   readonly pruned: DeclaredTopic['configs']
+  /** The topic's configs before the steps have run. */
+  readonly entries: ReadonlyMap<string, ConfigEntry>
 }
 
 export async function planTopicsAndQueues(
@@ -91,7 +93,14 @@ export async function planTopicsAndQueues(
     // A topic that the file declares has its own plan, so it only follows the partition count, unless it declares that too.
     const own = byName.get(name)?.declared
     if (own !== undefined && (own.partitions !== undefined || !isGrowing)) return []
-    const inherited = [...main.pruned, ...main.declared.configs, ...(own?.configs ?? [])].filter(([key]) =>
+    // Keep a value that differs from the present one of the queue's topic, because an operator has set it for this priority.
+    const entries = await describeEntries(client, { name, path: main.declared.path })
+    const followed = [...main.pruned, ...main.declared.configs].filter(
+      ([key]) =>
+        entries.get(key)?.source !== 'topic' ||
+        hasValue(entries.get(key), main.entries.get(key)?.value ?? null),
+    )
+    const inherited = [...followed, ...(own?.configs ?? [])].filter(([key]) =>
       own === undefined ? key !== RETAINING_GROUPS : key === WINDOW,
     )
     const role = { queues: [queue.name], keptConfigs: [], defaults: {} }
@@ -263,6 +272,7 @@ async function planCreation(
     adoptedBy: queues,
     policy: configs[POLICY]?.toString(),
     pruned: new Map(),
+    entries: new Map(),
   }
 }
 
@@ -277,11 +287,7 @@ async function planChanges(
   const { name } = declared
   const admin = client.admin()
   await checkReplicationFactor(client, declared, found)
-  const [described] = await located(
-    declared,
-    admin.describeConfigs([{ type: 'topic', name }], { includeSynonyms: true }),
-  )
-  const entries = new Map(described!.configs.map((entry) => [entry.name, entry]))
+  const entries = await describeEntries(client, declared)
   const adoptedBy = wordsOf(entries.get(RETAINING_GROUPS)?.value ?? '')
   // Never prune the configs that `createQueue` sets, even if the queue was created by an application and is not in the file.
   const kept = [...(adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []), ...keptConfigs]
@@ -328,9 +334,21 @@ async function planChanges(
     steps,
     creation: null,
     pruned: new Map(changed.filter(([key]) => !declared.configs.has(key))),
+    entries,
     policy: compared.get(POLICY)?.to ?? entries.get(POLICY)?.value ?? undefined,
     adoptedBy: declared.configs.has(RETAINING_GROUPS) ? queues : adoptedBy,
   }
+}
+
+async function describeEntries(
+  client: Client,
+  topic: Pick<DeclaredTopic, 'name' | 'path'>,
+): Promise<Map<string, ConfigEntry>> {
+  const [described] = await located(
+    topic,
+    client.admin().describeConfigs([{ type: 'topic', name: topic.name }], { includeSynonyms: true }),
+  )
+  return new Map(described!.configs.map((entry) => [entry.name, entry]))
 }
 
 /** Whether the topic's own override equals `value` after parsing. For a null `value`: whether the topic has no override. */

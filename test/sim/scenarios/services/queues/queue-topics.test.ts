@@ -99,6 +99,21 @@ describe('a queue with three priorities, outcomes and dead letters', () => {
     expect(await work(world)).toEqual(PRIORITIES)
   })
 
+  it("keeps a priority's own config in apply, while the other priorities follow", async () => {
+    const { world } = await start()
+    const key = 'max.message.bytes'
+    const values = async () => (await valuesOf(world, key)).slice(0, 3)
+    const [fallback] = await values()
+    await apply(world, { configs: { [key]: '100000' } })
+    await alter(world, 'q-priority-low', { [key]: 900_000 })
+    expect(await apply(world, { configs: { [key]: '100000' } })).toEqual([])
+    await apply(world, { partitions: 2, configs: { [key]: '200000', [WINDOW]: '0' } })
+    expect(await values()).toEqual(['200000', '200000', '900000'])
+    expect(await countsOf(world)).toEqual([2, 2, 2])
+    await apply(world, { prune: true })
+    expect(await values()).toEqual([fallback, fallback, '900000'])
+  })
+
   it('still accepts a file whose priorities cannot catch up with its partitions', async () => {
     const { world } = await start()
     await alter(world, 'q', { [WINDOW]: 0 })
