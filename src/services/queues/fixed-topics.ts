@@ -70,7 +70,7 @@ export async function findFixedTopics(
       const isNamed = counts.some((count) => count !== null && count > 0)
       unknown = unknown.filter((_, index) => counts[index] === null)
       if (isNamed || (unknown.length > 0 && clock.monotonicMs() >= deadlineMs)) {
-        causes.set(name, isNamed ? NAMED : NAMES_UNKNOWN)
+        causes.set(name, isNamed ? NAMED : explainUnknown(node.image(), name, unknown))
         return
       }
       if (unknown.length > 0) await sleep(clock, NAMES_WAIT.pauseMs)
@@ -78,6 +78,21 @@ export async function findFixedTopics(
   }
   await Promise.all([...new Set(names)].map(check))
   return causes
+}
+
+/**
+ * A partition without a leader is refused even if the coordinator knows no unfinished job in it. A named job that no fetch has
+ * reached is only in the log, and only a leader knows where the log ends.
+ */
+function explainUnknown(
+  image: ClusterImage,
+  name: string,
+  unknown: readonly { readonly partition: number }[],
+): string {
+  const partitions = image.topicsByName.get(name)?.partitions ?? []
+  const index = unknown.find(({ partition }) => partitions[partition]?.leader === null)?.partition
+  if (index === undefined) return NAMES_UNKNOWN
+  return `partition ${index} has no leader, and may hold unfinished jobs with names, which would move to other partitions. Start a broker that has a replica of it (${partitions[index]!.replicas.join(', ')}), and add the partitions once it has a leader`
 }
 
 /** @returns Null if the partition's leader cannot tell yet. A leader of release 0.7.0 reports 0. */

@@ -201,6 +201,23 @@ describe('names', () => {
     expect(await world.run(world.admin.describeTopics(['q']))).toHaveProperty('0.partitions.length', 61)
   })
 
+  it('may be in a partition without a leader, so the refusal names it, and ends when it has one', async () => {
+    const world = await QueueWorld.start({ brokers: 3 })
+    const topicConfigs = { 'min.insync.replicas': 1 }
+    const queue = { partitions: 3, replicationFactor: 1, deduplicationWindowMs: 0, topicConfigs }
+    await world.run(world.admin.createQueue('r', queue))
+    const [{ partitions }] = await world.run(world.admin.describeTopics(['r']))
+    const index = partitions.findIndex(({ replicas }) => replicas[0] === 3)
+    world.cluster.host(3).node.pause()
+    await world.pass(20_000)
+    await expect(grow(world, 'r', 6)).rejects.toThrow(
+      `partition ${index} has no leader, and may hold unfinished jobs with names, which would move to other partitions. Start a broker that has a replica of it (3)`,
+    )
+    world.cluster.host(3).node.resume()
+    await world.pass(20_000)
+    await grow(world, 'r', 6)
+  })
+
   it('and IDs are not copied with the headers of a job', async () => {
     const { world, jobs } = await start()
     await world.run(
