@@ -46,7 +46,7 @@ export function shareFamilies(
     ),
     family(
       'millrace_share_delayed_records',
-      'Records in retry backoff or before their not-before time.',
+      'Records in retry backoff or before their not-before time, once a fetch has reached them.',
       ({ state }) => state.countDelayed(nowMs),
     ),
     family(
