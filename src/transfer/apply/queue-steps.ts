@@ -30,13 +30,20 @@ export interface QueueTopicPlan {
   readonly adoptedBy: readonly string[]
 }
 
+/** The changes to the topic of one of a queue's priorities. */
+export interface PriorityPlan {
+  readonly steps: readonly Step[]
+  /** The configs of the queue's topic for which this topic has a value of its own. */
+  readonly ownKeys: readonly string[]
+}
+
 export async function planQueue(
   client: Client,
   declared: DeclaredQueue,
   topicPlan: QueueTopicPlan,
   willExist: (topic: string) => boolean,
   plannedPolicyOf: (topic: string) => string | undefined,
-  planPriority: (topic: string) => Promise<readonly Step[]>,
+  planPriority: (topic: string) => Promise<PriorityPlan>,
 ): Promise<Step[]> {
   const { name, topic, settings, path } = declared
   const { replicationFactor, configs } = topicPlan.declared
@@ -61,7 +68,8 @@ export async function planQueue(
       `in queue ${name}, ${stranded}. No worker would run them. Keep the priority in the list until they have finished, or cancel them; \`millrace queue jobs\` lists them`,
     )
   const topics = queueTopics(name, final)
-  const prioritySteps = (await Promise.all(namesOf(topics, 'priority').map(planPriority))).flat()
+  const priorityPlans = await Promise.all(namesOf(topics, 'priority').map(planPriority))
+  const prioritySteps = priorityPlans.flatMap(({ steps }) => steps)
   const lacksDeadLetters = deadLetterTopic !== '' && !willExist(deadLetterTopic)
   if (lacksDeadLetters)
     await located(
@@ -114,7 +122,11 @@ export async function planQueue(
   // Run `createQueue` even if only the topics change: new partitions need a start position, and the other topics inherit the
   // main topic's tiering configs.
   if (differences.length + topicPlan.steps.length + prioritySteps.length === 0) return []
-  return [...prioritySteps, { differences, run: () => client.admin().createQueue(name, queue) }]
+  // `createQueue` sets the configs that it is given on every priority's topic, so omit those that a priority keeps.
+  const ownKeys = priorityPlans.flatMap((plan) => plan.ownKeys)
+  const shared = Object.fromEntries(Object.entries(topicConfigs).filter(([key]) => !ownKeys.includes(key)))
+  const run = (): Promise<unknown> => client.admin().createQueue(name, { ...queue, topicConfigs: shared })
+  return [...prioritySteps, { differences, run }]
 }
 
 /** Finds the topics among `names` that `createQueue` would tier, because the queue's main topic is or will be tiered. */

@@ -28,7 +28,7 @@ import {
   type Difference,
   type Step,
 } from './declaration.ts'
-import { planQueue, type QueueTopicPlan } from './queue-steps.ts'
+import { planQueue, type PriorityPlan, type QueueTopicPlan } from './queue-steps.ts'
 import { wordsOf } from './retention.ts'
 import { RetentionSurvey } from './retention-survey.ts'
 
@@ -86,25 +86,31 @@ export async function planTopicsAndQueues(
       topics.map((topic) => [topic.name, topic]),
     )
   const byName = new Map(plans.map((plan) => [plan.declared.name, plan]))
-  const planPriority = async (queue: DeclaredQueue, name: string): Promise<readonly Step[]> => {
+  const planPriority = async (queue: DeclaredQueue, name: string): Promise<PriorityPlan> => {
     const [found, main] = [existing.get(name), byName.get(queue.topic)!]
-    if (found === undefined) return []
+    if (found === undefined) return { steps: [], ownKeys: [] }
+    const offered = [...main.pruned, ...main.declared.configs].filter(([key]) => key !== RETAINING_GROUPS)
+    // Keep a value that differs from the present one of the queue's topic, because an operator has set it for this priority.
+    const entries = await describeEntries(client, { name, path: main.declared.path })
+    const isOwn = (key: string): boolean =>
+      entries.get(key)?.source === 'topic' &&
+      !hasValue(entries.get(key), main.entries.get(key)?.value ?? null)
+    const ownKeys = offered.map(([key]) => key).filter(isOwn)
     const isGrowing = (main.declared.partitions ?? 0) > (existing.get(queue.topic)?.partitions ?? Infinity)
     // A topic that the file declares has its own plan, so it only follows the partition count, unless it declares that too.
     const own = byName.get(name)?.declared
-    if (own !== undefined && (own.partitions !== undefined || !isGrowing)) return []
-    // Keep a value that differs from the present one of the queue's topic, because an operator has set it for this priority.
-    const entries = await describeEntries(client, { name, path: main.declared.path })
-    const followed = [...main.pruned, ...main.declared.configs].filter(
-      ([key]) =>
-        entries.get(key)?.source !== 'topic' ||
-        hasValue(entries.get(key), main.entries.get(key)?.value ?? null),
-    )
-    const inherited = [...followed, ...(own?.configs ?? [])].filter(([key]) =>
-      own === undefined ? key !== RETAINING_GROUPS : key === WINDOW,
-    )
+    if (own !== undefined && (own.partitions !== undefined || !isGrowing)) return { steps: [], ownKeys }
     const role = { queues: [queue.name], keptConfigs: [], defaults: {} }
     const planWith = (partitions: number): Promise<TopicPlan> => {
+      // Partitions can be added only while deduplication is off, so a growing topic gives up its own window.
+      const followed = offered.filter(
+        ([key, { value }]) =>
+          !isOwn(key) ||
+          (key === WINDOW && value !== null && Number(value) === 0 && partitions > found.partitions),
+      )
+      const inherited = [...followed, ...(own?.configs ?? [])].filter(
+        ([key]) => own === undefined || key === WINDOW,
+      )
       const declared = {
         path: main.declared.path,
         name,
@@ -127,7 +133,7 @@ export async function planTopicsAndQueues(
       },
     )
     await checkNoCopyChanges(client, [plan], [])
-    return plan.steps
+    return { steps: plan.steps, ownKeys }
   }
   const queueSteps = await mapConcurrently(queues, REQUESTS_AT_ONCE, (queue) =>
     planQueue(
