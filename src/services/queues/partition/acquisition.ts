@@ -47,6 +47,8 @@ export interface AcquireRequest {
   readonly atLeastOneBatch: boolean
   /** If true, only suspects (records that may have crashed a worker) are acquired; if false, only other records. */
   readonly takesSuspects: boolean
+  /** Whether records that keep failing come in ever smaller sets, as in Kafka. False for Millrace's worker. */
+  readonly throttlesRetries: boolean
 }
 
 /** A stored batch is sent if it is at most this many times as large as its locked records. */
@@ -219,10 +221,12 @@ export class Acquisition {
 
   /**
    * The most records of a range to deliver at once. As in Kafka, records that keep failing are delivered in ever smaller sets,
-   * and finally one per fetch.
+   * and finally one per fetch. Every record behind them waits meanwhile, so Millrace's worker is exempt. That worker reports each
+   * handler's failure, so a record that gets this far without becoming a suspect has not been crashing workers.
    */
   #throttledCount(range: RecordRange): number {
     const { deliveryCountLimit } = this.#config
+    if (!this.#request.throttlesRetries) return Infinity
     if (range.deliveryCount < throttleThreshold(deliveryCountLimit)) return Infinity
     if (range.deliveryCount >= deliveryCountLimit - 1) return 1
     return Math.max(1, Math.floor(sizeOf(range) / 2))

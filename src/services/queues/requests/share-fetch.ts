@@ -367,6 +367,7 @@ async function acquireInTurn(
       bytesMax: bytesMax - bytes,
       atLeastOneBatch: bytes === 0,
       takesSuspects: false,
+      throttlesRetries: request.workerState === WORKER_STATES.unknown,
     })
     recordCount += target.acquisition?.recordCount ?? 0
     bytes += target.acquisition?.bytes ?? 0
@@ -400,6 +401,7 @@ async function isolateSuspect(
     bytesMax,
     atLeastOneBatch: true,
     takesSuspects: true,
+    throttlesRetries: false,
   }
   for (const target of targets) {
     if (target.source?.hasSuspect !== true || !isWaiting(call)) continue

@@ -186,3 +186,26 @@ it('counts the delayed jobs of a paused queue, except cancelled ones and those b
   for (const job of [...Array(3).fill('x'.repeat(500_000)), delayed]) await world.send([job])
   expect((await world.describe()).delayed).toBe(2)
 })
+
+it('retries that are due for their last attempt need few fetches, and so do not hold back a new job', async () => {
+  const world = await QueueWorld.start()
+  await world.send(Array.from({ length: 1200 }, (_, index) => (index % 2 === 0 ? 'down' : 'up')))
+  const queue = world.client.queue({ group: 'q', topics: ['q'] })
+  let failedCount = 0
+  const handler = ({ value, deliveryCount }) => {
+    if (value.length === 2) return
+    failedCount++
+    throw new RetryError('down', { afterMs: deliveryCount < 9 ? 0 : HOUR_MS })
+  }
+  void queue.run(handler, { concurrency: 128, onError: () => undefined })
+  await world.run(() => failedCount === 9 * 600)
+  await world.run(queue.close())
+  await world.leap(2 * HOUR_MS)
+  await world.send(['healthy'])
+  const next = world.client.queue({ group: 'q', topics: ['q'] })
+  const startedMs = []
+  void next.run(() => void startedMs.push(world.nowMs()), { concurrency: 128 })
+  await world.run(() => startedMs.length === 601)
+  // The jobs of one fetch start at the same simulated time.
+  expect(new Set(startedMs).size).toBeLessThan(30)
+}, 120_000)
