@@ -28,7 +28,7 @@ import {
   type Difference,
   type Step,
 } from './declaration.ts'
-import { planQueue, type QueueTopicPlan } from './queue-steps.ts'
+import { planQueue, type PriorityPlan, type QueueTopicPlan } from './queue-steps.ts'
 import { wordsOf } from './retention.ts'
 import { RetentionSurvey } from './retention-survey.ts'
 
@@ -54,6 +54,8 @@ interface TopicPlan extends QueueTopicPlan {
   readonly policy: string | undefined
   /** The configs that `--prune` removes. */
   readonly pruned: DeclaredTopic['configs']
+  /** The topic's configs before the steps have run. */
+  readonly entries: ReadonlyMap<string, ConfigEntry>
 }
 
 export async function planTopicsAndQueues(
@@ -84,18 +86,31 @@ export async function planTopicsAndQueues(
       topics.map((topic) => [topic.name, topic]),
     )
   const byName = new Map(plans.map((plan) => [plan.declared.name, plan]))
-  const planPriority = async (queue: DeclaredQueue, name: string): Promise<readonly Step[]> => {
+  const planPriority = async (queue: DeclaredQueue, name: string): Promise<PriorityPlan> => {
     const [found, main] = [existing.get(name), byName.get(queue.topic)!]
-    if (found === undefined) return []
+    if (found === undefined) return { steps: [], ownKeys: [] }
+    const offered = [...main.pruned, ...main.declared.configs].filter(([key]) => key !== RETAINING_GROUPS)
+    // Keep a value that differs from the present one of the queue's topic, because an operator has set it for this priority.
+    const entries = await describeEntries(client, { name, path: main.declared.path })
+    const isOwn = (key: string): boolean =>
+      entries.get(key)?.source === 'topic' &&
+      !hasValue(entries.get(key), main.entries.get(key)?.value ?? null)
+    const ownKeys = offered.map(([key]) => key).filter(isOwn)
     const isGrowing = (main.declared.partitions ?? 0) > (existing.get(queue.topic)?.partitions ?? Infinity)
     // A topic that the file declares has its own plan, so it only follows the partition count, unless it declares that too.
     const own = byName.get(name)?.declared
-    if (own !== undefined && (own.partitions !== undefined || !isGrowing)) return []
-    const inherited = [...main.pruned, ...main.declared.configs, ...(own?.configs ?? [])].filter(([key]) =>
-      own === undefined ? key !== RETAINING_GROUPS : key === WINDOW,
-    )
+    if (own !== undefined && (own.partitions !== undefined || !isGrowing)) return { steps: [], ownKeys }
     const role = { queues: [queue.name], keptConfigs: [], defaults: {} }
     const planWith = (partitions: number): Promise<TopicPlan> => {
+      // Partitions can be added only while deduplication is off, so a growing topic gives up its own window.
+      const followed = offered.filter(
+        ([key, { value }]) =>
+          !isOwn(key) ||
+          (key === WINDOW && value !== null && Number(value) === 0 && partitions > found.partitions),
+      )
+      const inherited = [...followed, ...(own?.configs ?? [])].filter(
+        ([key]) => own === undefined || key === WINDOW,
+      )
       const declared = {
         path: main.declared.path,
         name,
@@ -118,7 +133,7 @@ export async function planTopicsAndQueues(
       },
     )
     await checkNoCopyChanges(client, [plan], [])
-    return plan.steps
+    return { steps: plan.steps, ownKeys }
   }
   const queueSteps = await mapConcurrently(queues, REQUESTS_AT_ONCE, (queue) =>
     planQueue(
@@ -263,6 +278,7 @@ async function planCreation(
     adoptedBy: queues,
     policy: configs[POLICY]?.toString(),
     pruned: new Map(),
+    entries: new Map(),
   }
 }
 
@@ -277,11 +293,7 @@ async function planChanges(
   const { name } = declared
   const admin = client.admin()
   await checkReplicationFactor(client, declared, found)
-  const [described] = await located(
-    declared,
-    admin.describeConfigs([{ type: 'topic', name }], { includeSynonyms: true }),
-  )
-  const entries = new Map(described!.configs.map((entry) => [entry.name, entry]))
+  const entries = await describeEntries(client, declared)
   const adoptedBy = wordsOf(entries.get(RETAINING_GROUPS)?.value ?? '')
   // Never prune the configs that `createQueue` sets, even if the queue was created by an application and is not in the file.
   const kept = [...(adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []), ...keptConfigs]
@@ -328,9 +340,21 @@ async function planChanges(
     steps,
     creation: null,
     pruned: new Map(changed.filter(([key]) => !declared.configs.has(key))),
+    entries,
     policy: compared.get(POLICY)?.to ?? entries.get(POLICY)?.value ?? undefined,
     adoptedBy: declared.configs.has(RETAINING_GROUPS) ? queues : adoptedBy,
   }
+}
+
+async function describeEntries(
+  client: Client,
+  topic: Pick<DeclaredTopic, 'name' | 'path'>,
+): Promise<Map<string, ConfigEntry>> {
+  const [described] = await located(
+    topic,
+    client.admin().describeConfigs([{ type: 'topic', name: topic.name }], { includeSynonyms: true }),
+  )
+  return new Map(described!.configs.map((entry) => [entry.name, entry]))
 }
 
 /** Whether the topic's own override equals `value` after parsing. For a null `value`: whether the topic has no override. */

@@ -60,6 +60,33 @@ it('Q13: retries keep their state and name through a power cut, a copy and a bac
   expect(await world.work(20_000, { concurrency: 64, prefetch: 1000 }), 'Q13').toHaveLength(10_810)
 }, 120_000)
 
+it('counts packed retries as waiting once they are due, although no worker takes them', async () => {
+  const world = await QueueWorld.start()
+  await world.run((await fail(world, 12_000)).close())
+  expect(await world.describe()).toMatchObject({ depth: 10_800, delayed: 10_800 })
+  await world.leap(2 * HOUR_MS)
+  await world.pass(2000)
+  expect(await world.describe()).toMatchObject({ depth: 10_800, delayed: 0 })
+}, 120_000)
+
+it('countLater() agrees with the due times from any offset, also when the clock goes back', () => {
+  const retries = Array.from({ length: 1000 }, (_, offset) => ({
+    offset,
+    dueMs: 100 + ((offset * 7919) % 500),
+    deliveryCount: 1,
+    isSuspect: false,
+    isMoved: true,
+  }))
+  const built = new PackedRetries()
+  built.set({ startOffset: 0, endOffset: 1000 }, retries)
+  const table = PackedRetries.unpack(built.pack())
+  for (const nowMs of [0, 100, 101, 101, 102, 350, 599, 1000, 350, 99])
+    for (const fromOffset of [0, 130, 1000])
+      expect(table.countLater(fromOffset, nowMs)).toBe(
+        retries.filter(({ offset, dueMs }) => offset >= fromOffset && dueMs > nowMs).length,
+      )
+})
+
 it('result() of a packed job waits through a power cut, and returns what its retry returns', async () => {
   const world = await QueueWorld.start({ queue: { outcomes: true } })
   await world.run((await fail(world, 1500)).close())
@@ -159,3 +186,26 @@ it('counts the delayed jobs of a paused queue, except cancelled ones and those b
   for (const job of [...Array(3).fill('x'.repeat(500_000)), delayed]) await world.send([job])
   expect((await world.describe()).delayed).toBe(2)
 })
+
+it('retries that are due for their last attempt need few fetches, and so do not hold back a new job', async () => {
+  const world = await QueueWorld.start()
+  await world.send(Array.from({ length: 1200 }, (_, index) => (index % 2 === 0 ? 'down' : 'up')))
+  const queue = world.client.queue({ group: 'q', topics: ['q'] })
+  let failedCount = 0
+  const handler = ({ value, deliveryCount }) => {
+    if (value.length === 2) return
+    failedCount++
+    throw new RetryError('down', { afterMs: deliveryCount < 9 ? 0 : HOUR_MS })
+  }
+  void queue.run(handler, { concurrency: 128, onError: () => undefined })
+  await world.run(() => failedCount === 9 * 600)
+  await world.run(queue.close())
+  await world.leap(2 * HOUR_MS)
+  await world.send(['healthy'])
+  const next = world.client.queue({ group: 'q', topics: ['q'] })
+  const startedMs = []
+  void next.run(() => void startedMs.push(world.nowMs()), { concurrency: 128 })
+  await world.run(() => startedMs.length === 601)
+  // The jobs of one fetch start at the same simulated time.
+  expect(new Set(startedMs).size).toBeLessThan(30)
+}, 120_000)

@@ -99,6 +99,21 @@ describe('a queue with three priorities, outcomes and dead letters', () => {
     expect(await work(world)).toEqual(PRIORITIES)
   })
 
+  it("keeps a priority's own config in apply, while the other priorities follow", async () => {
+    const { world } = await start()
+    const key = 'max.message.bytes'
+    const values = async () => (await valuesOf(world, key)).slice(0, 3)
+    const [fallback] = await values()
+    await apply(world, { configs: { [key]: '100000' } })
+    await alter(world, 'q-priority-low', { [key]: 900_000 })
+    expect(await apply(world, { configs: { [key]: '100000' } })).toEqual([])
+    await apply(world, { partitions: 2, configs: { [key]: '200000', [WINDOW]: '0' } })
+    expect(await values()).toEqual(['200000', '200000', '900000'])
+    expect(await countsOf(world)).toEqual([2, 2, 2])
+    await apply(world, { prune: true })
+    expect(await values()).toEqual([fallback, fallback, '900000'])
+  })
+
   it('still accepts a file whose priorities cannot catch up with its partitions', async () => {
     const { world } = await start()
     await alter(world, 'q', { [WINDOW]: 0 })
@@ -184,6 +199,23 @@ describe('names', () => {
     await world.pass(20_000)
     await grow(world, 'q', 61)
     expect(await world.run(world.admin.describeTopics(['q']))).toHaveProperty('0.partitions.length', 61)
+  })
+
+  it('may be in a partition without a leader, so the refusal names it, and ends when it has one', async () => {
+    const world = await QueueWorld.start({ brokers: 3 })
+    const topicConfigs = { 'min.insync.replicas': 1 }
+    const queue = { partitions: 3, replicationFactor: 1, deduplicationWindowMs: 0, topicConfigs }
+    await world.run(world.admin.createQueue('r', queue))
+    const [{ partitions }] = await world.run(world.admin.describeTopics(['r']))
+    const index = partitions.findIndex(({ replicas }) => replicas[0] === 3)
+    world.cluster.host(3).node.pause()
+    await world.pass(20_000)
+    await expect(grow(world, 'r', 6)).rejects.toThrow(
+      `partition ${index} has no leader, and may hold unfinished jobs with names, which would move to other partitions. Start a broker that has a replica of it (3)`,
+    )
+    world.cluster.host(3).node.resume()
+    await world.pass(20_000)
+    await grow(world, 'r', 6)
   })
 
   it('and IDs are not copied with the headers of a job', async () => {
