@@ -213,7 +213,7 @@ describe('delays', () => {
     expect(wallMs(cluster)).toBeGreaterThanOrEqual(dueMs)
   })
 
-  it('admits no more records while 10,000 separate ones are in backoff', async () => {
+  it('admits further records while 10,000 separate ones are in backoff', async () => {
     const { cluster, a } = await start(0, { configs: { 'share.retry.backoff.ms': '5000' } })
     for (let startOffset = 0; startOffset < 20_000; startOffset += 2000) {
       await produce(cluster, 2000)
@@ -221,7 +221,7 @@ describe('delays', () => {
       await a.acknowledge([[startOffset, startOffset + 1999, ...Array(1000).fill([RELEASE, ACCEPT]).flat()]])
     }
     await produce(cluster, 1)
-    expect(await a.fetch()).toBe('')
+    expect(await a.fetch()).toBe('20000-20000#1')
     expect(await describeOffsets(cluster)).toMatchObject({ lag: 10_001, delayedCount: 10_000 })
   })
 })
