@@ -127,6 +127,8 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'ShareFetchRequest.topics.partitions.acknowledgementBatches.retryAfterMs': 'The delay of the next attempt',
   'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.retryAfterMs':
     'The delay of the next attempt',
+  'ShareFetchRequest.urgencyMax': 'The least urgent priority that may be acquired',
+  'ShareFetchResponse.delayTimeMs': 'The time by which the broker delays records',
   'ShareFetchResponse.backlog': 'Whether more records are ready',
   'ShareFetchResponse.urgency': 'The most urgent priority that has records ready',
   'ShareFetchRequest.topics.partitions.acknowledgementBatches.reason': 'Why records are released or rejected',
