@@ -40,7 +40,8 @@ it('a slow reader gets every line', async () => {
   const { child } = await start()
   const stopped = stop(child)
   let log = ''
-  for await (const chunk of child.stderr) await sleep((log += chunk).length < 500_000 ? 1200 : 0)
+  // Read 70 kB a second. The size of a chunk depends on the version of Node.
+  for await (const chunk of child.stderr) await sleep((log += chunk).length < 550_000 ? chunk.length / 70 : 0)
   expect(await stopped).toEqual([0, null])
   expect(log.match(/^x{999}$/gm)).toHaveLength(600)
   expect(log).toMatch(/Stopped cleanly.*\n$/)
