@@ -24,7 +24,10 @@ export async function runReaders(run: Run, program: Reading): Promise<void> {
   const seen = new Set<string>()
   const partitions = new Map<string, { handledMs: number; endOffset: number }>()
 
-  const handle = async (record: ConsumerRecord, signal: AbortSignal | null) => {
+  let killedName: string | null = null
+  const handle = async (name: string, record: ConsumerRecord, signal: AbortSignal | null) => {
+    // A killed reader's code still runs on the clock of this program, but its process would not.
+    if (name === killedName) await new Promise(() => undefined)
     const { topic, partition, offset } = record
     const index = Number(textOf(record.key))
     const last = partitions.get(`${topic} ${partition}`) ?? { handledMs: startMs, endOffset: 0 }
@@ -56,13 +59,14 @@ export async function runReaders(run: Run, program: Reading): Promise<void> {
     const { signal } = stopper
     const read = async () => {
       if (reader === 'consumer')
-        for await (const record of client.consumer(options).records({ signal })) await handle(record, null)
+        for await (const record of client.consumer(options).records({ signal }))
+          await handle(name, record, null)
       else
         await (
           reader === 'group'
             ? client.consumer({ ...options, group: 'readers' })
             : client.queue({ ...source, group: 'readers' })
-        ).run((record, context) => handle(record, context.signal), { concurrency, signal })
+        ).run((record, context) => handle(name, record, context.signal), { concurrency, signal })
     }
     const ended = read().catch(() => {
       if (!signal.aborted) run.add('failedCalls', name)
@@ -78,6 +82,7 @@ export async function runReaders(run: Run, program: Reading): Promise<void> {
   await run.measureMemory(async () => {
     const stops = names.map(start)
     void run.inject(names[0]!, program.fault).then(() => {
+      killedName = names[0]!
       tasks.forget()
       stops[0] = start('successor')
     })
