@@ -20,6 +20,7 @@ const SAMPLE_STRIDE = 16
 const QUICK_MS = 0.2
 /** A timer of this many ms detects a blocked event loop: it is then late by at least as much again. */
 const PROBE_MS = 250
+const PROBE_TURNS_MAX = 2
 /** After the event loop was blocked, a pause waits for pending requests for half as long, and at most for this many ms. */
 const CATCH_UP_MS_MAX = 2_000
 
@@ -40,6 +41,7 @@ export class TimeSlice {
    * another member's handler may block.
    */
   #probeDueMs = Infinity
+  #probeTurnCount = 0
   #catchUpEndMs = -Infinity
 
   /** @param hasPendingRequest - Whether a heartbeat or a commit waits for the event loop. Null for a loop that has neither. */
@@ -90,14 +92,8 @@ export class TimeSlice {
       const lateMs = nowMs - this.#probeDueMs
       if (lateMs >= PROBE_MS) this.#catchUpEndMs = nowMs + Math.min(CATCH_UP_MS_MAX, lateMs / 2)
       this.#probeDueMs = Infinity
+      this.#probeTurnCount = 0
     })
-  }
-
-  /** Whether the event loop was blocked, and its overdue timers or the requests that they have started need more time. */
-  #mustCatchUp(): boolean {
-    if (this.#hasPendingRequest === null) return false
-    const nowMs = this.#clock.monotonicMs()
-    return nowMs >= this.#probeDueMs + PROBE_MS || (nowMs < this.#catchUpEndMs && this.#hasPendingRequest())
   }
 
   #schedule(): void {
@@ -107,10 +103,18 @@ export class TimeSlice {
   }
 
   readonly #resumeOne = (): void => {
-    if (this.#mustCatchUp()) {
-      this.#probe()
-      this.#clock.after(1, this.#resumeOne)
-      return
+    if (this.#hasPendingRequest !== null) {
+      const nowMs = this.#clock.monotonicMs()
+      // Let an overdue probe fire first. The turns are limited, because a test may have mocked the timers.
+      if (nowMs >= this.#probeDueMs + PROBE_MS && this.#probeTurnCount++ < PROBE_TURNS_MAX) {
+        this.#schedule()
+        return
+      }
+      if (nowMs < this.#catchUpEndMs && this.#hasPendingRequest()) {
+        this.#probe()
+        this.#clock.after(1, this.#resumeOne)
+        return
+      }
     }
     this.restart()
     this.#waiters.shift()!()
