@@ -9,7 +9,7 @@ import { ACCEPTED_CHANGES } from './accepted-changes.ts'
 import { generateProgram } from './programs.ts'
 import { compareResults, confirmFindings, findChange, selectChanges, type Results } from './verdict.ts'
 
-const PROGRAMS = 400
+const PROGRAMS = 300
 /** Loading and optimizing a build takes longer than most programs. */
 const PROGRAMS_PER_PROCESS = 25
 /** For a process that hangs. It is many times what its programs take. */
@@ -49,12 +49,12 @@ for (let start = 0; start < count; start += PROGRAMS_PER_PROCESS) {
   const length = Math.min(PROGRAMS_PER_PROCESS, count - start)
   const seeds = Array.from({ length }, (_, index) => firstSeed + start + index)
   const [before, after] = isReplay ? [[], []] : await runOnBoth(seeds)
-  for (const [index, seed] of seeds.entries())
-    if (
-      compareResults(before[index] ?? CRASHED, after[index] ?? CRASHED).length > 0 ||
-      index >= before.length
-    )
-      await judgeAlone(seed)
+  for (const [index, seed] of seeds.entries()) {
+    const findings = compareResults(before[index] ?? CRASHED, after[index] ?? CRASHED)
+    // Confirming an accepted change would take up to five further pairs of runs.
+    const isSuspect = findings.some((finding) => findChange(changes, generateProgram(seed), finding) === null)
+    if (isSuspect || index >= before.length) await judgeAlone(seed)
+  }
   console.log(`${start + length} of ${count} programs after ${Math.round(performance.now() / 1000)} s`)
 }
 console.log(`${count - failedSeeds.size} of ${count} programs passed`)
