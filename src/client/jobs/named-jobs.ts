@@ -83,7 +83,7 @@ export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
 }
 
 /** Finds the unfinished job with a name. The name is the job's record key, so it determines the partition. */
-async function findByName(
+export async function findByName(
   call: NamedCall,
   knownCount = 1,
 ): Promise<TopicPartition & { readonly job: FoundJob }> {
