@@ -10,6 +10,7 @@ import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import {
   runConfig,
+  type ConcurrencyControl,
   type QueueHandler,
   type QueueRecord,
   type QueueRunOptions,
@@ -25,6 +26,8 @@ export interface WorkerHost<V> extends Pick<JobsHost, 'cluster' | 'queue'> {
   /** Aborts when the handle is closed. */
   readonly stopping: AbortSignal
   readonly prepare: () => Promise<QueueLayout>
+  /** Through this, the handle changes the worker's concurrency, also while the worker is being set up. */
+  readonly concurrency?: ConcurrencyControl
 }
 
 type JobRecord<V> = QueueRecord<string | null, V>

@@ -132,6 +132,19 @@ const RUN_OPTIONS = {
  */
 const RECORDS_MAX = 1_000_000
 
+/** Carries a change of `concurrency` to one worker. Whoever sets `value` then calls `onChange`. */
+export interface ConcurrencyControl {
+  /** Replaces the option of `run`, unless it is null. 0 pauses the worker. */
+  value: number | null
+  /** Set by the worker once it runs. */
+  onChange?: () => void
+}
+
+/** Validates the argument of `setConcurrency`. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function checkConcurrency(concurrency: number): number {
+  return wholeNumber('concurrency', concurrency, 0, RECORDS_MAX)
+}
+
 /** Validates a queue's options and applies the defaults. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function queueConfig<K, V>(options: QueueOptions<K, V>): QueueConfig<K, V> {
   checkOptions('the options of a queue', options, QUEUE_OPTIONS)
