@@ -96,7 +96,8 @@ export interface RequestContext {
    * The client's connection. A handler stops waiting when the connection ends, and closes it to report an error for a request
    * that has no response.
    */
-  readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'mute' | 'watchEnd' | 'unwatchEnd'>
+  readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'mute' | 'watchEnd' | 'unwatchEnd'> &
+    Partial<Pick<ServerChannel, 'hasQueued' | 'onQueued'>>
   /** Set if the connection can report when it is done with the response, so that the handler may reuse its memory. */
   readonly exchange?: Pick<Exchange, 'leaseFrom'> | undefined
   /**

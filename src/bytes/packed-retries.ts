@@ -18,6 +18,7 @@ export interface Retry {
   readonly offset: number
   /** Wall clock. */
   readonly dueMs: number
+  /** 0 only with `isMoved`, for a record that was postponed in its first attempt. */
   readonly deliveryCount: number
   readonly isSuspect: boolean
   readonly isMoved: boolean
@@ -95,8 +96,8 @@ export class PackedRetries {
 
   /** Whether each page agrees with its header, and no delivery count exceeds the limit. It decodes every page. */
   isValid(deliveryCountMax: number): boolean {
-    const isRetry = ({ dueMs, deliveryCount }: Retry): boolean =>
-      Number.isSafeInteger(dueMs) && deliveryCount >= 1 && deliveryCount <= deliveryCountMax
+    const isRetry = ({ dueMs, deliveryCount, isMoved }: Retry): boolean =>
+      Number.isSafeInteger(dueMs) && deliveryCount >= (isMoved ? 0 : 1) && deliveryCount <= deliveryCountMax
     return this.#pages.every((page) => {
       const retries = this.#read(page)
       const { startOffset, endOffset, dueMs } = pageOf(retries)

@@ -127,6 +127,8 @@ export interface ServerChannelOptions {
 
 export class ServerChannel {
   readonly connection: Connection
+  /** Called when a request arrives that cannot start yet. The one request in progress may set it, to end its wait early. */
+  onQueued: (() => void) | null = null
   readonly #options: ServerChannelOptions
   /** Requests in progress, and requests that wait to start, both in arrival order. */
   readonly #started = new Deque<Exchange>()
@@ -204,6 +206,11 @@ export class ServerChannel {
   /** The number of received requests whose response has not been sent. */
   get inFlight(): number {
     return this.#started.count + this.#waiting.count
+  }
+
+  /** Whether a request waits for those in progress. */
+  get hasQueued(): boolean {
+    return this.#waiting.count > 0
   }
 
   /** The total time that this connection's requests have waited for their turns. Deadlines must not count it against the client. */
@@ -372,6 +379,7 @@ export class ServerChannel {
     this.#waiting.push(exchange)
     if (!this.#isStarting) this.#startWaiting()
     if (exchange.chargedTo === null && !this.#isClosed) this.#park(exchange)
+    if (this.hasQueued) this.onQueued?.()
   }
 
   #take(exchange: Exchange): void {

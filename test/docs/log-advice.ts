@@ -76,6 +76,10 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The worker starts once the cluster is available. If this continues, run `millrace cluster health`.',
   'client.retry_delay_ignored':
     'The job is retried after the backoff of its queue. [Upgrade](../operations/upgrade.md) the cluster.',
+  'client.postponement_counted':
+    'The job counts as failed, and becomes a dead letter at the delivery limit. [Upgrade](../operations/upgrade.md) the cluster.',
+  'client.queue_topic_unusable':
+    'Create the topic with `createQueue`, or grant the worker READ on a priority and WRITE on the outcomes. The worker notices within a minute.',
   'client.event_listener_failed':
     'A listener that was passed to `client.on` threw. The client continues. Correct the listener.',
   'client.fetch_retry': RETRY,

@@ -127,8 +127,16 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'ShareFetchRequest.topics.partitions.acknowledgementBatches.retryAfterMs': 'The delay of the next attempt',
   'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.retryAfterMs':
     'The delay of the next attempt',
+  'ShareFetchRequest.topics.partitions.acknowledgementBatches.attemptUse':
+    'Whether the attempt is the last, or does not count',
+  'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.attemptUse': 'As in ShareFetchRequest',
   'ShareFetchRequest.urgencyMax': 'The least urgent priority that may be acquired',
   'ShareFetchResponse.delayTimeMs': 'The time by which the broker delays records',
+  'ShareFetchResponse.features': 'What the broker can do for a worker',
+  'ShareFetchResponse.priorities': 'A setting that a running worker follows',
+  'ShareFetchResponse.retryBackoffMs': 'As priorities',
+  'ShareFetchResponse.retryBackoffMaxMs': 'As priorities',
+  'ShareFetchResponse.retryJitterPercent': 'As priorities',
   'ShareFetchResponse.backlog': 'Whether more records are ready',
   'ShareFetchResponse.urgency': 'The most urgent priority that has records ready',
   'ShareFetchRequest.topics.partitions.acknowledgementBatches.reason': 'Why records are released or rejected',

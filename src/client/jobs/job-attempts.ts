@@ -1,8 +1,10 @@
 /** A job's own delivery limit and backoff: the headers that `add` writes, and that a worker reads. */
+import type { Random } from '../../env/index.ts'
 import { RETRY_AFTER_MS_MAX } from '../../protocol/messages/share-acknowledge.ts'
 import type { RecordHeader } from '../../records/batch-builder.ts'
 import { parseNotBefore as parseWholeNumber } from '../../records/not-before.ts'
 import { wholeNumber } from '../client-options.ts'
+import type { QueueRecord, ReportedSettings } from '../queue/queue-options.ts'
 
 /** A job's own values for the queue's settings of the same names. Undefined means the queue's setting. */
 export interface JobAttempts {
@@ -10,6 +12,12 @@ export interface JobAttempts {
   readonly retryBackoffMs?: number | undefined
   readonly retryBackoffMaxMs?: number | undefined
 }
+
+/** The backoff of a new queue. It is assumed while the worker does not know the queue's settings. */
+const ASSUMED = { retryBackoffMs: 1000, retryBackoffMaxMs: 300_000 }
+/** After this many doublings, any backoff but 0 has reached its limit. */
+const DOUBLINGS_MAX = 40
+const JITTER_STEPS = 1 << 20
 
 const OPTIONS = [
   { name: 'deliveryLimit', header: 'millrace-job-delivery-limit', min: 1, max: 0x7fff_ffff },
@@ -31,8 +39,29 @@ export function isAttemptHeader(key: string): boolean {
   return OPTIONS.some(({ header }) => header === key)
 }
 
+/**
+ * Decides what follows a failed attempt, by the broker's formula. The queue's settings stand in for the options that the job lacks.
+ *
+ * @returns The delay in ms; null if the job has no backoff of its own; 'never' if it has reached its own limit.
+ */
+export function retryDelayOf(
+  { headers, deliveryCount }: QueueRecord,
+  queue: ReportedSettings,
+  random: Pick<Random, 'below'>,
+): number | null | 'never' {
+  const own = attemptsOf(headers)
+  if (deliveryCount >= (own.deliveryLimit ?? Infinity)) return 'never'
+  if (own.retryBackoffMs === undefined && own.retryBackoffMaxMs === undefined) return null
+  const firstMs = own.retryBackoffMs ?? queue.retryBackoffMs ?? ASSUMED.retryBackoffMs
+  const maxMs = own.retryBackoffMaxMs ?? queue.retryBackoffMaxMs ?? ASSUMED.retryBackoffMaxMs
+  const doubledMs = firstMs * 2 ** Math.min(deliveryCount - 1, DOUBLINGS_MAX)
+  const delayMs = Math.min(doubledMs, Math.max(own.retryBackoffMs ?? 0, maxMs))
+  const jitter = ((queue.retryJitterPercent ?? 0) / 100) * (random.below(JITTER_STEPS) / JITTER_STEPS)
+  return Math.ceil(delayMs * (1 - jitter))
+}
+
 /** Reads a job's options. A header that `add` would not have written is ignored. */
-export function attemptsOf(headers: readonly RecordHeader[]): JobAttempts {
+function attemptsOf(headers: readonly RecordHeader[]): JobAttempts {
   const attempts: { -readonly [Name in keyof JobAttempts]: number } = {}
   for (const { name, header, min, max } of OPTIONS) {
     const value = parseWholeNumber(headers.findLast(({ key }) => key === header)?.value ?? null)

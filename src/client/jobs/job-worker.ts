@@ -11,14 +11,17 @@ import type { Cluster } from '../cluster/cluster.ts'
 import {
   runConfig,
   type ConcurrencyControl,
+  type HookedContext,
   type QueueHandler,
   type QueueRecord,
   type QueueRunOptions,
 } from '../queue/queue-options.ts'
 import { text, type Deserializer } from '../serde.ts'
+import { retryDelayOf } from './job-attempts.ts'
 import type { JobsHost } from './jobs.ts'
 import type { JobHandler, JobsRunOptions, RunningJob } from './jobs-types.ts'
 import { OutcomeSender } from './outcome-sender.ts'
+import { QueueFollower } from './queue-follower.ts'
 import { topicOfPriority, type QueueLayout } from './queue-layout.ts'
 
 export interface WorkerHost<V> extends Pick<JobsHost, 'cluster' | 'queue'> {
@@ -80,16 +83,19 @@ async function work<V, R>(
   { onError, onSettled, ...options }: JobsRunOptions<V>,
 ): Promise<void> {
   const { groupId, priorities } = layout
+  const follower = new QueueFollower(host.cluster, layout, (topic) => queue.subscribe(topic))
   const jobOf = (record: JobRecord<V>): RunningJob<V> => {
     const bytes = jobNameOf(record.headers)
     const name = bytes && decodeUtf8Anew(bytes, 0, bytes.length)
-    const priority = priorityOfTopic(groupId, priorities, record.topic)
+    const priority = priorityOfTopic(groupId, follower.priorities, record.topic)
     return { ...record, key: name === null ? record.key : null, name, priority }
   }
-  const outcomes = new OutcomeSender(host.cluster, layout)
+  const outcomes = new OutcomeSender(host.cluster, follower)
   const handle: QueueHandler<string | null, V> = async (record, context) => {
     const job = jobOf(record)
-    const report = outcomes.open(job, () => context.signal.aborted)
+    // A subscriber of the tracing channel may have replaced the context.
+    const hooked: Partial<HookedContext> = context
+    const report = outcomes.open(job, () => !(hooked.isHeld?.() ?? !context.signal.aborted))
     try {
       const result = await handler(job, {
         get signal() {
@@ -97,6 +103,7 @@ async function work<V, R>(
         },
         progress: report.progress,
       })
+      hooked.endTimeout?.()
       await report.complete(result)
     } finally {
       report.close()
@@ -108,6 +115,11 @@ async function work<V, R>(
     key: text,
     value: { deserialize: host.deserialize as Deserializer<V> },
   })
+  queue.hooks = {
+    concurrency: host.concurrency,
+    retryDelayOf: (record) => retryDelayOf(record, follower.settings, host.cluster.ports.random),
+    onSettings: (settings) => follower.follow(settings),
+  }
   try {
     // Do not start the worker if the client is being closed.
     if (queue.isClosed) return
@@ -117,6 +129,7 @@ async function work<V, R>(
       onSettled: onSettled && ((outcome, record) => onSettled(outcome, jobOf(record))),
     })
   } finally {
+    follower.close()
     await queue.close()
     await outcomes.close()
   }

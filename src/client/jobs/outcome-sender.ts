@@ -5,6 +5,8 @@
  * - A result is committed before its job is acknowledged, unless no retry could store it.
  * - Nothing is sent for a delivery after its lock was lost, or after its result.
  */
+import { backoffMs } from '../../base/backoff.ts'
+import { sleep } from '../../base/wait.ts'
 import type { JobOutcome } from '../../base/job-outcome.ts'
 import type { Cancel } from '../../env/index.ts'
 import { outcomeTopic } from '../../base/queue-topics.ts'
@@ -22,13 +24,12 @@ import type { QueueLayout } from './queue-layout.ts'
  * an interval is sent at its end.
  */
 const PROGRESS = { burst: 20, intervalMs: 250 }
-/** The errors after which the result may not have been stored. The job is then retried, so that another attempt can store it. */
+/** The errors after which the result may not have been stored. It is then sent again for as long as the job is locked. */
 const OUTAGES: ReadonlySet<string> = new Set([
   'CLIENT_TIMED_OUT',
   'CLIENT_DELIVERY_TIMED_OUT',
   'CLIENT_DELIVERY_UNKNOWN',
   'CLIENT_CANNOT_CONNECT',
-  'CLIENT_CLOSED',
 ])
 const DONE = Promise.resolve()
 const { serialize } = json<unknown>()
@@ -49,6 +50,7 @@ export class OutcomeSender {
   /** The kinds of problem that have been logged. */
   readonly #warned = new Set<string>()
 
+  /** @param layout - Its `hasOutcomes` may change, also while a job runs. */
   constructor(cluster: Cluster, layout: QueueLayout) {
     this.#cluster = cluster
     this.#layout = layout
@@ -56,7 +58,6 @@ export class OutcomeSender {
   }
 
   open(running: RunningJob, hasLostLock: () => boolean): DeliveryReport {
-    if (!this.#layout.hasOutcomes) return this.#withoutOutcomes
     const { clock } = this.#cluster.ports
     // Copy the job, because the handler may modify its argument.
     const job = { ...running }
@@ -81,6 +82,8 @@ export class OutcomeSender {
       progress: async (value) => {
         if (isClosed) return
         try {
+          if (!this.#layout.hasOutcomes)
+            throw new Error('The queue stores no outcomes. Pass outcomes: true to client.jobs')
           const progress = asJson(value)
           const waitMs = allowedFromMs - clock.monotonicMs()
           if (waitMs <= 0) await sendProgress(progress)
@@ -92,7 +95,7 @@ export class OutcomeSender {
       },
       complete: (result) => {
         close()
-        return this.#complete(result, send)
+        return this.#layout.hasOutcomes ? this.#complete(result, send) : DONE
       },
       close,
     }
@@ -102,10 +105,17 @@ export class OutcomeSender {
     return this.#producer.close()
   }
 
-  /** Stores a job's result. The job's work is done, so only an outage is rethrown to make it run again. Other errors are logged. */
-  async #complete(result: unknown, send: (report: JobOutcome) => Promise<void>): Promise<void> {
+  /** Stores a job's result. The job's work is done, so only a closed client makes it run again. An outage is waited out, and other errors are logged. */
+  async #complete(result: unknown, sendOnce: (report: JobOutcome) => Promise<void>): Promise<void> {
+    const { config, ports } = this.#cluster
+    const send = (report: JobOutcome, attempt = 1): Promise<void> =>
+      sendOnce(report).catch(async (error: unknown) => {
+        if (!(error instanceof ClientError && OUTAGES.has(error.code))) throw error
+        await sleep(ports.clock, backoffMs(config.backoff, attempt, ports.random))
+        return send(report, attempt + 1)
+      })
     const tolerate = (error: unknown): void => {
-      if (error instanceof ClientError && OUTAGES.has(error.code)) throw error
+      if (error instanceof ClientError && error.code === 'CLIENT_CLOSED') throw error
       this.#warn('result', error)
     }
     try {
@@ -127,15 +137,6 @@ export class OutcomeSender {
     const headers = record.headers.map(({ key, value }) => [key, value] as const)
     const topic = outcomeTopic(this.#layout.groupId)
     return this.#producer.send({ ...record, topic, partition: OUTCOME_PARTITION, headers })
-  }
-
-  readonly #withoutOutcomes: DeliveryReport = {
-    progress: () => {
-      this.#warn('progress', new Error('The queue stores no outcomes. Pass outcomes: true to client.jobs'))
-      return DONE
-    },
-    complete: () => DONE,
-    close: () => undefined,
   }
 
   #warn(part: 'progress' | 'result', thrown: unknown): void {

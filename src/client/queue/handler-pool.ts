@@ -10,7 +10,7 @@
  * - A retry "overlaps" if it runs at the same time as the timed-out handler.
  *
  * Invariants:
- * - At most `concurrency` handlers run, including those that have timed out or lost their lock.
+ * - A handler starts only while fewer than `concurrency` run, including those that have timed out or lost their lock.
  * - A handler starts only while its record's lock is held and the worker is not paused.
  * - A retry overlaps only after `handlerGraceMs`, and only if `#mayOverlap` allows it.
  * - The pool yields to the event loop between handlers, so handlers that never await do not block renewals,
@@ -25,7 +25,7 @@ import { deserialize, isAsync, whenDeserialized } from '../consumer/async-deseri
 import { TimeSlice } from '../time-slice.ts'
 import { errorOf, reasonOf } from '../consumer/failure-reason.ts'
 import { partitionKey, type RecordLease } from './record-lease.ts'
-import type { QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
+import type { HookedContext, QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
 import { RejectError } from '../consumer/reject-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import { AdaptivePrefetch } from './adaptive-prefetch.ts'
@@ -56,6 +56,9 @@ const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
  */
 const OVERLAP_SHARE = 3 / 8
 
+/** How long after a reduction of the concurrency a fetch from before it may still return, in ms. */
+const LATE_FETCH_MS = 3000
+
 interface OverdueJob {
   /** When the record's first timed-out handler counts as hung, on the monotonic clock. */
   readonly hungAtMs: number
@@ -72,6 +75,13 @@ interface OverdueJob {
 
 export class HandlerPool<K, V> {
   readonly adaptivePrefetch: AdaptivePrefetch
+  /** Whether the broker of the last response can postpone a record without counting the attempt. */
+  brokerPostpones = false
+  #hasWarnedOfPostponing = false
+  /** The number of slots. 0 pauses the pool. */
+  #concurrency: number
+  /** Until this time, records beyond `demand` are returned, on the monotonic clock. */
+  #trimsUntilMs = -Infinity
   readonly #cluster: Cluster
   readonly #config: QueueConfig<K, V> & RunConfig<K, V>
   readonly #onProgress: () => void
@@ -95,7 +105,7 @@ export class HandlerPool<K, V> {
    * stuck pool accepts no records.
    */
   #isStuck = false
-  #isPaused = false
+  #isPausedByCall = false
   #isYielding = false
   #abandonedBy: Error | null = null
 
@@ -114,6 +124,7 @@ export class HandlerPool<K, V> {
     this.#onHandled = onHandled
     this.#cluster = cluster
     this.#config = config
+    this.#concurrency = config.concurrency
     this.#onProgress = onProgress
     this.#slice = new TimeSlice(cluster.ports.clock)
     this.adaptivePrefetch = new AdaptivePrefetch(cluster.ports.clock, () => {
@@ -129,7 +140,7 @@ export class HandlerPool<K, V> {
   get demand(): number {
     if (this.#isStuck || this.#isPaused) return 0
     return (
-      this.#config.concurrency +
+      this.#concurrency +
       (this.#config.prefetch ?? this.adaptivePrefetch.count) -
       this.#running.size -
       this.#waiting.count
@@ -148,17 +159,36 @@ export class HandlerPool<K, V> {
    * Pauses or resumes the pool. While it is paused, records whose handlers have not started are released to the queue.
    */
   setPaused(isPaused: boolean): void {
-    this.#isPaused = isPaused
+    this.#isPausedByCall = isPaused
     if (isPaused) this.#returnWaiting()
     this.#onProgress()
+  }
+
+  /** Changes the number of slots. Running handlers finish. After a reduction, the records that wait for a slot are released. */
+  setConcurrency(concurrency: number): void {
+    if (concurrency === this.#concurrency) return
+    if (concurrency < this.#concurrency) {
+      this.#trimsUntilMs = this.#cluster.ports.clock.monotonicMs() + LATE_FETCH_MS
+      this.#returnWaiting()
+    }
+    this.#concurrency = concurrency
+    if (concurrency === 0 || this.#timedOut.size < concurrency) this.#endStuck()
+    else this.#checkStuck()
+    // Dispatch later, so that no handler starts within the application's call.
+    void Promise.resolve().then(() => this.#dispatch())
+  }
+
+  get #isPaused(): boolean {
+    return this.#isPausedByCall || this.#concurrency === 0
   }
 
   add(leases: readonly RecordLease[]): void {
     if (this.isIdle) this.#slice.restart()
     if (this.#config.prefetch === null) this.adaptivePrefetch.noteAcquired()
+    const isTrimming = this.#cluster.ports.clock.monotonicMs() < this.#trimsUntilMs
     for (const lease of leases) {
       if (this.#abandonedBy !== null) lease.finish('release')
-      else if (this.#isStuck || this.#isPaused) lease.releaseUnstarted()
+      else if (this.#isStuck || this.#isPaused || (isTrimming && this.demand <= 0)) lease.releaseUnstarted()
       else if (lease.isHeld) this.#waiting.push(lease)
     }
     this.#dispatch()
@@ -179,7 +209,7 @@ export class HandlerPool<K, V> {
     this.#waiting.clear()
     for (const [lease, cancelTimeout] of this.#running) {
       cancelTimeout?.()
-      lease.finish('release', reasonOf(reason))
+      this.#retry(lease, reasonOf(reason))
       lease.abort(reason)
     }
     this.#running.clear()
@@ -190,7 +220,7 @@ export class HandlerPool<K, V> {
 
   #dispatch(): void {
     const { clock } = this.#cluster.ports
-    while (!this.#isYielding && this.#running.size < this.#config.concurrency && this.#waiting.count > 0) {
+    while (!this.#isYielding && this.#running.size < this.#concurrency && this.#waiting.count > 0) {
       const nowMs = clock.monotonicMs()
       if (this.#slice.isOver(nowMs)) {
         void this.#yield()
@@ -236,7 +266,7 @@ export class HandlerPool<K, V> {
       return
     }
     if (record instanceof ClientError) {
-      releaseUnreadable(lease, record)
+      this.#releaseUnreadable(lease, record)
       return
     }
     if (resolved === null && (isAsync(record.value) || isAsync(record.key))) {
@@ -264,11 +294,11 @@ export class HandlerPool<K, V> {
     this.#running.set(lease, cancelTimeout)
     const { clock } = this.#cluster.ports
     const startMs = clock.monotonicMs()
-    void this.#handle(lease, record).then(() => {
+    void this.#handle(lease, record, cancelTimeout).then(() => {
       cancelTimeout?.()
       this.#onHandled(clock.monotonicMs() - startMs)
       this.#running.delete(lease)
-      if (this.#timedOut.delete(lease)) this.#endStuck()
+      if (this.#timedOut.delete(lease) && this.#timedOut.size < this.#concurrency) this.#endStuck()
       this.#leaveOverdue(lease)
       this.#dispatch()
     })
@@ -305,27 +335,67 @@ export class HandlerPool<K, V> {
       ? settled
       : settledBy(clock, clock.monotonicMs() + handlerTimeoutMs, settled))
     if (!this.#running.delete(lease)) return
-    if (state.record === undefined) releaseUnreadable(lease, this.#reportUnreadable(raw, state.cause))
+    if (state.record === undefined) this.#releaseUnreadable(lease, this.#reportUnreadable(raw, state.cause))
     else if (lease.isHeld) this.#start(lease, state.record)
     this.#dispatch()
   }
 
-  async #handle(lease: RecordLease, record: QueueRecord<K, V>): Promise<void> {
-    const { handler } = this.#config
+  async #handle(
+    lease: RecordLease,
+    record: QueueRecord<K, V>,
+    cancelTimeout: (() => void) | null,
+  ): Promise<void> {
+    const { handler, hooks } = this.#config
     try {
-      await handler(record, {
-        get signal() {
-          return lease.signal
-        },
-      })
+      await handler(
+        record,
+        hooks !== undefined
+          ? new Context(lease, cancelTimeout)
+          : {
+              get signal() {
+                return lease.signal
+              },
+            },
+      )
       lease.finish('accept')
     } catch (thrown) {
+      const retry = thrown instanceof RetryError ? thrown : null
+      if (retry?.usesAttempt === false) {
+        this.#postpone(lease, record, retry)
+        return
+      }
       // Report the error only while the record's lock is held. After a timeout or a lost lock, the handler has most
       // likely just thrown its signal's abort reason, and that reason was already reported.
       if (lease.isHeld) this.#report(thrown, record)
-      const retryAfterMs = thrown instanceof RetryError ? thrown.afterMs : null
-      lease.finish(thrown instanceof RejectError ? 'reject' : 'release', reasonOf(thrown), retryAfterMs)
+      if (thrown instanceof RejectError) lease.finish('reject', reasonOf(thrown))
+      else this.#retry(lease, reasonOf(thrown), retry?.afterMs)
     }
+  }
+
+  /** Releases a record whose attempt has failed, or rejects it if that was the last attempt that the job allows itself. */
+  #retry(lease: RecordLease, reason: string, afterMs?: number): void {
+    const delayMs = this.#config.hooks?.retryDelayOf(lease.record!) ?? null
+    if (delayMs === 'never') lease.finish('reject', reason, null, 'last')
+    else lease.finish('release', reason, afterMs ?? delayMs)
+  }
+
+  /** A broker that cannot postpone a record treats it as failed, and may end it for good. So the worker reports that failure. */
+  #postpone(lease: RecordLease, record: QueueRecord<K, V>, error: RetryError): void {
+    if (lease.isHeld && !this.brokerPostpones) {
+      this.#report(error, record)
+      if (!this.#hasWarnedOfPostponing)
+        this.#warn(
+          'Cannot postpone a job without using an attempt: the broker does not support it, and counts the attempt. It needs a Millrace release after 0.7.0',
+          'client.postponement_counted',
+          lease,
+        )
+      this.#hasWarnedOfPostponing = true
+    }
+    lease.finish('release', reasonOf(error), error.afterMs, 'unused')
+  }
+
+  #releaseUnreadable(lease: RecordLease, error: ClientError): void {
+    this.#retry(lease, error.message.slice(0, REASON_LENGTH_MAX))
   }
 
   #timeOut(lease: RecordLease, record: QueueRecord<K, V>): void {
@@ -342,15 +412,12 @@ export class HandlerPool<K, V> {
     overdue.graceEndMs = nowMs + handlerGraceMs
     overdue.handlers.add(lease)
     this.#overdue.set(jobKey(lease), overdue)
-    if (this.#timedOut.size === this.#config.concurrency)
-      this.#cancelStuckCheck = this.#cluster.ports.clock.after(this.#config.handlerTimeoutMs!, () =>
-        this.#reportStuck(),
-      )
+    this.#checkStuck()
     if (!lease.isHeld) return
     const message = `Cannot process ${describe(record)}: the handler exceeded handlerTimeoutMs`
     const error = new ClientError('CLIENT_TIMED_OUT', message, locationOf(record))
     this.#report(error, record)
-    lease.finish('release', error.message)
+    this.#retry(lease, error.message)
     lease.abort(error)
   }
 
@@ -369,7 +436,7 @@ export class HandlerPool<K, V> {
    *   slots. A `concurrency` of 2 is exempt, because no retry could overlap otherwise.
    */
   #mayOverlap({ handlers }: OverdueJob): boolean {
-    const { concurrency } = this.#config
+    const concurrency = this.#concurrency
     let heldCount = 0
     for (const overdue of this.#overdue.values()) heldCount += overdue.handlers.size
     const overlapsMax = Math.max(1, Math.floor(concurrency * OVERLAP_SHARE)) - (handlers.size > 1 ? 1 : 0)
@@ -411,7 +478,7 @@ export class HandlerPool<K, V> {
 
   #resume(overdue: OverdueJob): void {
     const retry = takeRetry(overdue)
-    if (this.#isStuck) retry?.releaseUnstarted()
+    if (this.#isStuck || this.#isPaused) retry?.releaseUnstarted()
     else if (retry !== null) this.#waiting.push(retry)
   }
 
@@ -426,8 +493,17 @@ export class HandlerPool<K, V> {
     this.#resume(overdue)
   }
 
+  #checkStuck(): void {
+    if (this.#concurrency === 0 || this.#timedOut.size < this.#concurrency || this.#abandonedBy !== null)
+      return
+    this.#cancelStuckCheck ??= this.#cluster.ports.clock.after(this.#config.handlerTimeoutMs!, () =>
+      this.#reportStuck(),
+    )
+  }
+
   #endStuck(): void {
     this.#cancelStuckCheck?.()
+    this.#cancelStuckCheck = null
     this.#isStuck = false
   }
 
@@ -441,7 +517,8 @@ export class HandlerPool<K, V> {
   }
 
   #reportStuck(): void {
-    const { group, concurrency, rejectWhenStuck } = this.#config
+    const { group, rejectWhenStuck } = this.#config
+    const concurrency = this.#concurrency
     const message =
       'Cannot start more jobs: every handler has exceeded handlerTimeoutMs and still runs. Restart the worker, and make the handler honour its signal'
     this.#isStuck = true
@@ -512,8 +589,26 @@ export class HandlerPool<K, V> {
   }
 }
 
-function releaseUnreadable(lease: RecordLease, error: ClientError): void {
-  lease.finish('release', error.message.slice(0, REASON_LENGTH_MAX))
+class Context implements HookedContext {
+  readonly #lease: RecordLease
+  readonly #cancelTimeout: (() => void) | null
+
+  constructor(lease: RecordLease, cancelTimeout: (() => void) | null) {
+    this.#lease = lease
+    this.#cancelTimeout = cancelTimeout
+  }
+
+  get signal(): AbortSignal {
+    return this.#lease.signal
+  }
+
+  isHeld(): boolean {
+    return this.#lease.isHeld
+  }
+
+  endTimeout(): void {
+    this.#cancelTimeout?.()
+  }
 }
 
 function takeRetry(overdue: OverdueJob): RecordLease | null {

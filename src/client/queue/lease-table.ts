@@ -10,7 +10,7 @@
  * Invariant: an offset has at most one lease. If the worker acquires a record again, the earlier lease has lost its
  * lock. Its acknowledgement must not be sent, because the broker would apply it to the new delivery.
  */
-import { ACKNOWLEDGE_TYPES } from '../../protocol/messages/share-acknowledge.ts'
+import { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError } from '../client-error.ts'
 import { partitionKey, type RecordLease, type SharePartition, type Verdict } from './record-lease.ts'
 import type { QueueOutcome } from './queue-options.ts'
@@ -38,6 +38,7 @@ export interface AcknowledgementBatch {
   readonly reason?: string
   readonly isUnstarted?: boolean
   readonly retryAfterMs?: number
+  readonly attemptUse?: number
 }
 
 const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
@@ -131,7 +132,8 @@ export class LeaseTable {
     for (const { lease, type } of entries) {
       if (type === 'renew') Object.assign(lease, times, { mustSendAlone: false })
       else if (lease.expiresAtMs <= nowMs) overdue.push(lease)
-      else this.#settle(lease, OUTCOMES[type])
+      // A job at its own delivery limit has the same outcome as one at the queue's.
+      else this.#settle(lease, lease.attemptUse === 'last' ? 'released' : OUTCOMES[type])
     }
     if (overdue.length > 0) this.#lose(overdue, expired())
   }
@@ -207,10 +209,12 @@ export function acknowledgementBatches(due: Acknowledgements | undefined): Ackno
   const batches: AcknowledgementBatch[] = []
   for (const { lease, type } of due?.entries ?? []) {
     const { firstOffset, lastOffset, reason, isUnstarted, retryAfterMs } = lease
+    const attemptUse = ATTEMPT_USES[lease.attemptUse]
     const last = batches.at(-1)
     const isSame =
       last?.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type] &&
       (last.reason ?? '') === reason &&
+      (last.attemptUse ?? ATTEMPT_USES.counted) === attemptUse &&
       (last.retryAfterMs ?? null) === retryAfterMs
     if (isSame && (last.isUnstarted ?? false) === isUnstarted && last.lastOffset === firstOffset - 1)
       last.lastOffset = lastOffset
@@ -222,6 +226,7 @@ export function acknowledgementBatches(due: Acknowledgements | undefined): Ackno
         ...(reason === '' ? {} : { reason }),
         ...(isUnstarted ? { isUnstarted } : {}),
         ...(retryAfterMs === null ? {} : { retryAfterMs }),
+        ...(attemptUse === ATTEMPT_USES.counted ? {} : { attemptUse }),
       })
   }
   return batches

@@ -4,6 +4,7 @@ import { checkOptions, checkTopics, flag, functionOf, oneOf, show } from '../che
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import type { QueueSettings } from '../queue-settings.ts'
 import { bytes, type Deserializer } from '../serde.ts'
 
 /** A record that a worker has acquired. */
@@ -59,7 +60,7 @@ export interface QueueRunOptions<K = RecordBytes | null, V = RecordBytes | null>
   readonly signal?: AbortSignal | undefined
   /**
    * How long a stopping worker waits for its handlers, in ms. The records of unfinished handlers are then released.
-   * Default 30,000.
+   * With `Infinity`, it waits until they end. Default 30,000.
    */
   readonly drainTimeoutMs?: number | undefined
   /** How long a handler may run, in ms. Its record is then released. Default: no limit. */
@@ -103,6 +104,32 @@ export interface RunConfig<K, V> extends Pick<QueueRunOptions<K, V>, 'onError' |
   readonly handlerGraceMs: number
   readonly rejectWhenStuck: boolean
   readonly reconnectGraceMs: number
+  readonly hooks?: WorkerHooks | undefined
+}
+
+/** The settings of a queue that a worker of `client.jobs` follows. */
+export type ReportedSettings = Partial<
+  Pick<
+    QueueSettings,
+    'priorities' | 'outcomes' | 'retryBackoffMs' | 'retryBackoffMaxMs' | 'retryJitterPercent'
+  >
+>
+
+/** What `client.jobs` adds to a worker. Its handler also gets a `HookedContext`. */
+export interface WorkerHooks {
+  readonly concurrency: ConcurrencyControl | undefined
+  /** The delay after a failed attempt, in ms: null for the queue's backoff, and 'never' if the attempt was the job's last. */
+  retryDelayOf(record: QueueRecord): number | null | 'never'
+  /** Called for each response of a Millrace broker, before its records start. @param settings - Null from a broker of 0.7.0. */
+  onSettings(settings: ReportedSettings | null): void
+}
+
+export interface HookedContext {
+  readonly signal: AbortSignal
+  /** Whether the worker still holds the record. Unlike `signal`, it allocates nothing. */
+  isHeld(): boolean
+  /** Ends `handlerTimeoutMs`. The record keeps its slot and its lock until the handler returns. */
+  endTimeout(): void
 }
 
 const QUEUE_OPTIONS = {
@@ -176,6 +203,7 @@ export function runConfig<K, V>(
   checkFunction('handler', handler)
   checkOptions('the options of run', options, RUN_OPTIONS)
   const { onError, onSettled, handlerTimeoutMs, handlerGraceMs = 5000, prefetch = null } = options
+  const drainTimeoutMs = options.drainTimeoutMs ?? 30_000
   if (onError !== undefined) checkFunction('onError', onError)
   if (onSettled !== undefined) checkFunction('onSettled', onSettled)
   return {
@@ -184,7 +212,7 @@ export function runConfig<K, V>(
     onSettled,
     concurrency: wholeNumber('concurrency', options.concurrency ?? 8, 1, RECORDS_MAX),
     prefetch: prefetch === null ? null : wholeNumber('prefetch', prefetch, 0, RECORDS_MAX),
-    drainTimeoutMs: wholeNumber('drainTimeoutMs', options.drainTimeoutMs ?? 30_000, 0),
+    drainTimeoutMs: drainTimeoutMs === Infinity ? Infinity : wholeNumber('drainTimeoutMs', drainTimeoutMs, 0),
     rejectWhenStuck: flag('rejectWhenStuck', options.rejectWhenStuck ?? false),
     reconnectGraceMs: wholeNumber('reconnectGraceMs', options.reconnectGraceMs ?? 5000, 0, 0x7fff_ffff),
     handlerTimeoutMs:

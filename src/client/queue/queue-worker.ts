@@ -52,6 +52,7 @@ export class QueueWorker<K, V> {
    * fetched, which makes the worker ready.
    */
   #fetched: Set<string> | null = new Set()
+  #topics: readonly string[]
   #assignment: readonly TopicIdPartitions[] = []
   #metadataAttempt = 0
   /** The number of brokers that lead assigned partitions. */
@@ -69,6 +70,7 @@ export class QueueWorker<K, V> {
   constructor(cluster: Cluster, config: QueueConfig<K, V> & RunConfig<K, V>, onReady: () => void) {
     this.#cluster = cluster
     this.#config = config
+    this.#topics = config.topics
     const { clock, logger } = cluster.ports
     this.#leases = new LeaseTable((count, error) => {
       logger.warn('Cannot keep or acknowledge acquired records; they may be delivered again', {
@@ -128,6 +130,10 @@ export class QueueWorker<K, V> {
       adaptivePrefetch: this.#pool.adaptivePrefetch,
       demand,
       hasOneBroker: () => this.#brokerCount === 1,
+      onFeatures: (postpones, settings) => {
+        this.#pool.brokerPostpones = postpones
+        if (settings !== undefined) config.hooks?.onSettings(settings)
+      },
       onFetched: (partition, leases, times, brokerTimeMs) => {
         for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record, brokerTimeMs)
         if (leases.length > 0) this.#acquired(partition, leases, times)
@@ -138,6 +144,10 @@ export class QueueWorker<K, V> {
       },
       onFailed: (error) => this.#fail(error),
     }
+    const control = config.hooks?.concurrency
+    if (control === undefined) return
+    control.onChange = () => this.#pool.setConcurrency(control.value ?? config.concurrency)
+    control.onChange()
   }
 
   /** Processes records until `stop` is called or a non-retriable error occurs, and then drains. */
@@ -147,6 +157,7 @@ export class QueueWorker<K, V> {
     const { signal } = this.#stopping
     const stopped = new Promise((resolve) => signal.addEventListener('abort', resolve))
     const unwatch = cluster.watch(() => this.#route())
+    this.#lookUp(topics)
     const leaving = new AbortController()
     const member = this.#membership.run(leaving.signal).catch((error: unknown) => this.#fail(toError(error)))
     // Warn of missing topics in the background. Ignore a failure, because the heartbeat reports an unreachable cluster.
@@ -165,6 +176,18 @@ export class QueueWorker<K, V> {
 
   setPaused(isPaused: boolean): void {
     this.#pool.setPaused(isPaused)
+  }
+
+  subscribe(topic: string): void {
+    this.#topics = [...this.#topics, topic]
+    this.#lookUp([topic])
+    this.#membership.subscribe(this.#topics)
+  }
+
+  /** Gets the leaders of topics while the group assigns them. `#route` would ask only after a backoff. */
+  #lookUp(topics: readonly string[]): void {
+    const unknown = topics.filter((name) => this.#cluster.findTopic(name) === null)
+    if (unknown.length > 0) this.#cluster.metadata.updateSoon('topic lookup')
   }
 
   stop(): void {
@@ -195,13 +218,14 @@ export class QueueWorker<K, V> {
     }
     this.#onPoolChange()
     let cancelLast: Cancel | undefined
-    const cancelTimeout = ports.clock.after(drainTimeoutMs, () => {
+    const onTimeout = (): void => {
       const message = 'Cannot finish all records within drainTimeoutMs; releasing the rest'
       if (!this.#pool.isIdle)
         ports.logger.warn(message, { event: 'client.drain_timeout', group, drainTimeoutMs })
       this.#leases.drop(this.#pool.abandon(new ClientError('CLIENT_CLOSED', message)))
       cancelLast = closeTimer.start(() => this.#stopWaitingForBrokers(), LAST_ACKNOWLEDGEMENT_MS)
-    })
+    }
+    const cancelTimeout = drainTimeoutMs === Infinity ? null : ports.clock.after(drainTimeoutMs, onTimeout)
     // Wait for every session to close. A leader change may add a session meanwhile; the Map iterator visits that one
     // too.
     for (const { closed } of this.#sessions.values()) await closed
@@ -209,7 +233,7 @@ export class QueueWorker<K, V> {
     if (!this.#pool.isIdle) await new Promise<void>((resolve) => (onIdle = resolve))
     this.#onPoolChange = null
     stopWaiting()
-    cancelTimeout()
+    cancelTimeout?.()
     cancelLast?.()
   }
 
@@ -242,7 +266,7 @@ export class QueueWorker<K, V> {
   #route(): void {
     const cluster = this.#cluster
     const known = new Map(
-      this.#config.topics.flatMap((name) => cluster.findTopic(name) ?? []).map((one) => [one.topicId, one]),
+      this.#topics.flatMap((name) => cluster.findTopic(name) ?? []).map((one) => [one.topicId, one]),
     )
     const leaderOf = ({ topicId, partition }: SharePartition): number => {
       const leaderId = known.get(topicId)?.partitions[partition]?.leaderId ?? NO_LEADER

@@ -14,6 +14,7 @@ import {
   type QueueOptions,
   type QueueRunOptions,
   type RunConfig,
+  type WorkerHooks,
 } from './queue-options.ts'
 import { QueueWorker } from './queue-worker.ts'
 import { storeStart } from './store-start.ts'
@@ -30,6 +31,8 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #closing = new AbortController()
   #running: Promise<void> | null = null
   #worker: QueueWorker<K, V> | null = null
+  /** Set by `client.jobs` before `run`. @internal */
+  hooks: WorkerHooks | undefined
   #isPaused = false
   #isReady = false
   readonly #readyWaiters: { resolve: () => void; reject: (error: unknown) => void }[] = []
@@ -109,6 +112,11 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     this.#worker?.setPaused(true)
   }
 
+  /** Makes the running worker read another topic. @internal */
+  subscribe(topic: string): void {
+    this.#worker?.subscribe(topic)
+  }
+
   /** Ends a pause. */
   resume(): void {
     this.#isPaused = false
@@ -140,10 +148,14 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     }
     if (signal.aborted) return
     const handler = tracedHandler(cluster.config.clientId, group, config.handler as RecordHandler<K, V>)
-    const worker = new QueueWorker(cluster, { ...this.#config, ...config, handler }, () => {
-      this.#isReady = true
-      for (const { resolve } of this.#readyWaiters.splice(0)) resolve()
-    })
+    const worker = new QueueWorker(
+      cluster,
+      { ...this.#config, ...config, handler, hooks: this.hooks },
+      () => {
+        this.#isReady = true
+        for (const { resolve } of this.#readyWaiters.splice(0)) resolve()
+      },
+    )
     this.#worker = worker
     if (this.#isPaused) worker.setPaused(true)
     onAbort(signal, () => worker.stop())

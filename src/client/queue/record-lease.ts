@@ -8,7 +8,7 @@
  *
  * Invariant: a lease is finished at most once and settled exactly once.
  */
-import type { ACKNOWLEDGE_TYPES } from '../../protocol/messages/share-acknowledge.ts'
+import type { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../protocol/messages/share-acknowledge.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { QueueOutcome, QueueRecord } from './queue-options.ts'
 
@@ -17,6 +17,8 @@ export interface SharePartition extends TopicPartition {
 }
 
 export type Verdict = Exclude<keyof typeof ACKNOWLEDGE_TYPES, 'renew'>
+
+export type AttemptUse = keyof typeof ATTEMPT_USES
 
 export function partitionKey({ topicId, partition }: Omit<SharePartition, 'topic'>): string {
   return `${topicId} ${partition}`
@@ -46,6 +48,7 @@ export class RecordLease {
   isUnstarted = false
   /** The delay before the next attempt of a released record, in ms. Null for the queue's backoff. */
   retryAfterMs: number | null = null
+  attemptUse: AttemptUse = 'counted'
   isSettled = false
   /**
    * Whether the lease must be acknowledged or renewed without the other leases of its partition. One expired lock makes
@@ -87,11 +90,17 @@ export class RecordLease {
   }
 
   /** Sets the verdict, which is then sent as an acknowledgement. It has no effect unless the lease is held. */
-  finish(verdict: Verdict, reason = '', retryAfterMs: number | null = null): void {
+  finish(
+    verdict: Verdict,
+    reason = '',
+    retryAfterMs: number | null = null,
+    attemptUse: AttemptUse = 'counted',
+  ): void {
     if (!this.isHeld) return
     this.verdict = verdict
     this.reason = reason
     this.retryAfterMs = retryAfterMs
+    this.attemptUse = attemptUse
     this.onFinished?.()
   }
 

@@ -41,7 +41,11 @@ interface ShareHost {
 export class ShareMembership {
   readonly memberId: string
   readonly #coordinator: GroupCoordinator
-  readonly #topics: readonly string[]
+  #topics: readonly string[]
+  /** The subscription that the coordinator has confirmed. */
+  #sentTopics: readonly string[] | null = null
+  /** Ends the pause between two heartbeats. */
+  #wake: AbortController | null = null
   readonly #host: ShareHost
   /** The `Cluster.generation` (count of cluster switches) and the topic IDs at the last assignment that had partitions. */
   #generation: number
@@ -51,7 +55,9 @@ export class ShareMembership {
   #epoch = JOINING
   #mayBeKnown = false
   #hasPartitions = false
-  /** The number of consecutive heartbeats after which the member had no partitions. */
+  /** Whether the subscription has grown, and no assignment has had all of its topics since. */
+  #awaitsTopic = false
+  /** The number of consecutive heartbeats after which the member had no partitions, or awaited a topic. */
   #emptyCount = 0
   #failureCount = 0
 
@@ -77,12 +83,22 @@ export class ShareMembership {
     try {
       for (;;) {
         const delayMs = await this.#heartbeat(signal).catch((error: unknown) => this.#retryDelayMs(error))
-        await pause(clock, delayMs, 'Cannot send a heartbeat', signal)
+        const isOutdated = this.#sentTopics !== this.#topics && this.#failureCount === 0
+        this.#wake = new AbortController()
+        await pause(clock, isOutdated ? 0 : delayMs, 'Cannot send a heartbeat', signal, this.#wake.signal)
       }
     } catch (error) {
       if (!signal.aborted) throw error
     }
     if (this.#mayBeKnown) await this.#leave()
+  }
+
+  /** Changes the subscription to more topics, with a heartbeat that is sent at once. */
+  subscribe(topics: readonly string[]): void {
+    this.#topics = topics
+    this.#awaitsTopic = true
+    this.#emptyCount = 0
+    this.#wake?.abort()
   }
 
   /**
@@ -92,14 +108,15 @@ export class ShareMembership {
    */
   async #heartbeat(signal: AbortSignal): Promise<number> {
     const { groupId, cluster } = this.#coordinator
+    const topics = this.#topics
     const response = await this.#coordinator.request(
       'ShareGroupHeartbeat',
       () => {
         this.#mayBeKnown = true
         // Send the subscription when joining and after a failure. The coordinator then repeats the assignment, which
         // may have been in a lost response.
-        const isFull = this.#epoch === JOINING || this.#failureCount > 0
-        const subscribedTopicNames = isFull ? this.#topics : null
+        const isFull = this.#epoch === JOINING || this.#failureCount > 0 || topics !== this.#sentTopics
+        const subscribedTopicNames = isFull ? topics : null
         return { groupId, memberId: this.memberId, memberEpoch: this.#epoch, subscribedTopicNames }
       },
       { timeoutMs: HEARTBEAT_TIMEOUT_MS, signal },
@@ -110,16 +127,19 @@ export class ShareMembership {
     }
     this.#failureCount = 0
     this.#epoch = response.memberEpoch
+    this.#sentTopics = topics
     if (response.assignment !== null) {
       this.#hasPartitions = response.assignment.topicPartitions.length > 0
+      if (response.assignment.topicPartitions.length >= this.#topics.length) this.#awaitsTopic = false
       if (this.#hasPartitions) await this.#checkForReset(response.assignment.topicPartitions, signal)
       this.#host.onAssignment(response.assignment.topicPartitions)
     }
-    this.#emptyCount = this.#hasPartitions ? 0 : this.#emptyCount + 1
-    if (this.#hasPartitions) return response.heartbeatIntervalMs
+    const isAssigned = this.#hasPartitions && !this.#awaitsTopic
+    this.#emptyCount = isAssigned ? 0 : this.#emptyCount + 1
+    if (isAssigned) return response.heartbeatIntervalMs
     // Send the next heartbeat early while the assignment is empty. A new group has no assignment until its partitions
     // are initialized, which takes far less than the heartbeat interval.
-    const backoff = { initialMs: 50, maxMs: Math.max(50, response.heartbeatIntervalMs) }
+    const backoff = { initialMs: 5, maxMs: Math.max(50, response.heartbeatIntervalMs) }
     return backoffMs(backoff, this.#emptyCount, cluster.ports.random)
   }
 

@@ -4,7 +4,8 @@
  * is lost.
  *
  * Invariants:
- * - One request is in flight at a time, because each request carries the next session epoch.
+ * - One fetch or acknowledgement is in flight at a time, so an acknowledgement never meets a newer delivery of its record. To
+ *   end a waiting fetch early, the session sends an empty ShareAcknowledge behind it (a "nudge").
  * - A session belongs to one connection. After any failure of a whole request, the next request opens a new session.
  * - A fetch acquires records only with a "grant" from `FetchSlots`: a reservation of some of the worker's free
  *   capacity, which is counted in "slots" of one record each.
@@ -17,6 +18,7 @@ import { backoffMs } from '../../base/backoff.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import {
   BACKLOG_BITS,
+  FEATURE_BITS,
   SHARE_ACQUIRE_MODES,
   URGENCY,
   WORKER_STATES,
@@ -39,6 +41,7 @@ import {
   type LeaseTable,
   type LockTimes,
 } from './lease-table.ts'
+import type { ReportedSettings } from './queue-options.ts'
 import { partitionKey, type RecordLease, type SharePartition } from './record-lease.ts'
 
 export interface SessionHost {
@@ -55,6 +58,12 @@ export interface SessionHost {
   demand(): number
   /** Whether the worker fetches from just one broker. */
   hasOneBroker(): boolean
+  /**
+   * Called for each response to a fetch, before `onFetched`.
+   *
+   * @param settings - Null from a broker of 0.7.0, and undefined from one that is not Millrace.
+   */
+  onFeatures(postpones: boolean, settings: ReportedSettings | null | undefined): void
   /** Called for each partition that was fetched without an error. `leases` may be empty. */
   onFetched(
     partition: SharePartition,
@@ -94,8 +103,8 @@ const RENEWAL_SINCE_VERSION = 2
  */
 const IDLE_WAIT_MS = 500
 /**
- * The `maxWaitMs` of a fetch while the worker holds records from this broker. Only one request is in flight at a time,
- * so those records' acknowledgements may have to wait this long.
+ * The `maxWaitMs` of a fetch while the worker holds records from this broker. Those records' acknowledgements may have to
+ * wait this long, unless the broker ends the fetch for a nudge.
  */
 const BUSY_WAIT_MS = 50
 /**
@@ -198,6 +207,13 @@ export class ShareSession {
   #honorsRetryDelays = true
   /** Whether a retry delay that the broker ignores has been logged. */
   #hasWarnedOfDelay = false
+  /** Whether the broker ends a waiting fetch for a nudge. */
+  #yields = false
+  /** The connection on which a fetch may be waiting, until it is nudged. */
+  #waitingOn: ReadyLink | null = null
+  /** The acknowledgements in the last fetch. */
+  #sent: Due = new Map()
+  #isNudgeScheduled = false
   #isClosing = false
   #resume: (() => void) | null = null
   #unwatchLink: (() => void) | null = null
@@ -246,6 +262,31 @@ export class ShareSession {
   readonly wake = (): void => {
     this.#resume?.()
     this.#resume = null
+    if (this.#waitingOn === null || this.#isNudgeScheduled) return
+    this.#isNudgeScheduled = true
+    this.#host.cluster.ports.clock.endOfTurn(this.#nudge)
+  }
+
+  /** Ends the waiting fetch if an acknowledgement is due. */
+  readonly #nudge = (): void => {
+    const { cluster, group, memberId } = this.#host
+    const connection = this.#waitingOn
+    const nowMs = cluster.ports.clock.monotonicMs()
+    this.#isNudgeScheduled = false
+    if (connection === null || nowMs < this.#acknowledgeNotBeforeMs) return
+    const isNew = ([key, { entries }]: [string, Acknowledgements]): boolean =>
+      entries.filter(({ type }) => type !== 'renew').length > (this.#sent.get(key)?.entries.length ?? 0)
+    if (![...this.#leases.due(this.#ledKeys, nowMs)].some(isNew)) return
+    this.#waitingOn = null
+    const body = {
+      groupId: group,
+      memberId,
+      shareSessionEpoch: this.#nextEpoch(),
+      brokerId: this.#nodeId,
+      topics: [],
+    }
+    // Ignore a failure. If the session is affected, its next request fails too.
+    connection.request('ShareAcknowledge', body, { isDenialFinal: () => true }).catch(() => undefined)
   }
 
   async #run(): Promise<void> {
@@ -260,7 +301,7 @@ export class ShareSession {
         await (sending ?? new Promise<void>((resolve) => (this.#resume = resolve)))
       } catch (thrown) {
         const error = toError(thrown)
-        this.#connection = null
+        this.#connection = this.#waitingOn = null
         this.#isProductive = false
         this.#host.slots.noteSuspects(this)
         this.#host.slots.urgencies.noteFailure(this)
@@ -320,7 +361,9 @@ export class ShareSession {
       this.#wakeAlarm.set(pollMs)
       return null
     }
-    const waitMs = pollMs !== null ? 0 : isBusy ? BUSY_WAIT_MS : IDLE_WAIT_MS
+    // A fetch that expects records does not wait, so that a worker with a backlog sends no nudges.
+    const expectsRecords = this.#yields && this.#isProductive && this.#expectedAtMs === 0
+    const waitMs = pollMs !== null || expectsRecords ? 0 : isBusy ? BUSY_WAIT_MS : IDLE_WAIT_MS
     let settlingCount = 0
     for (const { entries } of due.values()) settlingCount += entries.length
     const hasRecords = isOnlySession || nowMs >= this.#expectedAtMs || (pollMs !== null && settlingCount > 0)
@@ -390,6 +433,8 @@ export class ShareSession {
     const forgotten = [...this.#registered].filter(([key]) => !assigned.has(key)).map(([, one]) => one)
     const sentMs = cluster.ports.clock.monotonicMs()
     this.#registered = assigned
+    this.#sent = due
+    if (this.#yields && maxWaitMs > 0) this.#waitingOn = connection
     const response = await connection.request(
       'ShareFetch',
       {
@@ -414,9 +459,12 @@ export class ShareSession {
       },
       { timeoutMs: cluster.config.requestTimeoutMs + maxWaitMs, expectedMs: maxWaitMs },
     )
+    this.#waitingOn = null
     const attempted = `Cannot fetch records for group '${group}'`
     if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)
     const times = this.#lockTimes(connection, sentMs, response.acquisitionLockTimeoutMs)
+    this.#yields = (response.features & FEATURE_BITS.yields) !== 0
+    this.#host.onFeatures((response.features & FEATURE_BITS.postpones) !== 0, settingsOf(response))
     const results = byKey(response.responses)
     let failure = this.#applyResults(due, times, (key) => {
       const result = results.get(key)
@@ -559,7 +607,7 @@ export class ShareSession {
     if (this.#hasWarnedOfDelay || entries.every(({ lease }) => lease.retryAfterMs === null)) return
     this.#hasWarnedOfDelay = true
     this.#host.cluster.ports.logger.warn(
-      "Cannot delay a retry as its RetryError asks: the broker does not support it, and uses the queue's backoff. It needs Millrace 0.7.0 or later",
+      "Cannot delay a retry as its RetryError or its own backoff asks: the broker does not support it, and uses the queue's backoff. It needs Millrace 0.7.0 or later",
       { event: 'client.retry_delay_ignored', group: this.#host.group },
     )
   }
@@ -624,6 +672,18 @@ export class ShareSession {
         error,
       })
     return this.#fetchNotBeforeMs
+  }
+}
+
+function settingsOf(response: ResponseOf<'ShareFetch'>): ReportedSettings | null | undefined {
+  const { backlog, features, priorities, retryBackoffMs, retryBackoffMaxMs, retryJitterPercent } = response
+  if ((features & FEATURE_BITS.hasSettings) === 0) return backlog < 0 ? undefined : null
+  return {
+    priorities: priorities === '' ? [] : priorities.split(','),
+    outcomes: (features & FEATURE_BITS.storesOutcomes) !== 0,
+    retryBackoffMs,
+    retryBackoffMaxMs,
+    retryJitterPercent,
   }
 }
 

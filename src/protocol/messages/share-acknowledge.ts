@@ -22,6 +22,13 @@ import { OWN_TAG_FIRST } from '../schema/check.ts'
 /** Values of `acknowledgeTypes`. A gap is an acquired offset that holds no record. */
 export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
 
+/**
+ * Values of Millrace's `attemptUse` field. A broker that ignores it still gets a fitting acknowledge type.
+ * - `last`, with a reject: the record has reached a delivery limit of its own.
+ * - `unused`, with a release: the record is postponed, and this delivery does not count.
+ */
+export const ATTEMPT_USES = { counted: 0, last: 1, unused: 2 } as const
+
 /** The maximum number of characters of a failure reason that the broker keeps. */
 export const REASON_LENGTH_MAX = 1024
 
@@ -37,6 +44,7 @@ export const acknowledgementBatches = array(
     reason: string({ tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: why the records are released or rejected
     isUnstarted: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: released before processing began, so it does not count as a delivery
     retryAfterMs: int64({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }), // Millrace extension: replaces the backoff of a release
+    attemptUse: int8({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: 0 }), // Millrace extension: see `ATTEMPT_USES`
   }),
 )
 

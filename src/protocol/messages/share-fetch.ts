@@ -49,6 +49,14 @@ export const BACKLOG_BITS = {
   delaysRetries: 32,
 } as const
 
+/**
+ * Bits of Millrace's `features` field:
+ * - `postpones`: the broker honours `ATTEMPT_USES.unused`.
+ * - `yields`: a waiting fetch returns as soon as another request arrives on its connection.
+ * - `hasSettings`: the response has the queue's settings, one of which is the bit `storesOutcomes`.
+ */
+export const FEATURE_BITS = { postpones: 1, yields: 2, hasSettings: 4, storesOutcomes: 8 } as const
+
 /** Special values of Millrace's `urgency` field, which is otherwise the index of a priority. */
 export const URGENCY = { noPriorities: -1, noneReady: 127 } as const
 
@@ -118,6 +126,12 @@ export const ShareFetchResponse = message(
     urgency: int8({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: -1 }),
     // Millrace extension, sent with `backlog`: the wall-clock time by which the broker delays records; 0 if the queue ignores delays.
     delayTimeMs: int64({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
+    // Millrace extensions, sent with `backlog`: `FEATURE_BITS`, and the settings of the queue that a worker follows.
+    features: int8({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: 0 }),
+    priorities: string({ tag: OWN_TAG_FIRST + 4, ignorable: true }), // separated by commas; empty if there is only one
+    retryBackoffMs: int32({ tag: OWN_TAG_FIRST + 5, ignorable: true, fallback: 1000 }),
+    retryBackoffMaxMs: int32({ tag: OWN_TAG_FIRST + 6, ignorable: true, fallback: 300_000 }),
+    retryJitterPercent: int8({ tag: OWN_TAG_FIRST + 7, ignorable: true, fallback: 0 }),
   },
 )
 export type ShareFetchResponse = Infer<typeof ShareFetchResponse>

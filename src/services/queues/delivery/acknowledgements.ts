@@ -4,6 +4,7 @@
  */
 import {
   ACKNOWLEDGE_TYPES,
+  ATTEMPT_USES,
   REASON_LENGTH_MAX,
   RETRY_AFTER_MS_MAX,
 } from '../../../protocol/messages/share-acknowledge.ts'
@@ -17,6 +18,7 @@ export interface AcknowledgementBatch {
   readonly reason?: string
   readonly isUnstarted?: boolean
   readonly retryAfterMs?: number
+  readonly attemptUse?: number
 }
 
 export interface Acknowledgement extends OffsetSpan {
@@ -25,6 +27,8 @@ export interface Acknowledgement extends OffsetSpan {
   readonly isUnstarted: boolean
   /** The delay before the record is retried, in ms. Negative means the queue's backoff. */
   readonly retryAfterMs: number
+  /** See `ATTEMPT_USES`. */
+  readonly attemptUse: number
 }
 
 export interface ShareFailure {
@@ -65,14 +69,14 @@ export function runsOf(batch: AcknowledgementBatch, fromOffset: number): Acknowl
   const { firstOffset, lastOffset, acknowledgeTypes: types, isUnstarted = false } = batch
   const reason = batch.reason?.slice(0, REASON_LENGTH_MAX) ?? ''
   const retryAfterMs = Math.min(batch.retryAfterMs ?? -1, RETRY_AFTER_MS_MAX)
+  const details = { reason, isUnstarted, retryAfterMs, attemptUse: batch.attemptUse ?? ATTEMPT_USES.counted }
   let startOffset = Math.max(firstOffset, fromOffset)
-  if (types.length === 1)
-    return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, reason, isUnstarted, retryAfterMs }]
+  if (types.length === 1) return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, ...details }]
   const runs: Acknowledgement[] = []
   for (let offset = startOffset; offset <= lastOffset; offset++) {
     const type = types[offset - firstOffset]!
     if (type === types[offset - firstOffset + 1]) continue
-    runs.push({ startOffset, endOffset: offset + 1, type, reason, isUnstarted, retryAfterMs })
+    runs.push({ startOffset, endOffset: offset + 1, type, ...details })
     startOffset = offset + 1
   }
   return runs

@@ -19,7 +19,7 @@ import { RETRIES_MAX, type PackedRetries } from '../../../bytes/packed-retries.t
 import type { OffsetRuns } from '../../../bytes/offset-runs.ts'
 import type { Clock, Random } from '../../../env/index.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
-import { ACKNOWLEDGE_TYPES } from '../../../protocol/messages/share-acknowledge.ts'
+import { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../../protocol/messages/share-acknowledge.ts'
 import {
   cannotAcknowledge,
   runsOf,
@@ -32,6 +32,7 @@ import {
   CANCELLED_RECORDS_MAX,
   findSpan,
   gapsOf,
+  hasStarted,
   isBackoff,
   isReplaced,
   kindOf,
@@ -397,7 +398,7 @@ export class DeliveryWindow {
   delayJob(offset: number, dueMs: number): void {
     const known = this.#ranges.find(offset) ?? plainRange(spanOf(offset), AVAILABLE)
     const range = availableAgain({ ...known, ...spanOf(offset) })
-    this.#set(dueMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: range.deliveryCount > 0 })
+    this.#set(dueMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: hasStarted(range) })
   }
 
   /**
@@ -771,16 +772,19 @@ export class DeliveryWindow {
     return null
   }
 
-  #apply(range: RecordRange, { type, reason, isUnstarted, retryAfterMs }: Acknowledgement): void {
+  #apply(range: RecordRange, { type, reason, isUnstarted, retryAfterMs, attemptUse }: Acknowledgement): void {
     // A delivery that the worker returned without starting it normally does not count towards the delivery limit. It counts only
     // if the worker gave a reason, which blames the record, and the queue has a dead-letter topic. A record is thus never dropped
     // because of unstarted deliveries.
     const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
+    const isPostponed = attemptUse === ATTEMPT_USES.unused && this.#ports.allowsPacking?.() === true
     if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
     else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
+    else if (type === ACKNOWLEDGE_TYPES.release && isPostponed) this.#postpone(range, retryAfterMs)
     else if (type === ACKNOWLEDGE_TYPES.release)
       this.#release(range, this.#backoffMs(range), reason, retryAfterMs)
-    else if (type === ACKNOWLEDGE_TYPES.reject) this.#fail(range, REJECTED, reason)
+    else if (type === ACKNOWLEDGE_TYPES.reject)
+      this.#fail(range, attemptUse === ATTEMPT_USES.last ? EXHAUSTED : REJECTED, reason)
     else this.#finish(range)
   }
 
@@ -789,6 +793,18 @@ export class DeliveryWindow {
     if (isReplaced(range)) this.#cancelReplaced(range)
     else if (available.deliveryCount === 0) this.#set(available)
     else this.#backOff(available, UNSTARTED_BACKOFF_MS)
+  }
+
+  /**
+   * Delays a record without counting its delivery. No limit ends such a cycle, so the delay is never 0: the record would be
+   * acquired again by the same request, ahead of all newer ones.
+   */
+  #postpone(range: RecordRange, retryAfterMs: number): void {
+    const delayMs = retryAfterMs < 0 ? Math.max(this.#backoffMs(range), UNSTARTED_BACKOFF_MS) : retryAfterMs
+    const reason = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? range.reason : ''
+    const available = { ...availableAgain(range), deliveryCount: range.deliveryCount - 1, reason }
+    if (isReplaced(range)) this.#cancelReplaced(range)
+    else this.#retryAfter(available, Math.max(1, delayMs))
   }
 
   #cancelReplaced(span: OffsetSpan): void {
@@ -1004,7 +1020,8 @@ function isPackable(range: RecordRange): boolean {
 }
 
 function availableAgain(range: RecordRange): RecordRange {
-  return { ...range, state: AVAILABLE, memberId: '', dueMs: 0, isMoved: false }
+  const isMoved = range.isMoved && range.deliveryCount === 0 // See `hasStarted`.
+  return { ...range, state: AVAILABLE, memberId: '', dueMs: 0, isMoved }
 }
 
 function union(spans: readonly OffsetSpan[]): OffsetSpan[] {

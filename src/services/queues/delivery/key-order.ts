@@ -8,6 +8,7 @@
  */
 import { crc32c } from '../../../bytes/crc32c.ts'
 import {
+  hasStarted,
   isBackoff,
   plainRange,
   RecordRanges,
@@ -145,8 +146,8 @@ function precedes(a: Entry, b: Entry): boolean {
  * Sort rank within a key's queue: locked, then retried, then undelivered records. A queue has several locked or retried records
  * only if key ordering was turned on after their delivery.
  */
-function rankOf({ state, deliveryCount }: RecordRange): number {
-  return state === ACQUIRED ? 0 : deliveryCount > 0 ? 1 : 2
+function rankOf(range: RecordRange): number {
+  return range.state === ACQUIRED ? 0 : hasStarted(range) ? 1 : 2
 }
 
 /** A 53-bit hash of a key, built from CRC-32C and FNV-1a. Colliding keys share a queue, which still preserves their order. */

@@ -12,6 +12,7 @@ import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import {
   BACKLOG_BITS,
+  FEATURE_BITS,
   SHARE_ACQUIRE_MODES,
   URGENCY,
   WORKER_STATES,
@@ -76,7 +77,8 @@ export async function handleShareFetch(
   const session = enterSession(services, request, context)
   if ('error' in session) {
     // Delay this error until the deadline, because clients retry it at once.
-    if (session.error === 'SHARE_SESSION_LIMIT_REACHED') await wait(services, context, '', [], deadlineMs)
+    if (session.error === 'SHARE_SESSION_LIMIT_REACHED')
+      await wait(services, context, '', [], deadlineMs, false)
     return shareFailureResponse(session)
   }
   const call = { services, context, session }
@@ -93,7 +95,9 @@ export async function handleShareFetch(
   shares.sessions.keepAlive(session, 0)
   const response = respond(call, targets, acknowledged, request.batchSize)
   if (request.workerState === WORKER_STATES.unknown) return response
-  const { adaptsPrefetch, deliveryCountLimit, priorities, honorsNotBefore } = shares.configOf(session.groupId)
+  const config = shares.configOf(session.groupId)
+  const { adaptsPrefetch, deliveryCountLimit, priorities, honorsNotBefore } = config
+  const delaysRetries = isVersionFinalized(services.image(), VersionLevel.QUEUE_CONTROLS)
   // Disallow prefetching if jobs get only one delivery attempt: a crash would fail every prefetched job.
   const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1
   session.isAwaited = isAwaited(session, targets)
@@ -101,12 +105,29 @@ export async function handleShareFetch(
     ...response,
     backlog:
       backlogOf(targets, servedTargets(call, targets)) |
-      (isVersionFinalized(services.image(), VersionLevel.QUEUE_CONTROLS) ? BACKLOG_BITS.delaysRetries : 0) |
+      (delaysRetries ? BACKLOG_BITS.delaysRetries : 0) |
       (mayPrefetch ? BACKLOG_BITS.mayPrefetch : 0) |
       (session.isAwaited ? BACKLOG_BITS.awaitsMember : 0),
     urgency: priorities.length === 1 ? URGENCY.noPriorities : urgencyOf(call, targets),
     delayTimeMs: honorsNotBefore ? Math.floor(clock.wallTimeMs()) : 0,
+    features:
+      FEATURE_BITS.hasSettings |
+      (delaysRetries ? FEATURE_BITS.postpones : 0) |
+      (yields(request, context) ? FEATURE_BITS.yields : 0) |
+      (config.storesOutcomes ? FEATURE_BITS.storesOutcomes : 0),
+    priorities: priorities.length === 1 ? '' : priorities.join(),
+    retryBackoffMs: config.retryBackoffMs,
+    retryBackoffMaxMs: config.retryBackoffMsMax,
+    retryJitterPercent: config.retryJitterPercent,
   }
+}
+
+/**
+ * Whether the fetch stops waiting when another request arrives behind it. Millrace's worker sends one when it has an
+ * acknowledgement. The connection of a forwarded fetch is on another broker, so that fetch cannot tell.
+ */
+function yields({ workerState }: Request, { connection }: RequestContext): boolean {
+  return workerState !== WORKER_STATES.unknown && connection.hasQueued !== undefined
 }
 
 function targetsByPriority(call: ShareCall, targets: readonly Target[]): (readonly Target[])[] {
@@ -220,6 +241,8 @@ async function fetchRecords(
 ): Promise<Target[]> {
   const { services, context, session } = call
   const { clock } = services
+  const isYielding = yields(request, context)
+  const mustYield = (): boolean => isYielding && context.connection.hasQueued === true
   if (services.responseBudget.isExhausted) {
     onAttempt()
     await responseBudgetAvailable(services, deadlineMs)
@@ -245,7 +268,7 @@ async function fetchRecords(
       ) ||
       (isProbe && servedTargets(call, targets).some(({ source }) => source?.mayHaveRecords === true))
     const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
-    if (hasNews || !canWait) return targets
+    if (hasNews || !canWait || mustYield()) return targets
     // With key ordering, return at once if other records wait for a record that this member has locked. The member's
     // acknowledgement would otherwise queue behind this fetch on the connection. This is needed only once: after the response has
     // told the worker, it stops long-polling this broker.
@@ -260,6 +283,7 @@ async function fetchRecords(
       session.memberId,
       targets,
       Math.min(deadlineMs, isLoading ? clock.monotonicMs() + LOAD_RETRY_MS : Infinity),
+      isYielding,
     )
     if (!isWaiting(call)) return session.isOpen ? targets : []
   }
@@ -456,13 +480,14 @@ function deliver(call: ShareCall, target: Target): void {
   else source.cancel(acquisition)
 }
 
-/** Waits until a partition of the share session may have records, the connection ends, or the deadline passes. */
+/** Waits until a partition of the share session may have records, the connection ends, or the deadline passes. @param isYielding - See `yields`. */
 async function wait(
   { clock }: QueueServices,
   { connection }: RequestContext,
   memberId: string,
   targets: readonly Target[],
   deadlineMs: number,
+  isYielding: boolean,
 ): Promise<void> {
   // A partition may have changed during the asynchronous attempt, when no watcher was registered.
   const hasChanged = targets.some(
@@ -473,11 +498,13 @@ async function wait(
     const wake = (): void => {
       cancel()
       connection.unwatchEnd(wake)
+      if (isYielding) connection.onQueued = null
       for (const { source } of targets) source?.unwatch(wake)
       resolve()
     }
     const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), wake)
     connection.watchEnd(wake)
+    if (isYielding) connection.onQueued = wake
     for (const { source } of targets) source?.watch(wake, memberId)
   })
   // Many waits can end at once, so spread their work over several event-loop turns.

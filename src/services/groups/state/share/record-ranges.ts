@@ -75,7 +75,7 @@ export interface RecordRange extends OffsetSpan {
   readonly reason: string
   /**
    * For a delayed range: whether an operator or the worker chose the retry time. `dueMs` is then on the wall clock, and may
-   * exceed the backoff. For a locked range, see `isReplaced`.
+   * exceed the backoff. For a locked range, see `isReplaced`. With a delivery count of 0, see `hasStarted`.
    */
   readonly isMoved: boolean
 }
@@ -383,8 +383,16 @@ export function kindOf({ state, isSuspect }: RecordRange): number {
 }
 
 /** Whether the range is delayed for a retry. A delay before the first delivery is a not-before time instead. */
-export function isBackoff({ state, deliveryCount }: RecordRange): boolean {
-  return state === RecordState.DELAYED && deliveryCount > 0
+export function isBackoff(range: RecordRange): boolean {
+  return range.state === RecordState.DELAYED && hasStarted(range)
+}
+
+/** Whether a handler has had the record. One that was postponed in its first attempt has no counted delivery, and keeps `isMoved`. */
+export function hasStarted({
+  deliveryCount,
+  isMoved,
+}: Pick<RecordRange, 'deliveryCount' | 'isMoved'>): boolean {
+  return deliveryCount > 0 || isMoved
 }
 
 export function rangeOfRetry({ offset, deliveryCount, dueMs, isSuspect, isMoved }: Retry): RecordRange {

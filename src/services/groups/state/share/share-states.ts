@@ -285,8 +285,9 @@ function stateFailure(error: ErrorName): CoordinatorFailure {
   return new CoordinatorFailure(error, `Cannot use the state of the share partition: ${error}`)
 }
 
-function isWellFormed({ startOffset, endOffset, state, dueMs, deliveryCount }: RecordRange): boolean {
-  const isRetry = endOffset === startOffset + 1 && deliveryCount > 0 && dueMs >= 0
+function isWellFormed(range: RecordRange): boolean {
+  const { startOffset, endOffset, state, dueMs, deliveryCount, isMoved } = range
+  const isRetry = endOffset === startOffset + 1 && deliveryCount >= (isMoved ? 0 : 1) && dueMs >= 0
   const isKnownState =
     (state >= RecordState.AVAILABLE && state <= RecordState.FINISHED) ||
     state === RecordState.CANCELLED ||

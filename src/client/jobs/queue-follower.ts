@@ -1,0 +1,147 @@
+/**
+ * Keeps a running worker of `client.jobs` up to date with its queue's settings. Brokers report them in each ShareFetch response, so
+ * a worker learns of `outcomes` no later than it gets a job. Brokers of 0.7.0 do not, and are polled. This class has no timer:
+ * responses drive it.
+ *
+ * Invariants:
+ * - Priorities and outcomes are only added, because a broker with older metadata may report an earlier state.
+ * - The worker subscribes only to a topic that exists and that it may read. Any other could end its `run`.
+ */
+import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../base/queue-topics.ts'
+import { describeSettings } from '../admin/admin-queues.ts'
+import { AdminRequests } from '../admin/admin-requests.ts'
+import { brokerError, ClientError, toError } from '../client-error.ts'
+import { askAnyBroker } from '../cluster/any-broker.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { ReportedSettings } from '../queue/queue-options.ts'
+import type { QueueLayout } from './queue-layout.ts'
+
+/** The interval between polls of the settings, and the longest one between checks of a topic that cannot be used yet, in ms. */
+const CHECK_MS = 3000
+/** The first pause before a topic is checked again, in ms. The broker that was asked may just not know it yet. */
+const FIRST_CHECK_MS = 100
+/** The pause after a denied request, in ms. It is long, because brokers log each denial. */
+const DENIED_MS = 60_000
+/** The bit of READ in `topicAuthorizedOperations`. */
+const READ = 1 << 3
+
+interface Check {
+  /** When it may run again, on the monotonic clock; Infinity while it runs. */
+  dueMs: number
+  failureCount: number
+  hasWarned?: boolean
+}
+
+export class QueueFollower implements QueueLayout {
+  readonly groupId: string
+  readonly topic: string
+  /** The priorities that the worker reads, in no particular order. */
+  priorities: readonly string[]
+  hasOutcomes: boolean
+  /** The last known settings. */
+  settings: ReportedSettings = {}
+  readonly #cluster: Cluster
+  readonly #subscribe: (topic: string) => void
+  readonly #closed = new AbortController()
+  /** The checks by topic. That of the settings has the empty name. */
+  readonly #checks = new Map<string, Check>()
+
+  constructor(cluster: Cluster, layout: QueueLayout, subscribe: (topic: string) => void) {
+    this.#cluster = cluster
+    this.#subscribe = subscribe
+    this.groupId = layout.groupId
+    this.topic = layout.topic
+    this.priorities = layout.priorities
+    this.hasOutcomes = layout.hasOutcomes
+  }
+
+  /** @param reported - Null if the broker's response has no settings. */
+  follow(reported: ReportedSettings | null): void {
+    if (reported === null) this.#check('', () => this.#poll())
+    else this.#apply(reported)
+  }
+
+  close(): void {
+    this.#closed.abort()
+  }
+
+  async #poll(): Promise<void> {
+    const { signal } = this.#closed
+    this.#apply(await describeSettings(new AdminRequests(this.#cluster), this.groupId, { signal }))
+  }
+
+  #apply(settings: ReportedSettings): void {
+    this.settings = settings
+    if (settings.outcomes === true && !this.hasOutcomes) {
+      const topic = outcomeTopic(this.groupId)
+      // Do not wait for the first check, because this response may have brought a job whose caller awaits the result.
+      this.hasOutcomes = !this.#checks.has(topic)
+      this.#check(topic, () => this.#addOutcomes(topic))
+    }
+    for (const priority of settings.priorities ?? []) {
+      if (priority === DEFAULT_PRIORITY || this.priorities.includes(priority)) continue
+      const topic = priorityTopic(this.groupId, priority)
+      this.#check(topic, () => this.#addPriority(priority, topic))
+    }
+  }
+
+  /** Stores no outcomes while their topic is missing, as after `configureQueue`, because each job would wait for it. */
+  async #addOutcomes(topic: string): Promise<void> {
+    const { ports, config } = this.#cluster
+    const deadlineMs = ports.clock.monotonicMs() + config.requestTimeoutMs
+    try {
+      await this.#cluster.topic(topic, { mayCreate: false, deadlineMs, signal: this.#closed.signal })
+      this.hasOutcomes = true
+    } catch (error) {
+      // An error without a topic is an outage, which the results wait out.
+      if (error instanceof ClientError && error.topic !== undefined) this.hasOutcomes = false
+      throw error
+    }
+  }
+
+  async #addPriority(priority: string, topic: string): Promise<void> {
+    const body = {
+      topics: [{ name: topic }],
+      allowAutoTopicCreation: false,
+      includeTopicAuthorizedOperations: true,
+    }
+    const { topics } = await askAnyBroker(this.#cluster, 'Metadata', () => body, {
+      signal: this.#closed.signal,
+    })
+    const { errorCode, topicAuthorizedOperations } = topics[0]!
+    const attempted = `Cannot read topic '${topic}'`
+    if (errorCode !== 0) throw brokerError(attempted, errorCode)
+    if ((topicAuthorizedOperations & READ) === 0)
+      throw new ClientError('TOPIC_AUTHORIZATION_FAILED', `${attempted}: the user lacks READ on it`)
+    this.priorities = [...this.priorities, priority]
+    this.#subscribe(topic)
+  }
+
+  /** Starts `work` in the background, unless it is running or has run recently. */
+  #check(topic: string, work: () => Promise<void>): void {
+    const { clock, logger } = this.#cluster.ports
+    const check = this.#checks.get(topic) ?? { dueMs: -Infinity, failureCount: 0 }
+    if (clock.monotonicMs() < check.dueMs || this.#closed.signal.aborted) return
+    this.#checks.set(topic, check)
+    check.dueMs = Infinity
+    work().then(
+      () => (check.dueMs = clock.monotonicMs() + CHECK_MS),
+      (thrown: unknown) => {
+        const error = toError(thrown)
+        const isDenied = error instanceof ClientError && error.code.endsWith('_AUTHORIZATION_FAILED')
+        const pauseMs = Math.min(CHECK_MS, FIRST_CHECK_MS * 2 ** check.failureCount++)
+        check.dueMs = clock.monotonicMs() + (isDenied ? DENIED_MS : pauseMs)
+        // A worker need not have the right to read the settings, so only a topic is worth a warning.
+        if (topic === '' || check.hasWarned === true || this.#closed.signal.aborted) return
+        if (!isDenied && pauseMs < CHECK_MS) return
+        check.hasWarned = true
+        logger.warn('Cannot use a topic that was added to the queue; running without it and retrying', {
+          event: 'client.queue_topic_unusable',
+          group: this.groupId,
+          topic,
+          error,
+        })
+      },
+    )
+  }
+}
