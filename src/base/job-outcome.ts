@@ -1,7 +1,13 @@
 /** The type of the records of a queue's outcome topic. It has a file of its own, because `millrace/events` exports it to web pages. */
 
 /** The value of a record in a job's `outcomeStream`, after `JSON.parse`. `R` is the job's result, and `P` its progress. */
-export type JobOutcome<R = unknown, P = unknown> =
+export type JobOutcome<R = unknown, P = unknown> = {
+  /**
+   * The offset of the job. The jobs of one name share a stream, and a replaced job that was running still reports its own result. An
+   * offset below that of the job that a page follows belongs to an older job, and a higher one to a newer job.
+   */
+  readonly offset?: number
+} & (
   | { readonly state: 'running'; readonly progress: P }
   | {
       readonly state: 'completed'
@@ -11,3 +17,4 @@ export type JobOutcome<R = unknown, P = unknown> =
     }
   | { readonly state: 'failed'; readonly error: string }
   | { readonly state: 'cancelled' }
+)

@@ -217,6 +217,8 @@ import {
 } from './messages/mirrors.ts'
 import { DescribeRetentionRequest, DescribeRetentionResponse } from './messages/describe-retention.ts'
 import {
+  AwaitJobsRequest,
+  AwaitJobsResponse,
   CancelJobRequest,
   CancelJobResponse,
   ChangeJobsRequest,
@@ -496,6 +498,7 @@ const extensionApis = {
   FindJobs: api('FindJobs', 1074, FindJobsRequest, FindJobsResponse),
   FindOutcome: api('FindOutcome', 1075, FindOutcomeRequest, FindOutcomeResponse),
   FindDelayed: peerApi('FindDelayed', 1076, FindDelayedRequest, FindDelayedResponse),
+  AwaitJobs: api('AwaitJobs', 1077, AwaitJobsRequest, AwaitJobsResponse),
 
   // Cluster management: 1040 to 1049.
   BalanceCluster: api('BalanceCluster', 1040, BalanceClusterRequest, BalanceClusterResponse),

@@ -74,6 +74,16 @@ export function outcomeRecord(
   }
 }
 
+/**
+ * Whether the first job of a name was certainly added before the second. The offsets and the append times must agree, because
+ * offsets begin again in a recreated topic, and a new leader's clock may be behind.
+ */
+export function isOlderJob(a: StoredOutcome, b: StoredOutcome): boolean {
+  return a.partition === b.partition
+    ? a.offset < b.offset && a.timestamp <= b.timestamp
+    : a.timestamp < b.timestamp
+}
+
 /** @returns Null if the value is null, or is not an outcome because another program wrote it. */
 export function parseOutcome(value: Uint8Array | null): StoredOutcome | null {
   if (value === null) return null

@@ -420,6 +420,8 @@ export const ADVICE: Readonly<Record<string, string>> = {
     '**The damaged records may be lost.** Start every broker that has a replica of the partition. If none has a valid copy, see [corruption](../operations/recovery.md#corruption).',
   'share.dead_letter_failed':
     'The failed jobs stay in the queue. Run `millrace queue describe`, which says why the dead-letter topic cannot be written.',
+  'share.outcomes_dropped':
+    'The jobs are cancelled, but `get` and `result` cannot tell. Make the outcome topic available, and start a worker that may write to it; see [outcomes](queue-behaviour.md#outcomes).',
   'share.delayed_unreadable':
     'Delayed jobs of this partition wait until the broker can read them. Check `error` for [corruption](../operations/recovery.md#corruption).',
   'share.retries_damaged':

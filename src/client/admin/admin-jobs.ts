@@ -106,8 +106,11 @@ export function cancelJob(
   checkList(attempted, [groupId], 'emails')
   checkJob(attempted, job)
   const { topic, partition, offset } = job
+  const { random } = requests.cluster.ports
+  // The ID lets a retry succeed if the response to a cancellation was lost.
+  const requestId = random.below(2 ** 31) * 2 ** 21 + random.below(2 ** 21) + 1
   return callLeader(requests, job, attempted, options, async (link, timeoutMs) => {
-    const request = { groupId, topicName: topic, partition, offset }
+    const request = { groupId, topicName: topic, partition, offset, requestId }
     const { errorCode: code, errorMessage } = await link.request('CancelJob', request, {
       signal: options.signal,
       timeoutMs,

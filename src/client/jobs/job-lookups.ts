@@ -30,9 +30,10 @@ export function findJobs(
   groupId: string,
   { topic, partition }: TopicPartition,
   queries: RequestOf<'FindJobs'>['queries'],
-): Promise<Pick<ResponseOf<'FindJobs'>, 'found' | 'partitionCount'>> {
+  extras: Partial<Pick<RequestOf<'FindJobs'>, 'awaitsOutcomes' | 'watchId' | 'watchLabel'>> = {},
+): Promise<Pick<ResponseOf<'FindJobs'>, 'found' | 'partitionCount' | 'brokerId'>> {
   return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
-    const request = { groupId, topicName: topic, partition, queries }
+    const request = { groupId, topicName: topic, partition, queries, ...extras }
     const response = await link.request('FindJobs', request, { signal: options.signal, timeoutMs })
     if (response.errorCode !== 0)
       throw brokerError(attempted, response.errorCode, response.errorMessage, { topic, partition })

@@ -1,11 +1,11 @@
 /**
  * Waits for the results of jobs. It asks each partition's leader about all awaited jobs in one request, and reads a job's outcome once
- * the job has ended. The interval grows with the time that a job has been awaited.
+ * the job has ended. The leader watches the jobs and reports their end. A job that it does not watch is polled.
  *
  * Invariant: a result is returned only after the leader has finished the job, so the job's name is free by then.
  */
 import { onAbort } from '../../base/on-abort.ts'
-import { sleep } from '../../base/wait.ts'
+import type { Cancel } from '../../env/index.ts'
 import { CHANGED_JOBS_MAX, JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { outcomeKey, type JobIdentity, type StoredOutcome } from '../../records/job-outcomes.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
@@ -13,13 +13,16 @@ import { checkOptions, show } from '../check-options.ts'
 import { abortedError, ClientError, throwIfAborted, toError } from '../client-error.ts'
 import { JobError } from './job-error.ts'
 import { findJobs, findOutcome, isSameJob, type FoundJob, type Lookup } from './job-lookups.ts'
+import { watchPartition, type PartitionWatch } from './job-watch.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
 /** The poll interval for a job is `share` times the time that it has been awaited, kept between `minMs` and `maxMs`. */
 const POLL = { share: 0.1, minMs: 5, maxMs: 500 }
+/** The poll interval for a watched job, in ms. The poll renews the watch, and covers a lost notice. */
+const WATCHED_POLL_MS = 4000
+const MISSING_QUEUE_GRACE_MS = 8000
 /**
- * How long to wait for the outcome of an ended job, in ms. The leader writes a cancelled job's outcome after the cancellation, and a
- * failed job releases its name before its outcome is written.
+ * How long to wait for the outcome of an ended job, in ms. A leader of 0.7.0 does not report that it is still writing one.
  */
 const OUTCOME_GRACE_MS = 3000
 /** The tolerated clock difference between two leaders, in ms, when searching for the outcome of a job's replacement. */
@@ -34,25 +37,38 @@ interface Waiter {
   readonly attempted: string
   /** When the wait for the job began. This and the following times are on the monotonic clock. */
   readonly startMs: number
+  /** Infinity during a check. */
   nextPollMs: number
-  /** When the job was first found ended or failed. */
+  /** The earliest time for a check after a notice. It paces a waiter whose job is replaced again and again. */
+  pacedUntilMs: number
+  /** When the job was first found ended or failed, or its queue missing. */
   endedAtMs: number
   /** Jobs with the same name from this offset on are unrelated to the awaited job, and do not replace it. */
   unrelatedOffset: number
+  /** The job whose end the leader will report, or `NO_JOB`. */
+  watchedOffset: number
+  /** Whether a notice has arrived since the last check began. */
+  hasNotice: boolean
   readonly resolve: (result: unknown) => void
   readonly reject: (error: Error) => void
 }
 
 interface PartitionWaiters {
+  readonly key: string
   readonly waiters: Set<Waiter>
-  wake: AbortController
+  readonly watch: PartitionWatch
+  /** The offsets of the notices during the request in flight. They use another connection, so they can overtake its response. */
+  readonly noticed: Set<number>
+  /** When the next poll begins; -Infinity while one is in progress. */
+  dueMs: number
+  cancelTimer: Cancel | null
 }
 
 export class JobResults {
   readonly #requests: AdminRequests
   readonly #layout: QueueLayout
   readonly #closed: AbortSignal
-  /** The waiters of each partition. A partition has an entry only while its poll loop runs. */
+  /** The waiters of each partition. A partition without waiters has no entry. */
   readonly #partitions = new Map<string, PartitionWaiters>()
 
   constructor(requests: AdminRequests, layout: QueueLayout, closed: AbortSignal) {
@@ -74,14 +90,13 @@ export class JobResults {
       )
     throwIfAborted(signal, attempted)
     if (job.offset < 0) throw new JobError(attempted, 'unknown', 'it was added, but its offset is not known')
-    const key = `${job.topic} ${job.partition}`
-    const known = this.#partitions.get(key)
-    const partition = known ?? { waiters: new Set<Waiter>(), wake: new AbortController() }
-    const nowMs = this.#requests.cluster.ports.clock.monotonicMs()
+    const partition = this.#partitionOf(job)
+    const nowMs = this.#nowMs()
     let waiter!: Waiter
     const result = new Promise((resolve, reject) => {
-      const times = { startMs: nowMs, nextPollMs: nowMs, endedAtMs: Infinity }
-      waiter = { job, attempted, ...times, unrelatedOffset: Infinity, resolve, reject }
+      const times = { startMs: nowMs, nextPollMs: nowMs, pacedUntilMs: nowMs, endedAtMs: Infinity }
+      const offsets = { unrelatedOffset: Infinity, watchedOffset: NO_JOB }
+      waiter = { job, attempted, ...times, ...offsets, hasNotice: false, resolve, reject }
     })
     const listeners = [
       onAbort(signal, () => waiter.reject(abortedError(attempted, signal!))),
@@ -90,57 +105,129 @@ export class JobResults {
       ),
     ]
     partition.waiters.add(waiter)
-    this.#partitions.set(key, partition)
-    if (known === undefined) void this.#poll(key, partition)
-    else partition.wake.abort()
+    this.#pollAt(partition, nowMs)
     try {
       return (await result) as R
     } finally {
       for (const forget of listeners) forget()
       partition.waiters.delete(waiter)
+      if (partition.waiters.size === 0) {
+        partition.cancelTimer?.()
+        partition.watch.close()
+        this.#partitions.delete(partition.key)
+      }
     }
   }
 
-  async #poll(key: string, partition: PartitionWaiters): Promise<void> {
-    const { clock } = this.#requests.cluster.ports
-    while (partition.waiters.size > 0 && !this.#closed.aborted) {
-      const nowMs = clock.monotonicMs()
-      // Also poll jobs that are nearly due, so that they share the request.
-      const due = [...partition.waiters].filter(
-        (each) => each.nextPollMs <= nowMs + intervalOf(each, nowMs) / 2,
-      )
-      for (let index = 0; index < due.length; index += CHANGED_JOBS_MAX)
-        await this.#check(due.slice(index, index + CHANGED_JOBS_MAX))
-      await sleep(clock, POLL.minMs, this.#closed)
-      let nextMs = clock.monotonicMs() + POLL.maxMs
-      for (const { nextPollMs } of partition.waiters) nextMs = Math.min(nextMs, nextPollMs)
-      partition.wake = new AbortController()
-      if (partition.waiters.size > 0 && nextMs > clock.monotonicMs())
-        await sleep(clock, nextMs - clock.monotonicMs(), partition.wake.signal, this.#closed)
+  #partitionOf(job: JobIdentity): PartitionWaiters {
+    const key = `${job.topic} ${job.partition}`
+    const partition: PartitionWaiters = this.#partitions.get(key) ?? {
+      key,
+      waiters: new Set(),
+      watch: watchPartition(this.#requests.cluster, (notices) => this.#onNotices(partition, notices)),
+      noticed: new Set(),
+      dueMs: Infinity,
+      cancelTimer: null,
     }
-    this.#partitions.delete(key)
+    this.#partitions.set(key, partition)
+    return partition
   }
 
-  /** Polls the state of the waiters' jobs. Never rejects. @param waiters - Waiters for a single partition. */
-  async #check(waiters: readonly Waiter[]): Promise<void> {
+  #pollAt(partition: PartitionWaiters, dueMs: number): void {
+    if (dueMs >= partition.dueMs || partition.waiters.size === 0) return
     const { clock } = this.#requests.cluster.ports
+    const delayMs = dueMs - clock.monotonicMs()
+    partition.cancelTimer?.()
+    partition.dueMs = delayMs > 0 ? dueMs : -Infinity
+    if (delayMs > 0) partition.cancelTimer = clock.after(delayMs, () => void this.#poll(partition))
+    else clock.endOfTurn(() => void this.#poll(partition))
+  }
+
+  async #poll(partition: PartitionWaiters): Promise<void> {
+    const nowMs = this.#nowMs()
+    partition.dueMs = -Infinity
+    // Also poll jobs that are nearly due, so that they share the request.
+    const due = [...partition.waiters].filter(
+      (each) =>
+        each.nextPollMs <=
+        nowMs + (each.watchedOffset === NO_JOB ? intervalOf(each, nowMs) : WATCHED_POLL_MS) / 2,
+    )
+    for (let index = 0; index < due.length; index += CHANGED_JOBS_MAX)
+      await this.#check(partition, due.slice(index, index + CHANGED_JOBS_MAX))
+    let nextMs = (partition.dueMs = Infinity)
+    for (const { nextPollMs } of partition.waiters) nextMs = Math.min(nextMs, nextPollMs)
+    this.#pollAt(partition, nextMs)
+  }
+
+  /** Polls the state of the waiters' jobs. Never rejects. */
+  async #check(partition: PartitionWaiters, waiters: readonly Waiter[]): Promise<void> {
+    const { watch, noticed } = partition
+    const { groupId } = this.#layout
     const queries = waiters.map(({ job }) => ({ name: encoder.encode(job.name ?? ''), offset: job.offset }))
-    const lookup = this.#lookup(`Cannot get the results of queue '${this.#layout.groupId}'`)
-    const response = await findJobs(lookup, this.#layout.groupId, waiters[0]!.job, queries).catch(toError)
+    const lookup = this.#lookup(`Cannot get the results of queue '${groupId}'`)
+    for (const waiter of waiters) Object.assign(waiter, { nextPollMs: Infinity, hasNotice: false })
+    noticed.clear()
+    const response = await findJobs(lookup, groupId, waiters[0]!.job, queries, watch.fields).catch(toError)
+    const found = response instanceof Error ? [] : response.found
+    const isWatched =
+      !(response instanceof Error) &&
+      found.some(({ watchedOffset }) => watchedOffset !== NO_JOB) &&
+      watch.listen(response.brokerId)
     for (const [index, waiter] of waiters.entries()) {
+      waiter.watchedOffset = isWatched ? found[index]!.watchedOffset : NO_JOB
+      waiter.hasNotice ||= noticed.has(waiter.watchedOffset)
       // Do not await the outcome here, so that an unavailable outcome topic does not delay the polls for other jobs.
-      waiter.nextPollMs = Infinity
       const checked =
-        response instanceof Error ? Promise.reject(response) : this.#conclude(waiter, response.found[index]!)
-      void checked
-        .catch((error: unknown) => {
-          if (!isOutage(error)) waiter.reject(toError(error))
-        })
-        .then(() => {
-          const nowMs = clock.monotonicMs()
-          waiter.nextPollMs = nowMs + intervalOf(waiter, nowMs)
-        })
+        response instanceof Error ? Promise.reject(response) : this.#conclude(waiter, found[index]!)
+      void this.#continueAfter(partition, waiter, checked)
     }
+  }
+
+  /** Schedules the waiter's next check once this one has ended. */
+  async #continueAfter(partition: PartitionWaiters, waiter: Waiter, check: Promise<void>): Promise<void> {
+    try {
+      await check
+    } catch (error) {
+      // A queue whose topic was recreated does not know that topic until a worker's next heartbeat.
+      const mayReturn = error instanceof ClientError && error.code === 'GROUP_ID_NOT_FOUND'
+      if (mayReturn) waiter.endedAtMs = Math.min(waiter.endedAtMs, this.#nowMs())
+      if (mayReturn ? this.#nowMs() - waiter.endedAtMs > MISSING_QUEUE_GRACE_MS : !isOutage(error))
+        waiter.reject(toError(error))
+      Object.assign(waiter, { watchedOffset: NO_JOB, hasNotice: false })
+    }
+    const nowMs = this.#nowMs()
+    const intervalMs = intervalOf(waiter, nowMs)
+    const isReplaced = waiter.watchedOffset !== NO_JOB && waiter.watchedOffset !== waiter.job.offset
+    waiter.pacedUntilMs = isReplaced ? nowMs + intervalMs : nowMs
+    const isWatched = waiter.watchedOffset !== NO_JOB && waiter.endedAtMs === Infinity
+    waiter.nextPollMs = waiter.hasNotice
+      ? waiter.pacedUntilMs
+      : nowMs + (isWatched ? WATCHED_POLL_MS : intervalMs)
+    this.#pollAt(partition, waiter.nextPollMs)
+  }
+
+  /** @param notices - For each offset, whether the job's end is committed. Null if notices may have been lost. */
+  #onNotices(partition: PartitionWaiters, notices: ReadonlyMap<number, boolean> | null): void {
+    if (partition.dueMs === -Infinity)
+      for (const offset of notices?.keys() ?? []) partition.noticed.add(offset)
+    for (const waiter of partition.waiters) {
+      const { job, watchedOffset, nextPollMs, pacedUntilMs } = waiter
+      if (notices !== null && !notices.has(watchedOffset)) continue
+      waiter.hasNotice = true
+      if (nextPollMs === Infinity) continue
+      if (notices?.get(job.offset) === true) {
+        waiter.nextPollMs = Infinity
+        void this.#continueAfter(partition, waiter, this.#settleFinished(waiter))
+      } else this.#pollAt(partition, (waiter.nextPollMs = Math.min(nextPollMs, pacedUntilMs)))
+    }
+  }
+
+  /** Settles a waiter whose job has finished, if the job has an outcome of its own. That saves a second request to the job's leader. */
+  async #settleFinished(waiter: Waiter): Promise<void> {
+    const outcome = await this.#findOutcome(waiter, waiter.job.offset)
+    if (outcome === null) return
+    settle(waiter, outcome)
+    waiter.hasNotice = false
   }
 
   /** Settles the waiter if its job has ended. @param found - The unfinished job with the same offset or name. */
@@ -150,21 +237,29 @@ export class JobResults {
     if (found.offset !== NO_JOB && !isRelated)
       waiter.unrelatedOffset = Math.min(waiter.unrelatedOffset, found.firstOffset)
     const isUnfinished = isRelated && found.state !== JOB_STATES.failed
-    if (isUnfinished && found.offset === job.offset) return
-    const nowMs = this.#requests.cluster.ports.clock.monotonicMs()
-    waiter.endedAtMs = isUnfinished ? Infinity : Math.min(waiter.endedAtMs, nowMs)
-    const isOverdue = nowMs - waiter.endedAtMs >= OUTCOME_GRACE_MS
-    if (isRelated && !isUnfinished) {
-      // The job has failed. Wait for the grace period first, because its dead letter is normally written within moments.
-      if (isOverdue)
-        waiter.reject(new JobError(attempted, 'failed', found.error || 'it waits to be dead-lettered'))
+    const isPending = found.pendingOffset !== NO_JOB
+    if ((isUnfinished && found.offset === job.offset) || found.pendingOffset === job.offset) {
+      waiter.endedAtMs = Infinity
       return
     }
-    // A job that was running when it was replaced has an outcome of its own.
-    // The outcome of an unfinished replacement does not count yet, because that job still has the name.
-    const outcome = await this.#findOutcome(waiter, isUnfinished ? found.offset : Infinity)
+    const nowMs = this.#nowMs()
+    waiter.endedAtMs = isUnfinished ? Infinity : Math.min(waiter.endedAtMs, nowMs)
+    const isOverdue = nowMs - waiter.endedAtMs >= OUTCOME_GRACE_MS
+    // A job that was running when it was replaced has an outcome of its own. The outcome of a replacement counts only if no job
+    // before it can still get one.
+    const endOffset = Math.min(
+      isRelated ? found.offset : Infinity,
+      isPending ? found.pendingOffset : Infinity,
+    )
+    const hasFailed = isRelated && !isUnfinished
+    const outcome =
+      hasFailed && found.offset === job.offset ? null : await this.#findOutcome(waiter, endOffset)
     if (outcome !== null) settle(waiter, outcome)
-    else if (isOverdue) waiter.reject(new JobError(attempted, 'unknown', NO_OUTCOME))
+    else if (!isOverdue || (isPending && (!hasFailed || found.pendingOffset < found.offset))) return
+    // Report a failure only after the grace period, because its dead letter is normally written within moments.
+    else if (hasFailed)
+      waiter.reject(new JobError(attempted, 'failed', found.error || 'it waits to be dead-lettered'))
+    else waiter.reject(new JobError(attempted, 'unknown', NO_OUTCOME))
   }
 
   /** Finds the job's own outcome. If it has none, returns the next outcome with the same name, provided that it belongs to a replacement. */
@@ -186,6 +281,10 @@ export class JobResults {
       if (outcome.partition === job.partition && job.offset < outcome.offset && outcome.offset < endOfRelated)
         next = outcome
     }
+  }
+
+  #nowMs(): number {
+    return this.#requests.cluster.ports.clock.monotonicMs()
   }
 
   #lookup(attempted: string): Lookup {

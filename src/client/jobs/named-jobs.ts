@@ -30,8 +30,8 @@ export async function getJob<R>(call: NamedCall): Promise<JobStatus<R> | null> {
 
 async function readStatus<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   const { layout, name, priority } = call
-  // Query the partition's leader before the outcome topic. A job's outcome is written before the job ends, so this order misses no job.
-  const { topic, partition, job } = await findByName(call)
+  // Query the partition's leader before the outcome topic. The leader finds no job only once the last outcome is written, so this order misses no job.
+  const { topic, partition, job } = await findByName(call, layout.hasOutcomes)
   const key = outcomeKey({ topic, partition, name, offset: NO_JOB, timestamp: 0 })
   const { outcome = null, progress = null } = layout.hasOutcomes
     ? await findOutcome(call, layout.groupId, { key })
@@ -85,6 +85,7 @@ export async function cancelNamedJob(call: NamedCall): Promise<boolean> {
 /** Finds the unfinished job with a name. The name is the job's record key, so it determines the partition. */
 export async function findByName(
   call: NamedCall,
+  awaitsOutcomes = false,
   knownCount = 1,
 ): Promise<TopicPartition & { readonly job: FoundJob }> {
   const { requests, options, layout, priority, bytes } = call
@@ -92,7 +93,10 @@ export async function findByName(
   await requests.discover([{ topic, partition: knownCount - 1 }], options)
   const partitionCount = Math.max(knownCount, requests.cluster.findTopic(topic)?.partitions.length ?? 0)
   const location = { topic, partition: keyPartitioner(topic, bytes, partitionCount) ?? 0 }
-  const response = await findJobs(call, layout.groupId, location, [{ name: bytes, offset: NO_JOB }])
-  if (response.partitionCount > partitionCount) return findByName(call, response.partitionCount)
+  const response = await findJobs(call, layout.groupId, location, [{ name: bytes, offset: NO_JOB }], {
+    awaitsOutcomes,
+  })
+  if (response.partitionCount > partitionCount)
+    return findByName(call, awaitsOutcomes, response.partitionCount)
   return { ...location, job: response.found[0]! }
 }

@@ -1,9 +1,22 @@
 /**
  * ListJobs, CancelJob, ChangeJobs and FindJobs (API keys 1070 to 1072 and 1074, Millrace's own): the unfinished records of a share group in
  * one partition. FindOutcome (1075): the records of one job in the group's outcome topic. The partition's leader serves them.
+ * AwaitJobs (1077): waits until jobs that FindJobs has reported end.
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, bytes, int16, int32, int64, int8, message, string, struct } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  bytes,
+  int16,
+  int32,
+  int64,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+} from '../schema/fields.ts'
 
 /** The values of `state`, and the bits of `states`. A `failed` job is waiting to be dead-lettered. */
 export const JOB_STATES = { waiting: 1, delayed: 2, running: 4, failed: 8 } as const
@@ -51,7 +64,11 @@ export const ListJobsResponse = message('ListJobsResponse', VERSION_0, {
   ),
 })
 
-export const CancelJobRequest = message('CancelJobRequest', VERSION_0, { ...queuePartition, offset: int64() })
+export const CancelJobRequest = message('CancelJobRequest', VERSION_0, {
+  ...queuePartition,
+  offset: int64(),
+  requestId: int64({ tag: OWN_TAG_FIRST }), // random, and the same in each retry, which then succeeds if an earlier attempt did; 0 for none
+})
 
 export const CancelJobResponse = message('CancelJobResponse', VERSION_0, outcome)
 
@@ -73,6 +90,9 @@ export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
   ...queuePartition,
   queries: array(struct({ name: bytes(), offset: int64() })), // a query with an empty name finds the job by offset
   countsNames: bool({ tag: OWN_TAG_FIRST }), // asks for `nameCount`
+  awaitsOutcomes: bool({ tag: OWN_TAG_FIRST + 1 }), // if a query finds no job, respond once the outcomes of cancelled jobs are written
+  watchId: uuid({ tag: OWN_TAG_FIRST + 2 }), // adds the jobs that are found to this watch of AwaitJobs
+  watchLabel: int32({ tag: OWN_TAG_FIRST + 3 }), // stands for this queue and partition in the notices
 })
 
 export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
@@ -87,10 +107,28 @@ export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
       deliveryCount: int16(),
       dueMs: int64(),
       error: string(),
+      // The first job from the query's offset on that may have this name and may still get an outcome, although it does not hold the
+      // name: it is replaced and still runs, or its failure or cancellation is being written.
+      pendingOffset: int64({ tag: OWN_TAG_FIRST, fallback: NO_JOB }),
+      watchedOffset: int64({ tag: OWN_TAG_FIRST + 1, fallback: NO_JOB }), // the job that was added to the watch
     }),
   ),
   nameCount: int32({ tag: OWN_TAG_FIRST }), // the partition's unfinished jobs that have a name, if `countsNames` was set
   partitionCount: int32({ tag: OWN_TAG_FIRST + 1 }), // of the topic, so that a client notices when names have moved
+  brokerId: int32({ tag: OWN_TAG_FIRST + 2, fallback: -1 }), // the broker that has the watch
+})
+
+/** AwaitJobs: waits for the notices of a watch, which is a client's set of awaited jobs on one broker. */
+export const AwaitJobsRequest = message('AwaitJobsRequest', VERSION_0, {
+  watchId: uuid(), // random, chosen by the client
+  brokerId: int32(), // for forwarding
+  maxWaitMs: int32(),
+})
+
+export const AwaitJobsResponse = message('AwaitJobsResponse', VERSION_0, {
+  ...outcome,
+  // Each job is no longer watched. Without `isFinished`, its state is unknown.
+  notices: array(struct({ label: int32(), offset: int64(), isFinished: bool() })),
 })
 
 /** FindOutcome: looks up the outcome and progress records of one job. Needs `millrace.version` 8. */
@@ -99,7 +137,7 @@ export const FindOutcomeRequest = message('FindOutcomeRequest', VERSION_0, {
   key: string(),
   sinceMs: int64(), // only records from this timestamp on
   endOffset: int64(), // only an outcome below this offset; -1 for any
-  includesProgress: bool(),
+  includesProgress: bool(), // also prefers the newest job's records to the newest records
 })
 
 export const FindOutcomeResponse = message('FindOutcomeResponse', VERSION_0, {

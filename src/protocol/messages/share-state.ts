@@ -51,6 +51,9 @@ export const keyOrderShape = {
   hotKeyCount: int64(), // the number of records queued for the key with the longest queue; 0 unless records blocked by their keys nearly fill the partition's window of tracked records
 }
 
+/** See `StoredCancellations` in src/services/groups/state/share/stored-types.ts. A broker of 0.7.0 ignores these fields. */
+export const cancellationsShape = { unreported: bytes(), isAuthorized: bool(), requestIds: array(int64()) }
+
 /** The limit that keeps a share partition from delivering its newer records. */
 export const REACHED_LIMITS = { none: 0, retries: 1, keys: 2 } as const
 
@@ -86,6 +89,7 @@ export const OpenShareStateResponse = message(
     deadLetterError: string({ tag: OWN_TAG_FIRST + 1, nullable: '0+', fallback: null }),
     marks: bytes({ tag: OWN_TAG_FIRST + 2 }), // the cancelled offsets, as packed `OffsetRuns`; from `millrace.version` 6
     retries: bytes({ tag: OWN_TAG_FIRST + 3 }), // `PackedRetries`; from `millrace.version` 9
+    cancellations: struct(cancellationsShape, { tag: OWN_TAG_FIRST + 4 }),
   },
 )
 
@@ -103,6 +107,7 @@ export const WriteShareStateRequest = message(
     counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
     keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 1 }),
     reachedLimit: int8({ tag: OWN_TAG_FIRST + 2 }), // see `REACHED_LIMITS`; not stored
+    cancellations: struct(cancellationsShape, { tag: OWN_TAG_FIRST + 3 }),
   },
 )
 

@@ -13,6 +13,8 @@ const SPARE_COUNT_MIN = 16
 /** The number of fields per entry: the fingerprint, the offset and the timestamp. */
 const FIELD_COUNT = 3
 const NONE = -1
+/** Timestamps can go back, so a record before the window does not end a search. */
+const MISSES_MAX = 1000
 
 /** The start of a deduplication window. A record is inside if its offset is at least `offset` and its timestamp is after `timestamp`. */
 export interface WindowStart {
@@ -51,6 +53,26 @@ export class IdTable {
     for (; index >= this.#startIndex; index = this.#previous[index]!)
       if (this.#fields[index * FIELD_COUNT] === fingerprint && this.#isInWindow(index, start))
         (found ??= []).push(this.#originalAt(index))
+    return found
+  }
+
+  /**
+   * Like `find`, for a fingerprint that may have very many records: returns the newest `countMax` below `endOffset`. The search ends
+   * after `MISSES_MAX` records before the window.
+   */
+  findNewest(fingerprint: number, start: WindowStart, endOffset: number, countMax: number): Original[] {
+    const found: Original[] = []
+    let [index, missCount] = [this.#buckets[this.#bucketOf(fingerprint)]!, 0]
+    for (
+      ;
+      index >= this.#startIndex && found.length < countMax && missCount < MISSES_MAX;
+      index = this.#previous[index]!
+    ) {
+      const at = index * FIELD_COUNT
+      if (this.#fields[at] !== fingerprint || this.#fields[at + 1]! >= endOffset) continue
+      if (this.#isInWindow(index, start)) found.push(this.#originalAt(index))
+      else missCount++
+    }
     return found
   }
 

@@ -25,6 +25,8 @@ const EVICTED_SHARE = 1 / 8
 const READ_BYTES = 1_048_576
 /** How long a lookup waits for the index, in ms. After that, the client retries while the reading continues. */
 const READ_WAIT_MS = 2000
+/** The most records of a key that one lookup considers. It exceeds the burst of progress records that a stalled worker can send. */
+const CANDIDATES_MAX = 32
 
 export interface OutcomeQuery {
   readonly key: string
@@ -33,6 +35,9 @@ export interface OutcomeQuery {
   readonly endOffset: number
   readonly sinceMs: number
 }
+
+/** Reads the next older record, and skips the records before `sinceMs`. */
+export type Candidates = (sinceMs?: number) => Promise<RecordView | null>
 
 interface Index {
   readonly table: IdTable
@@ -74,19 +79,28 @@ export class OutcomeIndex {
     return !isBehind() && this.#indexes.get(partition) === index
   }
 
-  /** The newest matching record that `update` has indexed. @throws {LogError | FileError} */
-  async find(partition: Partition, query: OutcomeQuery): Promise<RecordView | null> {
+  /**
+   * The newest matching records that `update` has indexed, newest first. Each is read only when it is needed.
+   *
+   * @throws {LogError | FileError}
+   */
+  find(partition: Partition, query: OutcomeQuery): Candidates {
     const { key, isProgress, endOffset, sinceMs } = query
     const start = { offset: partition.startOffset, timestamp: sinceMs - 1 }
-    const candidates = this.#indexes.get(partition)?.table.find(this.#fingerprintOf(key, isProgress), start)
-    for (const { offset } of candidates ?? []) {
-      if (offset >= endOffset) continue
-      const { records } = await this.#readRecords(partition, offset, 0)
-      const record = records.find((each) => each.offset === offset)
-      if (record !== undefined && keyOf(record) === key && isProgressRecord(record) === isProgress)
-        return record
+    const table = this.#indexes.get(partition)?.table
+    const left =
+      table?.findNewest(this.#fingerprintOf(key, isProgress), start, endOffset, CANDIDATES_MAX) ?? []
+    return async (nextSinceMs = sinceMs) => {
+      for (let next = left.shift(); next !== undefined; next = left.shift()) {
+        const { offset, timestamp } = next
+        if (timestamp < nextSinceMs) continue
+        const { records } = await this.#readRecords(partition, offset, 0)
+        const record = records.find((each) => each.offset === offset)
+        if (record !== undefined && keyOf(record) === key && isProgressRecord(record) === isProgress)
+          return record
+      }
+      return null
     }
-    return null
   }
 
   close(): void {

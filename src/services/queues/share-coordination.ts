@@ -27,6 +27,7 @@ import { SharePartition, visibleEndOffset } from './partition/share-partition.ts
 import { ShareSessions } from './share-sessions.ts'
 import { DUE_TIMES_BYTES_MAX } from './delivery/due-times.ts'
 import { CACHED_BATCH_BYTES_MAX, type BatchCache } from './partition/batch-cache.ts'
+import { JobWatches } from './job-watches.ts'
 import { LogStarts } from './log-starts.ts'
 import { RateSchedule, type PermitRequest } from './rate-schedule.ts'
 import type { ShareGroup } from '../groups/state/share/share-group.ts'
@@ -62,6 +63,7 @@ export class ShareCoordination {
   readonly links: ShareLinks
   readonly sessions: ShareSessions
   readonly logStarts: LogStarts
+  readonly watches: JobWatches
   readonly #budgets = {
     batches: { freeBytes: CACHED_BATCH_BYTES_MAX, caches: new Set<BatchCache>() },
     times: { freeBytes: DUE_TIMES_BYTES_MAX },
@@ -85,6 +87,7 @@ export class ShareCoordination {
     this.#budgets.names.freeBytes = Math.min(NAME_BYTES_MAX, heapLimitBytes * NAME_HEAP_FRACTION)
     const { authorizer, image, onDefect } = parts
     this.#parts = parts
+    this.watches = new JobWatches(clock, heapLimitBytes)
     this.links = new ShareLinks(parts.calls, image)
     this.logStarts = new LogStarts({
       clock,
@@ -200,6 +203,7 @@ export class ShareCoordination {
     this.logStarts.close()
     for (const partitions of [...this.#loaded.values()])
       for (const each of [...partitions.values()]) if (each instanceof SharePartition) each.close()
+    this.watches.close()
   }
 
   async #open(groupId: string, partition: Partition, consumer: Requester | null): Promise<Loaded> {
@@ -248,6 +252,8 @@ export class ShareCoordination {
       consumer,
       deadLetterError,
       counts,
+      cancellations: stored.cancellations,
+      watches: this.watches,
       budgets: this.#budgets,
       honorsNames: () =>
         isVersionFinalized(this.#parts.image(), VersionLevel.NAMED_JOBS) &&

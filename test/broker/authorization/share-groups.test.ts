@@ -7,6 +7,7 @@ import {
   fetchedBytes,
   fetchFrom,
   produce,
+  saslOf,
   startSecured,
 } from './support.ts'
 
@@ -128,4 +129,18 @@ it('lists and cancels jobs only with READ on group and topic, and audits the can
   expect(logged('audit.change').filter(({ api }) => api === 'CancelJob')).toMatchObject([
     { groupId, topic: 'jobs', offset: 0, result: 'NONE' },
   ])
+})
+
+it('lets a user without WRITE on the outcomes cancel, and writes the outcome once a worker has that right', async () => {
+  const { cluster, grant } = await startSecured()
+  const open = (user) => cluster.client(user, { sasl: saslOf(user) }).jobs('reports', { outcomes: true })
+  const owner = open('admin')
+  await cluster.run(owner.add(1, { name: 'n', notBefore: 4e12 }))
+  await grant('alice', 'READ GROUP reports', 'READ TOPIC reports')
+  expect(await cluster.run(open('alice').cancel('n'))).toBe(true)
+  await cluster.pass(3000)
+  expect(await cluster.run(owner.get('n'))).toBeNull()
+  void owner.run(() => undefined)
+  await cluster.pass(3000)
+  expect(await cluster.run(owner.get('n'))).toMatchObject({ state: 'cancelled' })
 })

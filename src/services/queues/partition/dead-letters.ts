@@ -11,7 +11,12 @@
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
-import { RecordState, type RecordRange } from '../../groups/state/share/record-ranges.ts'
+import {
+  hasFailed,
+  indexAfter,
+  RecordState,
+  type RecordRange,
+} from '../../groups/state/share/record-ranges.ts'
 import type { Cancel, Clock, Logger, Random } from '../../../env/index.ts'
 import { configsOf, TOPIC_RESOURCE, type ClusterImage } from '../../../metadata/cluster-image.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
@@ -25,7 +30,7 @@ import { isSamePrincipal } from '../../../security/principal.ts'
 import type { Authorizer, Requester } from '../../../broker/authorization/authorizer.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
 import { buildDeadLetters, failureMessage } from './dead-letter-batch.ts'
-import type { EndedJob } from './outcome-writer.ts'
+import { mayWriteOutcomes, type EndedJob } from './outcome-writer.ts'
 
 const RETRY_BACKOFF = { initialMs: 100, maxMs: 5000 }
 /** The most records copied in one batch, which bounds the work of one event-loop turn. */
@@ -62,7 +67,7 @@ export interface DeadLetterOwner {
   readonly config: () => ShareConfig
   readonly commit: () => Promise<ErrorName>
   /** Writes the outcomes of failed jobs to the queue's outcome topic. @returns NONE, or an error after which a retry may succeed. */
-  readonly writeOutcomes: (consumers: readonly Requester[], jobs: Iterable<EndedJob>) => Promise<ErrorName>
+  readonly writeOutcomes: (jobs: Iterable<EndedJob>) => Promise<ErrorName>
   /** Called when the window, `copiedCount` or `error` has changed. */
   readonly onChange: () => void
 }
@@ -95,6 +100,24 @@ export class DeadLetters {
   /** Why the last attempt to copy failed records to the dead-letter topic left some uncopied, or null. */
   get error(): string | null {
     return this.#error
+  }
+
+  /** The recent consumers of the partition. */
+  get consumers(): readonly Requester[] {
+    return this.#consumers
+  }
+
+  /** The first failed offset from this one on whose outcome is not written yet, or Infinity. */
+  findUnreported(fromOffset: number): number {
+    const { all, deadLetterCount } = this.#owner.window.ranges
+    if (deadLetterCount === 0) return Infinity
+    for (let index = indexAfter(all, fromOffset); index < all.length; index++) {
+      const range = all[index]!
+      if (!hasFailed(range)) continue
+      for (let offset = Math.max(fromOffset, range.startOffset); offset < range.endOffset; offset++)
+        if (!this.#reported.has(offset)) return offset
+    }
+    return Infinity
   }
 
   /**
@@ -161,7 +184,9 @@ export class DeadLetters {
       }),
     )
     const unreported = jobs.filter(({ offset }) => !this.#reported.has(offset))
-    const error = await this.#owner.writeOutcomes(this.#consumers, unreported)
+    const error = mayWriteOutcomes(this.#ports, this.#owner.groupId, this.#consumers)
+      ? await this.#owner.writeOutcomes(unreported)
+      : 'NONE'
     if (error !== 'NONE') return `Cannot write the outcomes of failed jobs: ${error}`
     this.#reported = new Set(jobs.map(({ offset }) => offset))
     return null

@@ -26,6 +26,8 @@ export interface JobSource extends ReadAheadSource {
    * @returns False if the job names are still being read from the log.
    */
   readonly applyNames: () => Promise<boolean>
+  /** Called in the same turn as a cancellation. */
+  readonly onCancelled: (offset: number) => void
 }
 
 /** The result of changing one job. Its message holds only the cause, without a "Cannot …" prefix. */
@@ -55,7 +57,10 @@ export class JobChanges {
     const record = await this.#findRecord(offset)
     const job = 'error' in record ? record : this.#findJob(record)
     if ('error' in job) return job
-    if (this.#source.window.cancelJob(offset)) return DONE
+    if (this.#source.window.cancelJob(offset)) {
+      this.#source.onCancelled(offset)
+      return DONE
+    }
     return failure(
       'POLICY_VIOLATION',
       'the partition remembers too many cancelled jobs that are not yet due or that no worker has reached. Try again when some are. Below feature level 6, the limit is 5,000',

@@ -19,6 +19,8 @@ const NOT_FOUND: FoundJob = {
   deliveryCount: 0,
   dueMs: 0,
   error: '',
+  pendingOffset: NO_JOB,
+  watchedOffset: NO_JOB,
 }
 
 export interface LookupSource {
@@ -26,6 +28,8 @@ export interface LookupSource {
   readonly names: JobNames
   readonly read: ReadBatches
   readonly logEndOffset: number
+  /** The first job from this offset on whose failure or cancellation is being written, or Infinity. */
+  readonly findUnreported: (offset: number) => number
 }
 
 /**
@@ -44,12 +48,29 @@ export async function findJobs(source: LookupSource, queries: JobQueries): Promi
     const isWithheld = names.isWithheld(offset)
     const state = isWithheld ? JOB_STATES.waiting : STATE_BITS[job.state]!
     const { deliveryCount, dueMs, reason: error } = job
-    return { offset, firstOffset, timestamp, state, deliveryCount, dueMs: isWithheld ? 0 : dueMs, error }
+    return {
+      ...NOT_FOUND,
+      offset,
+      firstOffset,
+      timestamp,
+      state,
+      deliveryCount,
+      dueMs: isWithheld ? 0 : dueMs,
+      error,
+    }
   }
   // Look up all names synchronously, so that the name table cannot be dropped in between.
-  const found = queries.map(({ name }) =>
-    isValidName(name) ? describe(names.find(nameText(name))) : NOT_FOUND,
-  )
+  let replaced: Map<string, number[]> | undefined
+  const found = queries.map(({ name, offset }) => {
+    if (!isValidName(name)) return NOT_FOUND
+    const job = describe(names.find(nameText(name)))
+    if (offset < 0 || job.offset === offset) return job
+    const runningOffset = (replaced ??= names.listReplaced())
+      .get(nameText(name))
+      ?.find((each) => each >= offset)
+    const pendingOffset = Math.min(runningOffset ?? Infinity, source.findUnreported(offset))
+    return pendingOffset === Infinity ? job : { ...job, pendingOffset }
+  })
   let slice: Awaited<ReturnType<ReadBatches>> = null
   for (const [index, { name, offset }] of queries.entries()) {
     if (name.length > 0 || offset < 0) continue
@@ -62,6 +83,8 @@ export async function findJobs(source: LookupSource, queries: JobQueries): Promi
       if (batch?.has(offset) === true) dueMs = batch.dueAt(batch.indexOf(offset))
     }
     found[index] = describe({ offset, firstOffset: offset, timestamp: 0, dueMs })
+    if (found[index].offset === NO_JOB && source.findUnreported(offset) === offset)
+      found[index] = { ...NOT_FOUND, pendingOffset: offset }
   }
   return found
 }

@@ -8,6 +8,7 @@
  * - A locked job is marked as replaced in the stored state, because a new leader does not read a replacement that was cancelled.
  * - While a replaced job is unfinished, neither it nor its replacement gets a new lock.
  */
+import { groupBy } from '../../../base/group-by.ts'
 import { sleep } from '../../../base/wait.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
 import type { Clock, Logger } from '../../../env/index.ts'
@@ -164,6 +165,13 @@ export class JobNames {
     if (this.#isClosed || this.load() !== null) return null
     this.sweep()
     return this.#newest.size + this.#replaced.size
+  }
+
+  /** The ascending offsets of the unfinished jobs that are replaced, by name. */
+  listReplaced(): Map<string, number[]> {
+    const entries = [...this.#replaced].sort(([a], [b]) => a - b)
+    const byName = groupBy(entries, ([, { name }]) => name)
+    return new Map(Array.from(byName, ([name, some]) => [name, some.map(([offset]) => offset)]))
   }
 
   isWithheld(offset: number): boolean {

@@ -1,6 +1,6 @@
 /**
  * Writes the outcomes that only the leader knows: those of permanently failed jobs and of cancelled jobs. The broker has no rights of
- * its own here, so it writes nothing unless one of the given requesters may write to the outcome topic. Control plane.
+ * its own here, so a caller must first check `mayWriteOutcomes`. Control plane.
  */
 import type { JobOutcome } from '../../../base/job-outcome.ts'
 import type { Requester } from '../../../broker/authorization/authorizer.ts'
@@ -34,6 +34,17 @@ export interface EndedJob {
   readonly report: JobOutcome
 }
 
+export function mayWriteOutcomes(
+  { authorizer }: DeadLetterPorts,
+  groupId: string,
+  requesters: readonly Requester[],
+): boolean {
+  return requesters.some(
+    (each) =>
+      authorizer.accessOf(each, 'ShareAcknowledge')?.allows('WRITE', 'TOPIC', outcomeTopic(groupId)) ?? true,
+  )
+}
+
 /**
  * Writes job outcomes to the queue's outcome topic. An outcome is skipped if the job's record is deleted or unreadable, or if the
  * topic is missing or rejects the outcome.
@@ -41,16 +52,12 @@ export interface EndedJob {
  * @returns NONE, or an error after which a retry may succeed.
  */
 export async function writeOutcomes(
-  { authorizer, clock, image, links, logger }: DeadLetterPorts,
+  { clock, image, links, logger }: DeadLetterPorts,
   { groupId, partition, config, read }: OutcomeSource,
-  requesters: readonly Requester[],
   jobs: Iterable<EndedJob>,
 ): Promise<ErrorName> {
   const topic = outcomeTopic(groupId)
-  const mayWrite = (requester: Requester): boolean =>
-    authorizer.accessOf(requester, 'ShareAcknowledge')?.allows('WRITE', 'TOPIC', topic) ?? true
-  if (!config().storesOutcomes || !image().topicsByName.has(topic) || !requesters.some(mayWrite))
-    return 'NONE'
+  if (!config().storesOutcomes || !image().topicsByName.has(topic)) return 'NONE'
   let builder = new BatchBuilder()
   const flush = async (): Promise<ErrorName> => {
     const error =

@@ -38,13 +38,20 @@ import {
 import { DeadLetters, type DeadLetterPorts } from './dead-letters.ts'
 import { DelayReader, type ReadBatches } from './delay-reader.ts'
 import { StateWriter, type StateChanges } from './state-writer.ts'
-import { NOTHING_BLOCKED, type DelaySpan, type JobCounts } from '../../groups/state/share/stored-types.ts'
+import {
+  NOTHING_BLOCKED,
+  type DelaySpan,
+  type JobCounts,
+  type StoredCancellations,
+} from '../../groups/state/share/stored-types.ts'
 import { BatchCache, type BatchBudget } from './batch-cache.ts'
+import { Cancellations } from './cancellations.ts'
 import { DeliveryGate } from './delivery-gate.ts'
 import { IndexedBatch } from './indexed-batch.ts'
 import { JobChanges } from './job-changes.ts'
 import { findJobs, type FoundJob, type JobQueries } from './job-lookup.ts'
 import { JobNames, type NameBudget } from './job-names.ts'
+import type { JobWatches } from '../job-watches.ts'
 import { writeOutcomes, type EndedJob } from './outcome-writer.ts'
 import { readAhead } from './read-ahead.ts'
 import { OffsetRuns } from '../../../bytes/offset-runs.ts'
@@ -72,6 +79,8 @@ const SCAN_BYTES = 65_536
 const SCAN_MEMORY_BYTES = 1_048_576
 /** How long an admin request waits for job names to load, or for the outcomes of cancelled jobs to be written, in ms. */
 const ADMIN_WAIT_MS = 2000
+/** How long after a write of the state the partition counts as its owner, for a lookup that concludes nothing from it, in ms. */
+const CONFIRMED_MS = 2000
 
 export interface SharePartitionOptions {
   readonly groupId: string
@@ -91,6 +100,8 @@ export interface SharePartitionOptions {
   readonly consumer: Requester | null
   readonly deadLetterError: string | null
   readonly counts: JobCounts
+  readonly cancellations: StoredCancellations
+  readonly watches: JobWatches
   readonly budgets: {
     readonly batches: BatchBudget
     readonly times: SpanPorts['budget']
@@ -109,6 +120,7 @@ export class SharePartition {
   readonly #window: DeliveryWindow
   readonly #writer: StateWriter
   readonly #deadLetters: DeadLetters
+  readonly #cancellations: Cancellations
   readonly #delayReader: DelayReader
   readonly #gate: DeliveryGate
   readonly #alarm: Alarm
@@ -143,6 +155,7 @@ export class SharePartition {
   #reportedLimit: number = REACHED_LIMITS.none
   /** When the next periodic ownership check is due, on the monotonic clock. */
   #nextCheckMs: number
+  #sentMs = -Infinity
   #isClosed = false
 
   constructor(ports: DeadLetterPorts, options: SharePartitionOptions) {
@@ -197,7 +210,20 @@ export class SharePartition {
       isEnabled: options.honorsNames,
       onChange: () => this.#changed(),
     })
-    const failures = { ...owner, writeOutcomes: this.#writeOutcomes }
+    const outcomes = { ...owner, read: this.#readUnstable }
+    const failures = {
+      ...owner,
+      writeOutcomes: (jobs: Iterable<EndedJob>) => writeOutcomes(ports, outcomes, jobs),
+    }
+    this.#cancellations = new Cancellations(
+      ports,
+      {
+        ...outcomes,
+        consumers: () => this.#deadLetters.consumers,
+        onReported: (spans) => options.watches.finish(this, spans, () => false),
+      },
+      options.cancellations,
+    )
     this.#deadLetters = new DeadLetters(ports, failures, options.deadLetteredCount, options.deadLetterError)
     this.use(options.consumer)
     this.#delayReader = new DelayReader(ports, {
@@ -313,6 +339,7 @@ export class SharePartition {
     if (consumer === null) return
     this.#deadLetters.noteConsumer(consumer)
     this.#deadLetters.start()
+    this.#cancellations.start()
   }
 
   /**
@@ -395,10 +422,30 @@ export class SharePartition {
     }
     this.forgetDeleted()
     const { logEndOffset } = this.#options.partition.log
+    const findUnreported = (offset: number): number =>
+      Math.min(this.#cancellations.findUnreported(offset), this.#deadLetters.findUnreported(offset))
     return findJobs(
-      { window: this.#window, names: this.names, read: this.#readBatches, logEndOffset },
+      { window: this.#window, names: this.names, read: this.#readBatches, logEndOffset, findUnreported },
       queries,
     )
+  }
+
+  /** Whether the end of a job that `findJobs` has just reported will still reach a watch. */
+  canWatch(offset: number): boolean {
+    return (
+      this.isOpen && (this.#window.isUnfinished(offset, Infinity) || this.#cancellations.isUnreported(offset))
+    )
+  }
+
+  /** Checks in the background that this leader still owns the stored state, unless a recent write has shown that. */
+  confirmOwnership(): void {
+    if (this.#ports.clock.monotonicMs() - this.#sentMs > CONFIRMED_MS) void this.commit()
+  }
+
+  /** Writes the outcomes of the jobs that are cancelled by now. @returns False if that fails or takes long. */
+  async reportCancellations(): Promise<boolean> {
+    if (!this.#cancellations.isReporting) return true
+    return (await within(this.#ports.clock, ADMIN_WAIT_MS, this.#cancellations.report())) ?? false
   }
 
   /**
@@ -406,6 +453,7 @@ export class SharePartition {
    *
    * @param dueMs - Wall clock; null cancels.
    * @param requester - The outcomes of cancelled jobs are written with this requester's permissions.
+   * @param requestId - Identifies a request to cancel one job across its retries.
    * @returns One outcome for each offset.
    * @throws {LogError | FileError | RecordError}
    */
@@ -413,6 +461,7 @@ export class SharePartition {
     offsets: readonly number[],
     dueMs: number | null,
     requester: Requester,
+    requestId = 0,
   ): Promise<ShareFailure[]> {
     const { partition, config } = this.#options
     const changes = new JobChanges({
@@ -424,27 +473,22 @@ export class SharePartition {
       readUnstable: this.#readUnstable,
       stableEndOffset: () => this.#visibleEndOffset(),
       applyNames: () => this.#applyNames(),
+      onCancelled: (offset) => this.#cancellations.add(offset, requester, requestId),
     })
     const outcomes: ShareFailure[] = []
     this.forgetDeleted()
     try {
-      for (const offset of offsets)
-        outcomes.push(await (dueMs === null ? changes.cancel(offset) : changes.move(offset, dueMs)))
+      for (const offset of offsets) {
+        const outcome = await (dueMs === null ? changes.cancel(offset) : changes.move(offset, dueMs))
+        outcomes.push(this.#cancellations.hasServed(requestId) ? { error: 'NONE', message: null } : outcome)
+      }
     } finally {
       this.#changed()
     }
     // Commit even if nothing changed: a job is not certain to be finished until its acknowledgement is stored.
     const unsure = { error: await this.commit(), message: 'the change may or may not be stored' }
-    if (dueMs === null && unsure.error === 'NONE' && config().storesOutcomes) {
-      const cancelled = offsets.filter((_, index) => outcomes[index]!.error === 'NONE')
-      const jobs = cancelled.map((offset): EndedJob => ({
-        offset,
-        deliveryCount: 0,
-        report: { state: 'cancelled' },
-      }))
-      // Ignore failures, because the jobs are cancelled either way. Without an outcome, a reader learns only that the job has ended.
-      await within(this.#ports.clock, ADMIN_WAIT_MS, this.#writeOutcomes([requester], jobs))
-    }
+    // Ignore a failure, because the jobs are cancelled either way, and the write is retried.
+    if (dueMs === null && unsure.error === 'NONE') await this.reportCancellations()
     return outcomes.map((outcome, index) => {
       const { error, message } = unsure.error === 'NONE' ? outcome : unsure
       const attempted = `Cannot ${dueMs === null ? 'cancel' : 'move'} the job at offset ${offsets[index]!}`
@@ -474,6 +518,8 @@ export class SharePartition {
     this.#gate.close()
     this.#writer.close()
     this.#deadLetters.close()
+    this.#cancellations.close()
+    this.#options.watches.abandon(this)
     this.#delayReader.close()
     this.#cache.close()
     this.names.close()
@@ -503,12 +549,6 @@ export class SharePartition {
     if (reading !== null) await within(this.#ports.clock, ADMIN_WAIT_MS, reading)
     return this.names.load() === null
   }
-
-  readonly #writeOutcomes = (
-    requesters: readonly Requester[],
-    jobs: Iterable<EndedJob>,
-  ): Promise<ErrorName> =>
-    writeOutcomes(this.#ports, { ...this.#options, read: this.#readUnstable }, requesters, jobs)
 
   async #acquireWithinLimit(request: AcquireRequest): Promise<Acquisition> {
     this.#hasStoppedEarly = false
@@ -710,9 +750,10 @@ export class SharePartition {
     return partition.stopped === null && partition.isLeader && partition.leaderEpoch === leaderEpoch
   }
 
-  #send(changes: StateChanges, sequence: number): Promise<ErrorName> {
+  async #send(changes: StateChanges, sequence: number): Promise<ErrorName> {
     const { groupId, partition, ownerId } = this.#options
-    return this.#ports.links.writeState({
+    this.#sentMs = this.#ports.clock.monotonicMs()
+    const error = await this.#ports.links.writeState({
       groupId,
       topicId: partition.topicId,
       partition: partition.index,
@@ -724,8 +765,15 @@ export class SharePartition {
       counts: this.#window.counts,
       keyOrder: this.#window.order?.report ?? NOTHING_BLOCKED,
       reachedLimit: (this.#reportedLimit = this.#findLimit()),
+      cancellations: this.#cancellations.toStored(),
       ...changes,
     })
+    if (error !== 'NONE') return error
+    const ended = changes.ranges.filter(
+      ({ state }) => state === RecordState.FINISHED || state === RecordState.CANCELLED,
+    )
+    this.#options.watches.finish(this, ended, (offset) => this.#cancellations.isUnreported(offset))
+    return error
   }
 
   #fenced(error: ErrorName): void {
@@ -752,6 +800,7 @@ export class SharePartition {
       // Loaded job names also keep the partition open, because reading them again may take long.
       const hasWork =
         ranges.count(RecordState.ACQUIRED) + ranges.deadLetterCount + this.names.count > 0 ||
+        this.#cancellations.isReporting ||
         this.#writer.isBusy
       if (this.#wasUsed || this.#watchers.size > 0 || hasWork) void this.commit()
       else this.close()
@@ -780,6 +829,7 @@ export class SharePartition {
     const dueMs = this.#ports.clock.monotonicMs() + Math.max(TIMER_STEP_MS, this.#window.dueInMs)
     this.#alarm.set(Math.min(this.#nextCheckMs, Math.ceil(dueMs / TIMER_STEP_MS) * TIMER_STEP_MS))
     this.#deadLetters.start()
+    this.#cancellations.start()
     this.#delayReader.start()
     this.#charge(this.#window.ranges.retries.count)
     this.#reportLimit()

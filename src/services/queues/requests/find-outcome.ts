@@ -8,7 +8,9 @@ import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../meta
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import { outcomeTopic } from '../../../base/queue-topics.ts'
-import { OUTCOME_PARTITION } from '../../../records/job-outcomes.ts'
+import { isOlderJob, OUTCOME_PARTITION, parseOutcome } from '../../../records/job-outcomes.ts'
+import type { RecordView } from '../../../records/record-reader.ts'
+import type { Candidates } from '../outcome-index.ts'
 import type { QueueServices } from '../parts.ts'
 import { COORDINATOR_WAIT_MS } from '../partition/state-writer.ts'
 
@@ -53,13 +55,14 @@ async function handleFindOutcome(
     if (!(await outcomes.update(partition)))
       return failure('OFFSET_NOT_AVAILABLE', 'the leader is still reading the outcome topic')
     const endOffset = request.endOffset < 0 ? Infinity : request.endOffset
-    // Start the lookups of the outcome and of the progress in this event-loop turn, while the index is known to be complete.
-    const [outcome, progress] = await Promise.all([
-      outcomes.find(partition, { key, sinceMs, endOffset, isProgress: false }),
-      includesProgress
-        ? outcomes.find(partition, { key, sinceMs, endOffset: Infinity, isProgress: true })
-        : null,
-    ])
+    // Find the candidates for the outcome and for the progress in this event-loop turn, while the index is known to be complete.
+    const nextOutcome = outcomes.find(partition, { key, sinceMs, endOffset, isProgress: false })
+    const { outcome, progress } = includesProgress
+      ? await readNewestJob(
+          nextOutcome,
+          outcomes.find(partition, { key, sinceMs, endOffset: Infinity, isProgress: true }),
+        )
+      : { outcome: await nextOutcome(), progress: null }
     return {
       errorCode: errorCode('NONE'),
       outcomeOffset: outcome?.offset ?? -1,
@@ -71,6 +74,26 @@ async function handleFindOutcome(
     // OFFSET_OUT_OF_RANGE means that retention deleted the record during the read, so return a retriable error.
     return failure(error === 'OFFSET_OUT_OF_RANGE' ? 'OFFSET_NOT_AVAILABLE' : error)
   }
+}
+
+/**
+ * Reads the outcome and the progress of the newest job of a name. Its records need not be the newest ones, because a replaced job
+ * or a stalled worker can write later. A record is never older than its job, so records before that job's time need no read.
+ */
+async function readNewestJob(
+  nextOutcome: Candidates,
+  nextProgress: Candidates,
+): Promise<Record<'outcome' | 'progress', RecordView | null>> {
+  let [outcome, progress] = await Promise.all([nextOutcome(), nextProgress()])
+  let job = outcome && parseOutcome(outcome.value)
+  if (job === null) return { outcome, progress }
+  for (let record; (record = await nextOutcome(job.timestamp)) !== null;) {
+    const other = parseOutcome(record.value)
+    if (other !== null && isOlderJob(job, other)) [outcome, job] = [record, other]
+  }
+  while (progress !== null && isOlderJob(parseOutcome(progress.value) ?? job, job))
+    progress = await nextProgress(job.timestamp)
+  return { outcome, progress }
 }
 
 function failure(error: ErrorName, cause?: string): Response {

@@ -18,10 +18,12 @@ import {
   JOB_ACTIONS,
   JOB_STATES,
   LISTED_JOBS_MAX,
+  NO_JOB,
 } from '../../../protocol/messages/queue-jobs.ts'
 import type { QueueServices } from '../parts.ts'
 import { SUCCESS } from './share-acknowledge.ts'
 import { readFailure } from './share-fetch.ts'
+import type { FoundJob } from '../partition/job-lookup.ts'
 import { SharePartition } from '../partition/share-partition.ts'
 import { COORDINATOR_WAIT_MS } from '../partition/state-writer.ts'
 import type { ShareFailure } from '../delivery/acknowledgements.ts'
@@ -139,14 +141,45 @@ export async function handleFindJobs(
     const message = `Cannot find the jobs: expected up to ${CHANGED_JOBS_MAX} queries`
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
-  return withPartition(services, request, async (source) => {
-    const found = await source.findJobs(request.queries, request.countsNames)
-    if (found === null) return responseOf(RETRY)
-    const partitionCount = services.image().topicsByName.get(request.topicName)?.partitions.length ?? 0
-    if (!request.countsNames) return { ...responseOf(SUCCESS), found, partitionCount }
-    const nameCount = source.names.countUnfinished()
-    return nameCount === null ? responseOf(RETRY) : { ...responseOf(SUCCESS), found, nameCount }
-  })
+  return withPartition(services, request, (source) => findAndConfirm(services, request, source), false)
+}
+
+/** Commits after the lookup, because a job that has ended in memory can return until that is stored. */
+async function findAndConfirm(
+  { config, image, shares }: QueueServices,
+  request: RequestOf<'FindJobs'>,
+  source: SharePartition,
+): Promise<Response> {
+  const { queries, countsNames, watchId, watchLabel } = request
+  const watch = (job: FoundJob): FoundJob => {
+    const offset =
+      job.pendingOffset === NO_JOB || (job.offset !== NO_JOB && job.offset < job.pendingOffset)
+        ? job.offset
+        : job.pendingOffset
+    const isWatched =
+      offset !== NO_JOB && source.canWatch(offset) && shares.watches.add(watchId, watchLabel, source, offset)
+    return isWatched ? { ...job, watchedOffset: offset } : job
+  }
+  const jobs = await source.findJobs(queries, countsNames)
+  const nameCount = countsNames ? source.names.countUnfinished() : 0
+  if (jobs === null || nameCount === null) return responseOf(RETRY)
+  const isWatch = watchId !== ZERO_UUID
+  const found = isWatch ? jobs.map(watch) : jobs
+  const isUnfinished = ({ offset, state }: FoundJob, index: number): boolean =>
+    offset === queries[index]!.offset && state !== JOB_STATES.failed
+  // The caller only keeps waiting, so do not delay the requests behind this one.
+  if (isWatch && found.every(isUnfinished)) source.confirmOwnership()
+  else {
+    const error = await source.commit()
+    if (error !== 'NONE') return responseOf({ error, message: null })
+  }
+  const needsOutcomes = request.awaitsOutcomes && found.some(({ offset }) => offset === NO_JOB)
+  if (needsOutcomes && !(await source.reportCancellations())) {
+    const message = 'Cannot find the jobs: the outcomes of cancelled jobs are not written yet'
+    return responseOf({ error: 'OFFSET_NOT_AVAILABLE', message })
+  }
+  const partitionCount = image().topicsByName.get(request.topicName)?.partitions.length ?? 0
+  return { ...responseOf(SUCCESS), found, nameCount, partitionCount, brokerId: isWatch ? config.nodeId : -1 }
 }
 
 async function handleCancelJob(
@@ -157,7 +190,7 @@ async function handleCancelJob(
   const refusal = findRefusal(services, request, 'cancel the job', VersionLevel.JOB_TOPICS)
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) =>
-    responseOf((await source.changeJobs([request.offset], null, context))[0]!),
+    responseOf((await source.changeJobs([request.offset], null, context, request.requestId))[0]!),
   )
 }
 
@@ -212,6 +245,7 @@ async function withPartition(
   services: QueueServices,
   { groupId, topicName, partition: index }: Request,
   use: (source: SharePartition) => Promise<Response>,
+  commitsFirst = true,
 ): Promise<Response> {
   const { partitions, shares } = services
   const unsupported = shares.findUnsupported()
@@ -225,7 +259,7 @@ async function withPartition(
     return responseOf({ ...source, error: source.cause ?? source.error })
   // Commit first, to confirm that the delivery state in memory is still current. An operator may have reset the group's offsets
   // since it was loaded from the coordinator.
-  const error = await source.commit()
+  const error = commitsFirst ? await source.commit() : 'NONE'
   if (error !== 'NONE') return responseOf({ error, message: null })
   return use(source).catch((thrown: unknown) => {
     const failure = readFailure(services, thrown)

@@ -29,6 +29,7 @@ import { BY_REQUEST, BY_STATE, CALL_BYTES, type RetainedItem } from '../../../br
 import { partitionChanges } from '../../../broker/handlers/change-audit.ts'
 import { groupItems, heartbeatItems, heartbeatFailure } from '../../groups/group-limits.ts'
 import { jobApis, type JobApi } from './job-apis.ts'
+import { awaitJobsApi } from './await-jobs.ts'
 import { findOutcomeApi } from './find-outcome.ts'
 
 export type ShareApi =
@@ -51,9 +52,10 @@ const SESSION_LOST = shareFailureResponse({
   message: 'Cannot reach the broker that has the share session: acknowledgements may or may not take effect',
 })
 
-export const shareApis: ApiDeclarations<ShareApi | JobApi | 'FindOutcome', QueueServices> = {
+export const shareApis: ApiDeclarations<ShareApi | JobApi | 'FindOutcome' | 'AwaitJobs', QueueServices> = {
   ...jobApis,
   FindOutcome: findOutcomeApi,
+  AwaitJobs: awaitJobsApi,
   ShareGroupHeartbeat: {
     authorize: shareRules.ShareGroupHeartbeat,
     handle: handleShareGroupHeartbeat,

@@ -8,6 +8,7 @@
  * @see docs/development/share-design.md
  */
 import {
+  cancellationsShape,
   delaySpans,
   jobCountsShape,
   keyOrderShape,
@@ -79,6 +80,7 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
     { firstPart: int16(), partCount: int16(), checksum: int32(), startOffset: int64(), endOffset: int64() },
     { tag: OWN_TAG_FIRST + 4 },
   ),
+  cancellations: struct(cancellationsShape, { tag: OWN_TAG_FIRST + 5 }),
 })
 
 export const ShareRetriesKey = message('ShareRetriesKey', VERSION_0, {

@@ -10,6 +10,7 @@
  * Methods reject with `CoordinatorFailure`, whose error applies to the whole group.
  */
 import { assert } from '../../../../base/assert.ts'
+import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../../metadata/cluster-image.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../../metadata/features.ts'
@@ -55,7 +56,7 @@ export class ShareStates {
     const stored = (topic && group.statesIn(topic)[partition]) ?? group.stateOf(topicId, partition)
     const state = stored.truncated(validEndOf(stored, request))
     if (leaderEpoch < state.head.leaderEpoch) throw stateFailure('FENCED_LEADER_EPOCH')
-    const { nextOffset, deadLetteredCount, deadLetterError, counts } = state.head
+    const { nextOffset, deadLetteredCount, deadLetterError, counts, cancellations } = state.head
     const { ranges, marks } = state.ranges.toStored(this.#mayPack())
     const { spans } = state
     const retries = state.ranges.retries.pack()
@@ -83,6 +84,7 @@ export class ShareStates {
       spans,
       marks,
       retries,
+      cancellations,
     }
   }
 
@@ -102,6 +104,7 @@ export class ShareStates {
       update.ranges.length + update.spans.length > 0 ||
       update.nextOffset !== head.nextOffset ||
       update.keyOrder.blockedCount !== head.keyOrder.blockedCount ||
+      !isSameBytes(update.cancellations.unreported, head.cancellations.unreported) ||
       update.deadLetterError !== head.deadLetterError
     const isNew = isChange && update.sequence > head.sequence
     await this.#store(

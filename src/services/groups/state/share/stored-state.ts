@@ -18,6 +18,7 @@ import { OffsetRuns, type OffsetSpan } from '../../../../bytes/offset-runs.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
 import {
   moveBounds,
+  moveMarks,
   moveSpans,
   NO_MARKS,
   retriesOf,
@@ -33,7 +34,13 @@ import {
   RecordState,
   withStorableReasons,
 } from './record-ranges.ts'
-import { NO_COUNTS, NOTHING_BLOCKED, type DelaySpan, type JobCounts } from './stored-types.ts'
+import {
+  NO_CANCELLATIONS,
+  NO_COUNTS,
+  NOTHING_BLOCKED,
+  type DelaySpan,
+  type JobCounts,
+} from './stored-types.ts'
 
 export type StateRecord = CoordinatorRecordOf<'ShareState' | 'ShareRetries'>
 export type StateValue = CoordinatorValueOf<'ShareState'>
@@ -90,6 +97,7 @@ export class StoredState {
     resetEpoch: NO_EPOCH,
     counts: NO_COUNTS,
     keyOrder: NOTHING_BLOCKED,
+    cancellations: NO_CANCELLATIONS,
   }
   /**
    * The log start offset that the leader last reported, and the wall-clock time when it was first seen. It is not stored, and
@@ -201,10 +209,12 @@ export class StoredState {
     if (endOffset >= Math.max(this.#head.nextOffset, this.#ranges.marks.endOffset)) return this
     const clamp = (offset: number): number => Math.min(offset, endOffset)
     const copy = new StoredState(this.key)
+    const { cancellations } = this.#head
     const [ranges, spans] = [moveBounds(this.#ranges.withMarks(), clamp), moveSpans(this.spans, clamp)]
     copy.replay(SNAPSHOT_SLOT, {
       ...this.#head,
       nextOffset: clamp(this.#head.nextOffset),
+      cancellations: { ...cancellations, unreported: moveMarks(cancellations.unreported, clamp) },
       ranges,
       spans,
       marks: NO_MARKS,
@@ -285,6 +295,12 @@ export class StoredState {
     if (slot === SNAPSHOT_SLOT) this.#load(OffsetRuns.unpack(marks), retries)
     this.#updatedCount = slot === SNAPSHOT_SLOT ? 0 : this.#updatedCount + ranges.length
     for (const range of ranges) this.#ranges.set(range)
+    // Copy the bytes, because they are a view of a request or of the log.
+    const { unreported } = head.cancellations
+    head.cancellations = {
+      ...head.cancellations,
+      unreported: unreported.length > 0 ? new Uint8Array(unreported) : NO_MARKS,
+    }
     this.#head = head
     this.#lastSlot = slot
     this.#highestSlot = Math.max(this.#highestSlot, slot)
@@ -325,7 +341,14 @@ export class StoredState {
   }
 
   #resetValue(nextOffset: number, resetEpoch: number): Omit<StateValue, 'retries'> {
-    const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null, resetEpoch }
+    const head = {
+      ...this.#head,
+      ownerId: ZERO_UUID,
+      nextOffset,
+      deadLetterError: null,
+      resetEpoch,
+      cancellations: NO_CANCELLATIONS,
+    }
     return { ...head, counts: this.counts, keyOrder: NOTHING_BLOCKED, ranges: [], spans: [], marks: NO_MARKS }
   }
 

@@ -24,6 +24,22 @@ export interface KeyOrderReport {
 
 export const NOTHING_BLOCKED: KeyOrderReport = { blockedCount: 0, hotKeyOffset: 0, hotKeyCount: 0 }
 
+/** What a new leader needs to finish the cancellations of its predecessor. */
+export interface StoredCancellations {
+  /** The cancelled jobs whose outcomes may not be written yet, as packed `OffsetRuns`. */
+  readonly unreported: Uint8Array
+  /** Whether a user has been seen who may write those outcomes. */
+  readonly isAuthorized: boolean
+  /** The IDs of the last CancelJob requests that cancelled a job. */
+  readonly requestIds: number[]
+}
+
+export const NO_CANCELLATIONS: StoredCancellations = {
+  unreported: new Uint8Array(),
+  isAuthorized: false,
+  requestIds: [],
+}
+
 /**
  * Counts of a share partition's records that were neither accepted nor dead-lettered. The counts are stored together with the
  * state change that raised them.

@@ -1,0 +1,225 @@
+/** An outcome belongs to its job, and reaches its caller without a timer (J11 and J14 in docs/development/jobs-design.md). */
+import { describe, expect, it } from 'vitest'
+import { RejectError } from '../../../../../src/index.ts'
+import { outcomeRecord } from '../../../../../src/records/job-outcomes.ts'
+import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
+import { OFFSETS_TOPIC } from '../../../support/raw-share.ts'
+
+const NAMED = { name: 'n' }
+const REPLACE = { name: 'n', ifExists: 'replace' }
+
+/** The queue `r`. Each of its topics, and its coordinator, is on a broker of its own. */
+async function start({ outcomes = true, settings = {} } = {}) {
+  const world = await QueueWorld.start({
+    brokers: 3,
+    settings: { 'offsets.topic.replication.factor': '1', ...settings },
+  })
+  const { cluster, run } = world
+  const [leader, outcomeLeader] = cluster.hosts.filter((host) => host !== cluster.leader(OFFSETS_TOPIC))
+  const configs = { 'min.insync.replicas': '1' }
+  await cluster.createTopic('r', { assignments: [[leader.id]], configs })
+  await cluster.createTopic('r-outcomes', { assignments: [[outcomeLeader.id]], configs })
+  await run(world.admin.createQueue('r', { outcomes }))
+  const client = cluster.client('caller')
+  const jobs = client.jobs('r')
+  const held = new Map()
+  const hold = (value) => new Promise((resolve, reject) => held.set(value, { resolve, reject }))
+  const work = () =>
+    void world
+      .newClient()
+      .jobs('r')
+      .run(({ value }) => (value.startsWith('held') ? hold(value) : value), { onError: () => undefined })
+  const add = (value, options) => run(jobs.add(value, options))
+  const later = (options = NAMED) => ({ ...options, notBefore: world.nowMs() + DAY_MS })
+  /** Calls `result()`, and notes how and when it settles. */
+  const follow = (job) => {
+    const seen = { end: 'pending' }
+    const note = (end) => Object.assign(seen, { end, atMs: world.nowMs() })
+    job.result().then(note, (error) => note(error.state ?? error.code))
+    return seen
+  }
+  const store = (job, report) => {
+    const { key, value, headers } = outcomeRecord(job, 1, report, world.nowMs())
+    return { topic: 'r-outcomes', key, value, headers: headers.map((each) => [each.key, each.value]) }
+  }
+  return { world, cluster, run, leader, outcomeLeader, client, jobs, held, work, add, later, follow, store }
+}
+
+describe('a cancellation', () => {
+  it.each([false, true])('J14: gets its outcome after an outage; new leader: %s', async (restarts) => {
+    const { world, cluster, run, leader, outcomeLeader, jobs, work, add, later, follow } = await start()
+    work()
+    await run((await add('yesterday', NAMED)).result())
+    const job = await add('today', later())
+    const seen = follow(job)
+    cluster.kill(outcomeLeader, 'crash')
+    expect(await run(jobs.cancel('n'))).toBe(true)
+    if (restarts) await cluster.restart(leader, 'power cut')
+    await world.pass(20_000)
+    expect(seen.end).toBe('pending')
+    const status = jobs.get('n', { timeoutMs: 60_000 })
+    await cluster.start(outcomeLeader)
+    expect(await run(status)).toMatchObject({ state: 'cancelled', offset: job.offset })
+    expect(await run((await add('tomorrow', REPLACE)).result())).toBe('tomorrow')
+    const late = follow(job)
+    await world.pass(3000)
+    expect([seen.end, late.end]).toEqual(['cancelled', 'cancelled'])
+  })
+
+  it('J14: is not hidden by a later job while only its leader cannot reach the outcomes', async () => {
+    const { world, cluster, run, leader, outcomeLeader, jobs, work, add, later, follow } = await start()
+    work()
+    await run((await add('yesterday', NAMED)).result())
+    const job = await add('today', later())
+    await world.pass(1000)
+    cluster.simulation.network.cut(leader.name, outcomeLeader.name)
+    await run(jobs.cancel('n'))
+    const status = jobs.get('n').then(({ state }) => state)
+    await world.pass(500)
+    const seen = follow(job)
+    await world.pass(1500)
+    cluster.simulation.network.heal()
+    expect(await run(status)).toBe('cancelled')
+    await world.pass(3000)
+    expect(seen.end).toBe('cancelled')
+  })
+
+  it.each([
+    [true, 'connection'],
+    [false, 'connection'],
+    [false, 'leader'],
+  ])('returns true after a lost response; outcomes: %s, lost: %s', async (outcomes, lost) => {
+    const { world, cluster, run, leader, client, add, later } = await start({ outcomes })
+    const job = await add('job', later())
+    const admin = client.admin()
+    await run(admin.listJobs('r'))
+    cluster.simulation.network.cut(leader.name, 'caller')
+    const cancelled = admin.cancelJob('r', job)
+    await world.pass(500)
+    expect(await run(world.admin.listJobs('r'))).toEqual([])
+    if (lost === 'leader') await cluster.restart(leader, 'power cut')
+    else cluster.simulation.network.reset(leader.name, 'caller')
+    cluster.simulation.network.heal()
+    expect(await run(cancelled)).toBe(true)
+    expect(await run(admin.cancelJob('r', job))).toBe(false)
+  })
+
+  it('of 12,000 jobs succeeds during an outage, and each job gets its outcome', async () => {
+    const { world, cluster, run, outcomeLeader } = await start()
+    await world.send(Array(12_000).fill({ topic: 'r', value: '1' }))
+    cluster.kill(outcomeLeader, 'crash')
+    const tally = await run(world.admin.cancelJobs('r', { states: ['waiting'] }))
+    expect(tally.cancelledCount).toBe(12_000)
+    await cluster.start(outcomeLeader)
+    await world.pass(15_000)
+    const [end] = await run(world.admin.listOffsets([{ topic: 'r-outcomes', partition: 0, at: 'latest' }]))
+    expect(end.offset).toBe(12_000)
+  })
+
+  it('writes no outcome for a job that runs again after a reset of the offsets', async () => {
+    const { world, cluster, run, outcomeLeader, jobs, work, add } = await start()
+    await add('again', NAMED)
+    cluster.kill(outcomeLeader, 'crash')
+    await run(jobs.cancel('n'))
+    await run(world.admin.alterQueueOffsets('r', [{ topic: 'r', partition: 0, offset: 0 }]))
+    await cluster.start(outcomeLeader)
+    await world.pass(15_000)
+    work()
+    await world.pass(3000)
+    const [end] = await run(world.admin.listOffsets([{ topic: 'r-outcomes', partition: 0, at: 'latest' }]))
+    expect([end.offset, (await run(jobs.get('n'))).result]).toEqual([1, 'again'])
+  })
+})
+
+describe('the jobs of one name', () => {
+  it("J11: show the newest job after a stalled worker's progress and result", async () => {
+    const { world, run, jobs, work, add, store } = await start()
+    const old = await add('old', NAMED)
+    const job = await add('new', REPLACE)
+    await run(world.producer.send(store(job, { state: 'running', progress: 'new' })))
+    work()
+    await run(job.result())
+    const progress = Array(20).fill(store(old, { state: 'running', progress: 'old' }))
+    await run(world.producer.sendAll([...progress, store(old, { state: 'completed', result: 'old' })]))
+    expect(await run(jobs.get('n'))).toMatchObject({ offset: job.offset, result: 'new', progress: 'new' })
+  })
+
+  it.each([
+    ['returns', 'paid'],
+    ['rejects', 'failed'],
+    ['fails', 'cancelled'],
+  ])('J11: wait for a replaced job that runs and %s', async (ending, expected) => {
+    const { world, run, jobs, held, work, add, later, follow } = await start()
+    const [first, running] = [await add('first', NAMED), await add('held', REPLACE)]
+    const early = [follow(first), follow(running)]
+    work()
+    await world.pass(2000)
+    const replacement = follow(await add('last', later(REPLACE)))
+    await run(jobs.cancel('n'))
+    await world.pass(12_000)
+    expect([...early, replacement].map(({ end }) => end)).toEqual(['pending', 'pending', 'cancelled'])
+    if (ending === 'returns') held.get('held').resolve('paid')
+    else held.get('held').reject(ending === 'rejects' ? new RejectError('no') : new Error('busy'))
+    await world.pass(1000)
+    const late = [follow(first), follow(running)]
+    await world.pass(1000)
+    expect([...early, ...late].map(({ end }) => end)).toEqual(Array(4).fill(expected))
+    expect(await run(jobs.get('n'))).toMatchObject({ state: 'cancelled' })
+  })
+
+  it('show the job of a recreated topic, although its offset is lower', async () => {
+    const { world, run, jobs, work, add } = await start()
+    work()
+    for (const value of ['one', 'two']) await run((await add(value, NAMED)).result())
+    await run(world.admin.deleteTopics(['r']))
+    const job = await run(jobs.add('three', NAMED).catch(() => jobs.add('three', NAMED)))
+    expect(await run(job.result())).toBe('three')
+    expect(await run(jobs.get('n'))).toMatchObject({ offset: 0, result: 'three' })
+  })
+})
+
+describe('a waiting result()', () => {
+  const requestCount = (client) => client.stats().requests.sent
+
+  it('needs few requests, delays no other one, and settles with its job', async () => {
+    const { world, run, client, jobs, held, work, add, follow } = await start()
+    work()
+    const seen = follow(await add('held'))
+    await world.pass(5000)
+    const countBefore = requestCount(client)
+    await world.pass(20_700)
+    expect(requestCount(client) - countBefore).toBeLessThan(30)
+    const startMs = world.nowMs()
+    await run(jobs.add('other'))
+    expect(world.nowMs() - startMs).toBeLessThan(50)
+    const endMs = world.nowMs()
+    held.get('held').resolve('done')
+    await world.pass(1000)
+    expect(seen.end).toBe('done')
+    expect(seen.atMs - endMs).toBeLessThan(120)
+  })
+
+  it('follows its job to a restarted leader', async () => {
+    const { world, cluster, leader, work, add, follow } = await start()
+    const seen = follow(await add('job'))
+    await world.pass(4200)
+    await cluster.restart(leader, 'power cut')
+    work()
+    await world.pass(8000)
+    expect(seen.end).toBe('job')
+  })
+
+  it('polls if the leader refuses another connection', async () => {
+    const { world, cluster, run, leader, jobs, held, work, add, follow } = await start()
+    work()
+    await run(jobs.get('none'))
+    const job = await add('held')
+    await world.pass(2000)
+    cluster.simulation.network.refuse('caller', leader.name)
+    const seen = follow(job)
+    await world.pass(4300)
+    held.get('held').resolve('done')
+    await world.pass(700)
+    expect(seen.end).toBe('done')
+  })
+})
