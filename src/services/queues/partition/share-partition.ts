@@ -77,7 +77,7 @@ const READ_MARGIN = 1.25
 /** The size of a read for keys, due times or a listing. Decoding of its batches stops once they take `SCAN_MEMORY_BYTES`. */
 const SCAN_BYTES = 65_536
 const SCAN_MEMORY_BYTES = 1_048_576
-/** How long an admin request waits for job names to load, or for the outcomes of cancelled jobs to be written, in ms. */
+/** How long an admin request waits for job names to load, in ms. It waits half as long for the outcomes of cancelled jobs. */
 const ADMIN_WAIT_MS = 2000
 /** How long after a write of the state the partition counts as its owner, for a lookup that concludes nothing from it, in ms. */
 const CONFIRMED_MS = 2000
@@ -445,7 +445,7 @@ export class SharePartition {
   /** Writes the outcomes of the jobs that are cancelled by now. @returns False if that fails or takes long. */
   async reportCancellations(): Promise<boolean> {
     if (!this.#cancellations.isReporting) return true
-    return (await within(this.#ports.clock, ADMIN_WAIT_MS, this.#cancellations.report())) ?? false
+    return (await within(this.#ports.clock, ADMIN_WAIT_MS / 2, this.#cancellations.report())) ?? false
   }
 
   /**
@@ -464,6 +464,7 @@ export class SharePartition {
     requestId = 0,
   ): Promise<ShareFailure[]> {
     const { partition, config } = this.#options
+    let hasCancelled = false as boolean
     const changes = new JobChanges({
       clock: this.#ports.clock,
       partition,
@@ -473,7 +474,10 @@ export class SharePartition {
       readUnstable: this.#readUnstable,
       stableEndOffset: () => this.#visibleEndOffset(),
       applyNames: () => this.#applyNames(),
-      onCancelled: (offset) => this.#cancellations.add(offset, requester, requestId),
+      onCancelled: (offset) => {
+        hasCancelled = true
+        this.#cancellations.add(offset, requester, requestId)
+      },
     })
     const outcomes: ShareFailure[] = []
     this.forgetDeleted()
@@ -488,7 +492,7 @@ export class SharePartition {
     // Commit even if nothing changed: a job is not certain to be finished until its acknowledgement is stored.
     const unsure = { error: await this.commit(), message: 'the change may or may not be stored' }
     // Ignore a failure, because the jobs are cancelled either way, and the write is retried.
-    if (dueMs === null && unsure.error === 'NONE') await this.reportCancellations()
+    if (hasCancelled && unsure.error === 'NONE') await this.reportCancellations()
     return outcomes.map((outcome, index) => {
       const { error, message } = unsure.error === 'NONE' ? outcome : unsure
       const attempted = `Cannot ${dueMs === null ? 'cancel' : 'move'} the job at offset ${offsets[index]!}`

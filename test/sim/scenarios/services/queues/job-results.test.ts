@@ -1,5 +1,6 @@
 /** An outcome belongs to its job, and reaches its caller without a timer (J11 and J14 in docs/development/jobs-design.md). */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { BrokerLink } from '../../../../../src/client/cluster/broker-link.ts'
 import { RejectError } from '../../../../../src/index.ts'
 import { outcomeRecord } from '../../../../../src/records/job-outcomes.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
@@ -58,7 +59,7 @@ describe('a cancellation', () => {
     await world.pass(20_000)
     expect(seen.end).toBe('pending')
     const status = jobs.get('n', { timeoutMs: 60_000 })
-    await cluster.start(outcomeLeader)
+    await cluster.run(cluster.revive(outcomeLeader))
     expect(await run(status)).toMatchObject({ state: 'cancelled', offset: job.offset })
     expect(await run((await add('tomorrow', REPLACE)).result())).toBe('tomorrow')
     const late = follow(job)
@@ -66,19 +67,16 @@ describe('a cancellation', () => {
     expect([seen.end, late.end]).toEqual(['cancelled', 'cancelled'])
   })
 
-  it('J14: is not hidden by a later job while only its leader cannot reach the outcomes', async () => {
+  it('J14: is not hidden by an earlier job while its outcome is on the way', async () => {
     const { world, cluster, run, leader, outcomeLeader, jobs, work, add, later, follow } = await start()
     work()
     await run((await add('yesterday', NAMED)).result())
     const job = await add('today', later())
     await world.pass(1000)
-    cluster.simulation.network.cut(leader.name, outcomeLeader.name)
+    cluster.simulation.network.clog(leader.name, outcomeLeader.name, 1700)
     await run(jobs.cancel('n'))
     const status = jobs.get('n').then(({ state }) => state)
-    await world.pass(500)
     const seen = follow(job)
-    await world.pass(1500)
-    cluster.simulation.network.heal()
     expect(await run(status)).toBe('cancelled')
     await world.pass(3000)
     expect(seen.end).toBe('cancelled')
@@ -97,9 +95,9 @@ describe('a cancellation', () => {
     const cancelled = admin.cancelJob('r', job)
     await world.pass(500)
     expect(await run(world.admin.listJobs('r'))).toEqual([])
-    if (lost === 'leader') await cluster.restart(leader, 'power cut')
-    else cluster.simulation.network.reset(leader.name, 'caller')
+    cluster.simulation.network.reset(leader.name, 'caller')
     cluster.simulation.network.heal()
+    if (lost === 'leader') await cluster.restart(leader, 'power cut')
     expect(await run(cancelled)).toBe(true)
     expect(await run(admin.cancelJob('r', job))).toBe(false)
   })
@@ -110,7 +108,7 @@ describe('a cancellation', () => {
     cluster.kill(outcomeLeader, 'crash')
     const tally = await run(world.admin.cancelJobs('r', { states: ['waiting'] }))
     expect(tally.cancelledCount).toBe(12_000)
-    await cluster.start(outcomeLeader)
+    await cluster.run(cluster.revive(outcomeLeader))
     await world.pass(15_000)
     const [end] = await run(world.admin.listOffsets([{ topic: 'r-outcomes', partition: 0, at: 'latest' }]))
     expect(end.offset).toBe(12_000)
@@ -122,7 +120,7 @@ describe('a cancellation', () => {
     cluster.kill(outcomeLeader, 'crash')
     await run(jobs.cancel('n'))
     await run(world.admin.alterQueueOffsets('r', [{ topic: 'r', partition: 0, offset: 0 }]))
-    await cluster.start(outcomeLeader)
+    await cluster.run(cluster.revive(outcomeLeader))
     await world.pass(15_000)
     work()
     await world.pass(3000)
@@ -179,16 +177,16 @@ describe('the jobs of one name', () => {
 })
 
 describe('a waiting result()', () => {
-  const requestCount = (client) => client.stats().requests.sent
-
   it('needs few requests, delays no other one, and settles with its job', async () => {
-    const { world, run, client, jobs, held, work, add, follow } = await start()
+    const { world, run, jobs, held, work, add, follow } = await start()
     work()
     const seen = follow(await add('held'))
     await world.pass(5000)
-    const countBefore = requestCount(client)
+    const sent = vi.spyOn(BrokerLink.prototype, 'request')
     await world.pass(20_700)
-    expect(requestCount(client) - countBefore).toBeLessThan(30)
+    const pollCount = sent.mock.calls.filter(([api]) => api === 'FindJobs').length
+    sent.mockRestore()
+    expect([5, 6]).toContain(pollCount)
     const startMs = world.nowMs()
     await run(jobs.add('other'))
     expect(world.nowMs() - startMs).toBeLessThan(50)
