@@ -2,27 +2,37 @@
 import { Command } from 'commander'
 import type { Client, QueueDescription } from '../../src/index.ts'
 import { namesOf, queueTopics } from '../../src/base/queue-topics.ts'
+import { millraceCommand, nameOrPlaceholder } from '../../src/base/shell-command.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { codeOf } from '../errors.ts'
 import { counted } from '../terminal/format.ts'
 import { printable } from '../terminal/terminal.ts'
 import { getQueue, requireConfirmation } from './queue-view.ts'
 
 interface DeleteOptions extends ConnectOptions {
   readonly yes?: boolean
+  readonly withData?: boolean
 }
 
 export function deleteCommand(context: Context): Command {
   const command = new Command('delete')
     .summary('delete queues')
     .description(
-      'Permanently delete queues that have no workers, with the state of their records. Topics and dead letters remain. ' +
+      'Permanently delete queues that have no workers, with the state of their records. Without --with-data, their topics and settings remain, ' +
+        'so a new queue of the same name runs the finished jobs again. ' +
         'On a terminal, prompts for confirmation.',
     )
     .argument('<groups...>', 'queue names')
+    .option(
+      '--with-data',
+      'also delete the settings, schedules, redrive progress, and the topics that the queue created and no other group uses',
+    )
     .option('-y, --yes', 'skip the confirmation prompt')
   return addConnectOptions(command).action((groupIds: string[], options: DeleteOptions) =>
-    withClient(context, options, (client) => deleteQueues(context, client, groupIds, options)),
+    withClient(context, options, (client) =>
+      (options.withData === true ? destroyQueues : deleteQueues)(context, client, groupIds, options),
+    ),
   )
 }
 
@@ -37,13 +47,49 @@ async function deleteQueues(
   const depth = queues.reduce((sum, queue) => sum + (queue.depth ?? 0), 0)
   const question = `Delete ${counted(queues.length, 'queue')} with ${counted(depth, 'unfinished record')}?`
   await requireConfirmation(context, options, 'Cannot delete queues', question)
-  for (const { groupId, settings } of queues) {
+  for (const { groupId, settings, partitions } of queues) {
     await client.admin().deleteGroups([groupId])
     await context.out.line(`Deleted queue ${printable(groupId)}`)
-    const topics = namesOf(queueTopics(groupId, settings), 'priority', 'outcomes')
-    if (topics.length > 0)
+    const topics = namesOf(queueTopics(groupId, settings, partitions), 'main', 'priority', 'outcomes')
+    if (topics.length === 0) continue
+    const command = millraceCommand('queue delete', nameOrPlaceholder(groupId), '--with-data')
+    await context.err.note(
+      `Its topics remain, including ${topics.join(', ')}, so a new queue of this name can run their finished and cancelled jobs again. To delete them, run \`${command}\``,
+    )
+  }
+}
+
+async function destroyQueues(
+  context: Context,
+  client: Client,
+  groupIds: readonly string[],
+  options: DeleteOptions,
+): Promise<void> {
+  const names = [...new Set(groupIds)]
+  let depth = 0
+  for (const name of names) {
+    // A queue that was deleted without its data, or only in part, still has its settings.
+    const queues = await client
+      .admin()
+      .describeQueues([name])
+      .catch(async (error: unknown) => {
+        if (codeOf(error) !== 'GROUP_ID_NOT_FOUND') throw error
+        const [described] = await client.admin().describeConfigs([{ type: 'group', name }])
+        return described!.configs.some(({ source }) => source === 'group')
+          ? []
+          : [await getQueue(client, name)]
+      })
+    depth += queues[0]?.depth ?? 0
+  }
+  const question = `Delete ${counted(names.length, 'queue')} with ${counted(depth, 'unfinished record')}, including topics and dead letters?`
+  await requireConfirmation(context, options, 'Cannot delete queues', question)
+  for (const name of names) {
+    const { deletedTopics, keptTopics } = await client.jobs(name).destroy()
+    await context.out.line(`Deleted queue ${printable(name)}`)
+    for (const topic of deletedTopics) await context.out.line(`Deleted topic ${topic}`)
+    for (const { topic, reason, command } of keptTopics)
       await context.err.note(
-        `Its topics remain, including ${topics.join(', ')}; delete them with \`millrace topic delete\``,
+        `Kept topic ${topic}, because ${printable(reason)}. To delete it, run \`${command}\``,
       )
   }
 }

@@ -2,6 +2,8 @@
 
 /** The priority of the queue's own topic, and of any other topic that it reads. */
 export const DEFAULT_PRIORITY = 'normal'
+/** The topic config that names the queue for which a topic was created. */
+export const QUEUE_OWNER_CONFIG = 'queue.owner'
 const PRIORITIES_MAX = 5
 const PRIORITY_NAME = /^\w{1,32}$/
 
@@ -72,6 +74,20 @@ export function outcomeTopic(groupId: string): string {
  */
 export function priorityOfTopic(groupId: string, priorities: readonly string[], topic: string): string {
   return priorities.find((priority) => priorityTopic(groupId, priority) === topic) ?? DEFAULT_PRIORITY
+}
+
+/**
+ * Adds the given priorities to the stored list, whose order is kept. Each new priority goes before the next given priority that is
+ * already stored, or else at the end.
+ */
+export function mergePriorities(stored: readonly string[], given: readonly string[]): string[] {
+  const merged = [...stored]
+  for (const [index, priority] of given.entries()) {
+    if (merged.includes(priority)) continue
+    const next = given.slice(index + 1).find((other) => stored.includes(other))
+    merged.splice(next === undefined ? merged.length : merged.indexOf(next), 0, priority)
+  }
+  return merged
 }
 
 /** See `PRIORITIES_RULE`. */

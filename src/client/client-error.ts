@@ -250,6 +250,7 @@ const OWN_CONFIGS: ReadonlySet<string> = new Set([
   'key.placement',
   'deduplication.window.ms',
   'retention.share.groups',
+  'queue.owner',
   'share.retry.backoff.ms',
   'share.retry.backoff.max.ms',
   'share.not.before.enable',

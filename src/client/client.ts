@@ -131,7 +131,12 @@ export class Client {
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
    */
   jobs<V = unknown, R = unknown>(name: string, settings: JobsSettings<V> = {}): Jobs<V, R> {
-    const host = { cluster: this.#cluster, queue: this.queue.bind(this), onClosed: this.#onClosed }
+    const host = {
+      cluster: this.#cluster,
+      queue: this.queue.bind(this),
+      client: this,
+      onClosed: this.#onClosed,
+    }
     return this.#opened(new Jobs<V, R>(host, name, settings))
   }
 

@@ -5,9 +5,11 @@
  * Only keys and values that the tables in metadata/ accept are stored, so a client cannot make a config name a
  * class or an address (docs/development/faults.md X9, X10). Each broker confines the paths of its own keystores.
  */
+import { mergePriorities } from '../base/queue-topics.ts'
 import {
   APPEND_OPERATION,
   DELETE_OPERATION,
+  MERGE_OPERATION,
   SET_IF_ABSENT_OPERATION,
   SET_OPERATION,
   SUBTRACT_OPERATION,
@@ -253,6 +255,8 @@ function applyOperations(
     if (value === null) throw new Rejection('INVALID_REQUEST', `Cannot set ${quote(name)}: it has no value`)
     if (configOperation === SET_OPERATION || configOperation === SET_IF_ABSENT_OPERATION) {
       after.set(name, value)
+    } else if (configOperation === MERGE_OPERATION && name === shareConfigShape.priorities.name) {
+      after.set(name, mergePriorities(splitList(before.get(name) ?? ''), splitList(value)).join(','))
     } else if (configOperation === APPEND_OPERATION || configOperation === SUBTRACT_OPERATION) {
       const definition = target.table.get(name)
       if (definition.type !== 'list')

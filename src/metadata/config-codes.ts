@@ -31,6 +31,8 @@ export const APPEND_OPERATION = 2
 export const SUBTRACT_OPERATION = 3
 /** An operation specific to Millrace, since 0.5.0: sets a key unless the resource already has it. */
 export const SET_IF_ABSENT_OPERATION = 100
+/** An operation specific to Millrace, from feature level 9: adds items to an ordered list, as `mergePriorities` does. */
+export const MERGE_OPERATION = 101
 
 /** One entry of a DescribeConfigs response; a CreateTopics response has the first five fields. */
 export interface DescribedConfig {

@@ -66,6 +66,7 @@ const CONDITION_CONFIGS = [
   [topicConfigs.shape.deduplicationWindowMs, VersionLevel.JOB_TOPICS],
   [topicConfigs.shape.keyPlacement, VersionLevel.KEY_PLACEMENT],
   [topicConfigs.shape.retentionShareGroups, VersionLevel.JOB_TOPICS],
+  [topicConfigs.shape.queueOwner, VersionLevel.QUEUE_OWNERS],
   [shareConfigShape.ordersByKey, VersionLevel.JOB_TOPICS],
   [shareConfigShape.adaptsPrefetch, VersionLevel.JOB_TOPICS],
   [shareConfigShape.isPaused, VersionLevel.QUEUE_CONTROLS],

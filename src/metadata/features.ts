@@ -106,6 +106,8 @@ export const VersionLevel = {
   PACKED_RETRIES: 9,
   /** The request with which a coordinator counts the delayed records that no fetch has reached. */
   UNREAD_DELAYS: 9,
+  /** The topic config that names the queue for which a topic was created, and the config operation that merges priorities. */
+  QUEUE_OWNERS: 9,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

@@ -5,6 +5,7 @@
  * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and those for conditional writes
  * and queues are ours. Ranges are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.
  */
+import { QUEUE_OWNER_CONFIG } from '../base/queue-topics.ts'
 import {
   booleanConfig,
   ConfigTable,
@@ -402,6 +403,21 @@ export const topicConfigs = new ConfigTable('topic', {
         const groupIds = splitList(text)
         return groupIds.length > RETAINING_GROUPS_MAX || groupIds.includes('') ? undefined : groupIds
       },
+    ),
+  ),
+  // Never copied, because the mark permits deletion, and a restored or mirrored topic was not created by the queue.
+  queueOwner: used(
+    { copy: 'never', internalTopic: 'default' },
+    defineConfig(
+      {
+        name: QUEUE_OWNER_CONFIG,
+        fallback: '',
+        documentation:
+          'The queue that created the topic. queue delete --with-data deletes only topics with this mark. Backups and mirrors do not copy it.',
+      },
+      'string',
+      'the name of a queue, or empty',
+      (text) => text,
     ),
   ),
   // Off during a restore, because old records may have the ID of a deleted schema version.

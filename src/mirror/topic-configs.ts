@@ -1,4 +1,5 @@
 /** Which configs a mirrored topic takes from its source. Pure. */
+import { QUEUE_OWNER_CONFIG } from '../base/queue-topics.ts'
 import type { ConfigEntry } from '../client/admin/admin-types.ts'
 import { acceptConfigs, copyRuleOf, describeRefused } from '../metadata/copied-configs.ts'
 import { sourceConfigsOf } from '../transfer/described-configs.ts'
@@ -38,7 +39,7 @@ export function planConfigs(
     const [isSet, isOwnSet] = [origin === 'topic', own?.source === 'topic']
     if (value === undefined && accepted.refused.has(name)) continue
     if (own === undefined || rule === undefined || rule === 'never') {
-      if (isSet) leftOut.push(name)
+      if (isSet && name !== QUEUE_OWNER_CONFIG) leftOut.push(name)
     } else if (value === undefined) {
       if (rule === 'if set' && isOwnSet) changes.push([name, null])
     } else if (rule === 'with a bucket') {

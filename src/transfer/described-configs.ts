@@ -1,4 +1,5 @@
 /** Extracts the configs that backups and mirrors copy from DescribeConfigs results. */
+import { QUEUE_OWNER_CONFIG } from '../base/queue-topics.ts'
 import type {
   AdminOptions,
   ConfigDescription,
@@ -9,10 +10,12 @@ import type { Client } from '../client/client.ts'
 import { copyRuleOf, type Configs, type SourceConfigs } from '../metadata/copied-configs.ts'
 import { codeOf } from './transfer-error.ts'
 
-/** The values that are set at one level. */
+/** The values that are set at one level, without the mark of a queue's own topic, which no copy gets. */
 export function configsFrom({ configs }: ConfigDescription, level: ConfigSource): Configs {
   return Object.fromEntries(
-    configs.flatMap(({ name, value, source }) => (source === level && value !== null ? [[name, value]] : [])),
+    configs.flatMap(({ name, value, source }) =>
+      source === level && value !== null && name !== QUEUE_OWNER_CONFIG ? [[name, value]] : [],
+    ),
   )
 }
 

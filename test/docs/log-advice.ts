@@ -71,7 +71,13 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.outcome_unstored':
     'The job is not affected, but it lacks its [progress or result](../applications/queues/flows.md#results). Correct what the error names, such as a missing outcome topic or the right to write to it.',
   'client.queue_settings_differ':
-    'The queue keeps its stored [settings](../applications/queues/settings.md). Change them with `createQueue` or `millrace queue configure`, or correct the call of `client.jobs`.',
+    'The queue keeps its stored [settings](../applications/queues/settings.md). Store those of the handle with its `configure()`, or correct the call of `client.jobs`.',
+  'client.queue_setting_unsupported':
+    'The queue runs without that [setting](../applications/queues/settings.md). Remove it from the call of `client.jobs`, or use a Millrace cluster.',
+  'client.queue_topic_kept':
+    'The topic keeps its records, and a new queue of the same name runs its jobs again. If nothing needs them, run the logged command.',
+  'client.priorities_unchecked':
+    'A client of 0.7.0 that added a priority at the same moment may have overwritten the list. Check it with `millrace queue describe`, or restart the process.',
   'client.queue_setup_retry':
     'The worker starts once the cluster is available. If this continues, run `millrace cluster health`.',
   'client.retry_delay_ignored':

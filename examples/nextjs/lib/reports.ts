@@ -21,4 +21,10 @@ export const client = (shared.millrace ??= new Client({
   getSasl: () => ({ mechanism: 'SCRAM-SHA-256', username: BROKER_USER, password: BROKER_PASSWORD }),
 }))
 
-export const reports = client.jobs<ReportRequest, Report>('reports', { outcomes: true, deliveryLimit: 3 })
+export const reports = client.jobs<ReportRequest, Report>('reports', {
+  outcomes: true,
+  deliveryLimit: 3,
+  // In an outage, a request fails after a few seconds instead of two minutes.
+  lineTimeoutMs: 5000,
+  deliveryTimeoutMs: 5000,
+})

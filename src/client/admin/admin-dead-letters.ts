@@ -301,7 +301,7 @@ function notPending(partition: number, offset: number): ClientError {
 }
 
 /** Reads a partition to its end. Each batch must arrive within the call's timeout. */
-async function* read(
+export async function* read(
   requests: AdminRequests,
   { topic, partition, offset }: QueueOffset,
   options: AdminOptions,

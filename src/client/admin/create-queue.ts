@@ -1,5 +1,11 @@
 /** Creates a queue with its topics. Every step can be repeated, so another call completes an interrupted one. Control plane. */
-import { namesOf, outcomeTopic, ownDeadLetterTopic, queueTopics } from '../../base/queue-topics.ts'
+import {
+  namesOf,
+  outcomeTopic,
+  ownDeadLetterTopic,
+  QUEUE_OWNER_CONFIG,
+  queueTopics,
+} from '../../base/queue-topics.ts'
 import { checkList, checkOptions, show } from '../check-options.ts'
 import { ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -15,7 +21,7 @@ import { ADMIN_OPTIONS, changeEmptyGroup, describePartitions, warnOfStrandedJobs
 import { listOffsets } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import { createTopics, describeTopics } from './admin-topics.ts'
-import type { AdminOptions, ConfigResource, ValidatingOptions } from './admin-types.ts'
+import type { AdminOptions, ConfigResource, NewTopic, ValidatingOptions } from './admin-types.ts'
 import { pause } from '../abortable-waits.ts'
 
 /** The defaults of a new queue. Nine retries, after 1, 2, 4 ... 256 s, outlast an outage of eight minutes. */
@@ -49,7 +55,10 @@ export const TIERED = 'remote.storage.enable'
 export const TIERING_CONFIGS: readonly string[] = [TIERED, 'local.retention.ms', 'local.retention.bytes']
 /** The codes of IncrementalAlterConfigs. */
 const RESOURCE_TYPES = { topic: 2, group: 32 } as const
-const OPERATIONS = { set: 0, delete: 1, append: 2, setIfAbsent: 100 } as const
+const OPERATIONS = { set: 0, delete: 1, append: 2, setIfAbsent: 100, merge: 101 } as const
+const PRIORITIES = 'share.priorities'
+/** The feature level from which a topic can be marked as a queue's own, and the controller merges priorities. */
+export const OWNERS_LEVEL = 9
 /** The feature level and release that a queue needs: `basic` without any of `LEVEL_8_SETTINGS`, and `full` with them. */
 const NEEDED = { basic: [5, '0.4.0'], full: [8, '0.7.0'] } as const
 const LEVEL_8_SETTINGS = ['priorities', 'outcomes', 'retryJitterPercent'] as const
@@ -65,6 +74,9 @@ const LOOKUP_PAUSE_MS = 100
 
 type Configs = Readonly<Record<string, string | number | boolean | null>>
 
+/** @returns False if the topic existed. */
+type CreateTopic = (topic: NewTopic) => Promise<boolean>
+
 type Resource = ConfigResource & { readonly type: keyof typeof RESOURCE_TYPES }
 
 interface Operation {
@@ -79,6 +91,8 @@ interface Call {
   readonly attempted: string
   readonly groupId: string
   readonly topic: string
+  /** Whether the controller adds the given priorities to the stored ones, instead of replacing them. Needs `OWNERS_LEVEL`. */
+  readonly mergesPriorities?: boolean
 }
 
 /** A `createQueue` call whose arguments the cluster has validated. */
@@ -189,41 +203,36 @@ export async function createQueue(
   groupId: string,
   queue: NewQueue,
   options: AdminOptions,
+  mergesPriorities = false,
 ): Promise<CreatedQueue> {
   const prepared = await prepare(requests, groupId, queue, options)
-  const { call, isNew, deadLetterTopic, givenToTopic, own, defaults, given } = prepared
+  const { isNew, deadLetterTopic, givenToTopic, own, defaults, given } = prepared
+  const call = { ...prepared.call, mergesPriorities }
   const { topic } = call
   const { partitions, replicationFactor } = queue
   const group = { type: 'group', name: groupId } as const
-  const creation = { ...options, ifNotExists: true }
+  const create = await topicCreator(call)
   const configs = { ...queueTopicConfigs([groupId]), ...givenToTopic }
-  const created = await createTopics(
-    requests,
-    [{ name: topic, partitions, replicationFactor, configs }],
-    creation,
-  )
-  const topicOwn =
-    created.length === 0 ? await onceKnown(call, () => adoptTopic(call, givenToTopic)) : configs
-  if (deadLetterTopic !== '') {
+  const topicOwn = (await create({ name: topic, partitions, replicationFactor, configs }))
+    ? configs
+    : await onceKnown(call, () => adoptTopic(call, givenToTopic))
+  const createDeadLetterTopic = async (name: string): Promise<void> => {
     const tiering = tieringOf(topicOwn)
-    const isMade = await createTopics(
-      requests,
-      [
-        {
-          name: deadLetterTopic,
-          partitions: 1,
-          replicationFactor,
-          configs: { ...DEAD_LETTER_CONFIGS, ...tiering },
-        },
-      ],
-      creation,
+    if (
+      await create({
+        name,
+        partitions: 1,
+        replicationFactor,
+        configs: { ...DEAD_LETTER_CONFIGS, ...tiering },
+      })
     )
-    if (isMade.length === 0 && deadLetterTopic === ownDeadLetterTopic(groupId))
-      await followTiering(call, deadLetterTopic, tiering)
-    if (isMade.length === 0) await warnIfCompacted(requests.cluster, deadLetterTopic)
+      return
+    if (name === ownDeadLetterTopic(groupId)) await followTiering(call, name, tiering)
+    await warnIfCompacted(requests.cluster, name)
   }
   const wanted = settingsFrom({ ...own, ...given })
-  await createExtraTopics(call, wanted, topicOwn, givenToTopic)
+  if (deadLetterTopic !== '') await createDeadLetterTopic(deadLetterTopic)
+  await createExtraTopics(call, create, wanted, topicOwn, givenToTopic)
   const hasChanged = await change(call, group, own, defaults, given)
   const { deadLetterTopic: former = '' } = settingsFrom(own)
   if (deadLetterTopic === '' && former !== '') warnOfDropping(requests.cluster, groupId, former)
@@ -233,6 +242,17 @@ export async function createQueue(
   await onceKnown(call, () => storePositions(call, final.from))
   await startPriorities(call, wanted)
   return { groupId, topic, deadLetterTopic: final.deadLetterTopic ?? '', isNew }
+}
+
+/** Returns a function that creates a missing topic, marked as the queue's own if the cluster can store that mark. */
+async function topicCreator({ requests, groupId, options }: Call): Promise<CreateTopic> {
+  const canMark = ((await findFeatureLevel(requests, options)) ?? 0) >= OWNERS_LEVEL
+  return async (topic) => {
+    const configs = { ...topic.configs, ...(canMark && { [QUEUE_OWNER_CONFIG]: groupId }) }
+    return (
+      (await createTopics(requests, [{ ...topic, configs }], { ...options, ifNotExists: true })).length > 0
+    )
+  }
 }
 
 /** Gives an existing queue these priorities and outcomes, with their topics. It changes no other setting. */
@@ -245,6 +265,7 @@ export async function extendQueue(
     readonly hasOutcomes: boolean
   },
   options: AdminOptions,
+  mergesPriorities: boolean,
 ): Promise<void> {
   const { groupId, topic, priorities, hasOutcomes: outcomes } = queue
   const call = {
@@ -252,6 +273,7 @@ export async function extendQueue(
     options,
     groupId,
     topic,
+    mergesPriorities,
     attempted: `Cannot add priorities or outcomes to queue '${groupId}'`,
   }
   const group = { type: 'group', name: groupId } as const
@@ -266,6 +288,7 @@ export async function extendQueue(
   )
   await createExtraTopics(
     call,
+    await topicCreator(call),
     { priorities, outcomes },
     await ownConfigs(call, { type: 'topic', name: topic }),
     {},
@@ -278,6 +301,7 @@ export async function extendQueue(
 /** Creates a topic for each priority, configured like the queue's own topic, and the outcome topic. Existing ones follow its tiering. */
 async function createExtraTopics(
   call: Call,
+  create: CreateTopic,
   settings: Partial<QueueSettings>,
   topicOwn: Configs,
   givenToTopic: Configs,
@@ -295,7 +319,6 @@ async function createExtraTopics(
   const configs = Object.fromEntries(
     inherited.flatMap(([name, value]) => (value === null ? [] : [[name, value]])),
   )
-  const creation = { ...options, ifNotExists: true }
   const tiering = tieringOf(topicOwn)
   // Other queues that read the main topic have no position in a priority's topic, so listing them would stop its retention.
   const given = Object.fromEntries(
@@ -303,8 +326,7 @@ async function createExtraTopics(
   )
   for (const name of names) {
     const partitions = described!.partitions.length
-    const created = await createTopics(requests, [{ name, partitions, replicationFactor, configs }], creation)
-    if (created.length > 0) continue
+    if (await create({ name, partitions, replicationFactor, configs })) continue
     await onceKnown(call, () => adoptTopic({ ...call, topic: name }, given))
     await followTiering(call, name, tiering)
   }
@@ -312,12 +334,8 @@ async function createExtraTopics(
     const name = outcomeTopic(groupId)
     // Leave out the local limits, which are invalid if they exceed the short retention of outcomes.
     const own = { ...OUTCOME_CONFIGS, ...(TIERED in tiering && { [TIERED]: 'true' }) }
-    const created = await createTopics(
-      requests,
-      [{ name, partitions: 1, replicationFactor, configs: own }],
-      creation,
-    )
-    if (created.length === 0) await followTiering(call, name, tiering)
+    if (!(await create({ name, partitions: 1, replicationFactor, configs: own })))
+      await followTiering(call, name, tiering)
   }
 }
 
@@ -383,13 +401,15 @@ async function change(
   defaults: Configs,
   given: Configs,
 ): Promise<boolean> {
+  const forGiven = (name: string): number =>
+    name === PRIORITIES && call.mergesPriorities === true ? OPERATIONS.merge : OPERATIONS.set
   const operationsWith = (forDefaults: number): Operation[] =>
     Object.entries({ ...defaults, ...own, ...given })
       .filter(([name, value]) => String(own[name] ?? null) !== String(value))
       .map(([name, value]) =>
         value === null
           ? { name, configOperation: OPERATIONS.delete, value }
-          : { name, configOperation: name in given ? OPERATIONS.set : forDefaults, value: String(value) },
+          : { name, configOperation: name in given ? forGiven(name) : forDefaults, value: String(value) },
       )
   const operations = operationsWith(OPERATIONS.setIfAbsent)
   if (operations.length === 0) return false
@@ -433,7 +453,7 @@ function forKafka(operation: Operation): Operation {
   return isOwn ? { ...operation, configOperation: OPERATIONS.set } : operation
 }
 
-function isMillrace(ready: ReadyLink): boolean {
+export function isMillrace(ready: ReadyLink): boolean {
   return ready.serves('DrainBroker')
 }
 
@@ -486,10 +506,11 @@ async function followTiering(call: Call, name: string, tiering: Configs): Promis
  * position even while workers run.
  */
 async function storePositions(
-  { requests, options, attempted, groupId, topic }: Call,
+  call: Call,
   from: QueueSettings['from'] = 'end',
   asDelivery = false,
 ): Promise<void> {
+  const { requests, options, attempted, groupId, topic } = call
   const [described] = await describeTopics(requests, [topic], options)
   const [stored] = await forEachGroup(requests, attempted, [groupId], options, (coordinator) =>
     describePartitions(requests, coordinator, options),
@@ -534,8 +555,10 @@ async function storePositions(
       ),
     )
   } catch (error) {
-    // A queue with active workers is not an error, because the workers store the positions.
+    // A queue with active workers is not an error, because the workers store the positions. Until they do, the queue's jobs cannot
+    // be looked up, so try the form that the coordinator accepts.
     if (!hasCode(error, 'NON_EMPTY_GROUP')) throw error
+    if (!asDelivery && !from.startsWith('by_duration:')) await storePositions(call, from, true)
   }
 }
 

@@ -1,5 +1,5 @@
 /** The arguments and results of `client.jobs()`. */
-import type { NewQueue } from '../admin/admin-queue-types.ts'
+import type { JobState, NewQueue } from '../admin/admin-queue-types.ts'
 import type { Delivery, HeadersInput } from '../producer/producer-options.ts'
 import type { QueueOutcome, QueueRecord, QueueRunOptions } from '../queue/queue-options.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
@@ -12,11 +12,23 @@ export interface JobsSettings<V = unknown> extends NewQueue {
   /** The format of the jobs' values, such as `json(schema)`. Default `json()`. Results and progress are always JSON. */
   readonly value?:
     { readonly serialize: Serializer<V>; readonly deserialize: Deserializer<V | null> } | undefined
+  /**
+   * Where a name is unique: within its `priority` (default), or in the whole `queue`. With `queue`, `add`, `get`, `cancel` and `result`
+   * find a name at any priority. Two processes that add a name at different priorities at the same moment may both add a job.
+   */
+  readonly nameScope?: 'priority' | 'queue' | undefined
+  /**
+   * How long `add` may wait for buffer space or metadata, in ms. It then fails with `CLIENT_TIMED_OUT`, and has sent nothing. Default
+   * 60,000. If it is given, or else `deliveryTimeoutMs`, that time also limits the wait for the queue's setup.
+   */
+  readonly lineTimeoutMs?: number | undefined
+  /** How long `add` may then take to store the job, in ms. The error states whether the job may be stored. Default 120,000. */
+  readonly deliveryTimeoutMs?: number | undefined
 }
 
 /** Options of `Jobs.add`. */
 export interface AddJobOptions {
-  /** The job's name, which it holds until it ends or is cancelled. A name is unique within a priority, and has at most 256 bytes. */
+  /** The job's name, which it holds until it ends or is cancelled. A name is unique within its `nameScope`, and has at most 256 bytes. */
   readonly name?: string | undefined
   /**
    * What happens if an unfinished job has the name. With `keep` (default), `add` returns that job. With `replace`, the new job takes its
@@ -29,12 +41,21 @@ export interface AddJobOptions {
   readonly key?: string | undefined
   /** As in `Producer.send`: adds nothing if a job with this ID was added within the deduplication window. */
   readonly id?: string | undefined
-  /** The job is delivered no earlier than this: a `Date`, or ms since the Unix epoch. */
+  /** The job is delivered no earlier than this: a `Date`, or ms since the Unix epoch. It needs a Millrace broker. */
   readonly notBefore?: number | Date | undefined
+  /** The attempts of this job, within the queue's `deliveryLimit`. Crashes and workers of 0.7.0 follow the queue's settings. */
+  readonly deliveryLimit?: number | undefined
+  /** The delay before this job's first retry, in ms. It doubles with each attempt. Default: the queue's. */
+  readonly retryBackoffMs?: number | undefined
+  /** The longest delay before a retry of this job, in ms. Default: the queue's. */
+  readonly retryBackoffMaxMs?: number | undefined
   readonly headers?: HeadersInput | undefined
   /** Stops waiting. The job may still be added. */
   readonly signal?: AbortSignal | undefined
 }
+
+/** The options of the job that `Jobs.schedule` adds at each tick. Its `key` defaults to the schedule's name. */
+export type ScheduledJobOptions = Omit<AddJobOptions, 'name' | 'ifExists' | 'id' | 'notBefore' | 'signal'>
 
 /** A job that is stored. With `duplicate`, it is the earlier job that has the name or the ID. */
 export interface AddedJob<R = unknown> extends Delivery {
@@ -63,15 +84,70 @@ export interface OutcomeStream {
 
 /** Options of `Jobs.get` and `Jobs.cancel`. */
 export interface NamedJobOptions {
-  /** The job's priority. Default `normal`. */
+  /** The job's priority. Default `normal`. With `nameScope: 'queue'`, all priorities are searched. */
   readonly priority?: string | undefined
   readonly signal?: AbortSignal | undefined
   /** Default: the client's `requestTimeoutMs`, for each request. */
   readonly timeoutMs?: number | undefined
 }
 
+/** Options of `Jobs.get`. */
+export interface GetJobOptions extends NamedJobOptions {
+  /** Whether an unfinished job comes with its `value`, which needs the right to read its topic. Default false. */
+  readonly withValue?: boolean | undefined
+}
+
+/** The value of an unfinished job. */
+export interface JobValue<V = unknown> {
+  /** The whole value, deserialized. */
+  readonly value?: V
+  /** Why there is no `value`: it cannot be deserialized, or its record was deleted. */
+  readonly valueError?: string
+}
+
+/** An unfinished job, from `Jobs.list`. */
+export interface ListedJob<V = unknown>
+  extends
+    JobValue<V>,
+    Pick<
+      JobStatus,
+      'priority' | 'topic' | 'partition' | 'offset' | 'timestamp' | 'deliveryCount' | 'dueMs' | 'error'
+    > {
+  /** `failed`: it waits to be dead-lettered. */
+  readonly state: JobState
+  readonly name: string | null
+  /** Null if the job has a name. */
+  readonly key: string | null
+  /** The `id` with which it was added. */
+  readonly id?: string
+}
+
+/** The jobs of all priorities by state, from `Jobs.counts`. */
+export interface JobsCounts {
+  readonly waiting: number
+  /**
+   * Before their due time, or waiting for a retry. Of the jobs that no worker has reached, the first MiB of each partition is examined,
+   * and the others count as waiting.
+   */
+  readonly delayed: number
+  readonly running: number
+  /** Neither redriven nor discarded, including those of queues that share the topic. Null if that topic cannot be read. */
+  readonly deadLetters: number | null
+}
+
+/** The result of `Jobs.destroy`. */
+export interface DestroyedQueue {
+  readonly deletedTopics: readonly string[]
+  /** The queue's topics that remain, each with the reason and the command that deletes it. */
+  readonly keptTopics: readonly {
+    readonly topic: string
+    readonly reason: string
+    readonly command: string
+  }[]
+}
+
 /** The newest job of a name, from `Jobs.get`. */
-export interface JobStatus<R = unknown> {
+export interface JobStatus<R = unknown, V = unknown> extends JobValue<V> {
   /** `delayed`: before its due time, or waiting for a retry. `unknown`: it has reported progress, and has ended without an outcome. */
   readonly state: 'waiting' | 'delayed' | 'running' | 'completed' | 'failed' | 'cancelled' | 'unknown'
   readonly name: string

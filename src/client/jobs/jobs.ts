@@ -1,36 +1,56 @@
 /** The handle of one queue: it adds, finds and runs jobs through a producer, admin requests and workers. Its parts are loaded on first use. */
 import { loadModule } from '../../base/module-loads.ts'
 import { DEFAULT_PRIORITY } from '../../base/queue-topics.ts'
+import { within } from '../../base/wait.ts'
 import { isConditionHeader } from '../../records/append-conditions.ts'
 import { JOB_NAME_HEADER, JOB_REPLACES_HEADER } from '../../records/job-names.ts'
+import type {
+  DeadLetterOptions,
+  ListJobsOptions,
+  NewQueue,
+  RedriveOptions,
+} from '../admin/admin-queue-types.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
 import { abortable, pause } from '../abortable-waits.ts'
-import { checkList, checkOptions, functionOf, isDate, oneOf, show } from '../check-options.ts'
+import { checkList, checkOptions, flag, functionOf, isDate, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
+import type { Client } from '../client.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { isConsumedCondition } from '../consumed-conditions.ts'
 import { copyOptions } from '../copy-argument.ts'
 import { headerPairs } from '../producer/header-pairs.ts'
 import { NAMING, nameBytesOf, type NamedWriteOptions } from '../producer/job-options.ts'
 import { KeyConflictError } from '../producer/condition-errors.ts'
+import type { CapturedRecord } from '../producer/captured-record.ts'
 import type { Delivery } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Queue } from '../queue/queue.ts'
-import type { QueueOptions } from '../queue/queue-options.ts'
+import { checkConcurrency, type ConcurrencyControl, type QueueOptions } from '../queue/queue-options.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
+import { SCHEDULE_OPTIONS } from '../schedule/copy-job.ts'
+import type { Schedule, ScheduleOptions } from '../schedule/schedule-types.ts'
 import { json, type Payload } from '../serde.ts'
+import { attemptHeaders, isAttemptHeader } from './job-attempts.ts'
 import type { JobResults } from './job-results.ts'
 import type {
   AddedJob,
   AddJobOptions,
+  DestroyedQueue,
+  GetJobOptions,
   JobHandler,
+  JobsCounts,
   JobsRunOptions,
   JobsSettings,
   JobStatus,
+  ListedJob,
   NamedJobOptions,
+  ScheduledJobOptions,
 } from './jobs-types.ts'
 import type { NamedCall } from './named-jobs.ts'
-import { outcomeStreamOf, topicOfPriority, type QueueLayout } from './queue-layout.ts'
+import type { QueueNames } from './queue-names.ts'
+import type { Setup } from './queue-setup.ts'
+import { outcomeStreamOf, topicOfPriority } from './queue-layout.ts'
 
 const SETTINGS: Readonly<Record<string, true>> = {
   ...Object.fromEntries(SETTING_NAMES.map((name) => [name, true])),
@@ -40,24 +60,38 @@ const SETTINGS: Readonly<Record<string, true>> = {
   deduplicationWindowMs: true,
   topicConfigs: true,
   value: true,
+  nameScope: true,
+  lineTimeoutMs: true,
+  deliveryTimeoutMs: true,
 }
+
+const SCHEDULED_JOB_OPTIONS = {
+  priority: true,
+  key: true,
+  headers: true,
+  deliveryLimit: true,
+  retryBackoffMs: true,
+  retryBackoffMaxMs: true,
+} as const satisfies Record<keyof ScheduledJobOptions, true>
 
 const ADD_OPTIONS = {
   name: true,
   ifExists: true,
-  priority: true,
-  key: true,
+  ...SCHEDULED_JOB_OPTIONS,
   id: true,
   notBefore: true,
-  headers: true,
   signal: true,
 } as const satisfies Record<keyof AddJobOptions, true>
 
-const NAMED_JOB_OPTIONS = {
-  priority: true,
-  signal: true,
-  timeoutMs: true,
-} as const satisfies Record<keyof NamedJobOptions, true>
+const CALL_OPTIONS = { signal: true, timeoutMs: true } as const satisfies Record<keyof AdminOptions, true>
+const DEAD_LETTER_OPTIONS = { ...CALL_OPTIONS, limit: true, only: true, upTo: true } as const
+const NAMED_JOB_OPTIONS = { priority: true, ...CALL_OPTIONS } as const satisfies Record<
+  keyof NamedJobOptions,
+  true
+>
+
+/** The errors that mean that the queue was deleted, or the cluster was reset. */
+const GONE: readonly string[] = ['UNKNOWN_TOPIC_OR_PARTITION', 'GROUP_ID_NOT_FOUND']
 
 /** How often a named job is sent again after partitions were added, and the step by which the pause before that grows. */
 const REROUTES = { countMax: 10, pauseMs: 100 }
@@ -67,12 +101,14 @@ export interface JobsHost {
   readonly cluster: Cluster
   /** Creates a worker. The client tracks it, and drains it before closing anything that its handler may use. */
   readonly queue: <K, V>(options: QueueOptions<K, V>) => Queue<K, V>
+  readonly client: Pick<Client, 'admin' | 'schedule' | 'listSchedules' | 'removeSchedule'>
   readonly onClosed: (handle: { close(): Promise<void> }) => void
 }
 
-interface Prepared {
-  readonly layout: QueueLayout
+interface Prepared extends Setup {
   readonly results: JobResults
+  /** Null unless names are unique in the whole queue. */
+  readonly names: QueueNames | null
 }
 
 /**
@@ -84,7 +120,10 @@ export class Jobs<V = unknown, R = unknown> {
   readonly name: string
   readonly #host: JobsHost
   readonly #requests: AdminRequests
-  readonly #settings: JobsSettings<V>
+  readonly #settings: NewQueue
+  readonly #nameScope: NonNullable<JobsSettings['nameScope']>
+  /** How long `add` may wait before its job reaches the producer. */
+  readonly #setupTimeoutMs: number | undefined
   readonly #format: NonNullable<JobsSettings<V>['value']>
   /**
    * Separate producers for named and unnamed jobs. The two kinds cannot share a batch, so in one producer each switch would cost
@@ -94,9 +133,15 @@ export class Jobs<V = unknown, R = unknown> {
   /** Aborts the setup and the waits for results. */
   readonly #closed = new AbortController()
   /** Stops the workers. */
-  readonly #stopping = new AbortController()
+  #stopping = new AbortController()
   readonly #adds = new Set<Promise<unknown>>()
   readonly #runs = new Set<Promise<unknown>>()
+  readonly #concurrencies = new Set<ConcurrencyControl>()
+  readonly #schedules = new Set<Schedule>()
+  /** The checks of added priorities that continue in the background. */
+  readonly #rechecks = new Set<Promise<unknown>>()
+  /** Settles when the last `destroy` has ended. A setup waits for it. */
+  #destroyed: Promise<unknown> = Promise.resolve()
   #callCount = 0
   #preparing: Promise<Prepared> | null = null
   #closing: Promise<void> | null = null
@@ -106,16 +151,28 @@ export class Jobs<V = unknown, R = unknown> {
   constructor(host: JobsHost, name: string, settings: JobsSettings<V>) {
     checkList('Cannot use a queue', [name], 'emails')
     checkOptions('the settings of a queue', settings, SETTINGS)
-    const { value = json<V>(), ...rest } = copyOptions(settings, SETTINGS)
+    const {
+      value = json<V>(),
+      nameScope = 'priority',
+      lineTimeoutMs,
+      deliveryTimeoutMs,
+      ...rest
+    } = copyOptions(settings, SETTINGS)
     groupConfigsOf(Object.fromEntries(SETTING_NAMES.map((setting) => [setting, rest[setting]])))
     functionOf('value', value, 'deserialize')
     this.name = name
     this.#host = host
     this.#requests = new AdminRequests(host.cluster)
     this.#settings = rest
+    this.#nameScope = oneOf('nameScope', nameScope, ['priority', 'queue'])
+    this.#setupTimeoutMs = lineTimeoutMs ?? deliveryTimeoutMs
     this.#format = value
     const newProducer = (): Producer<Payload, V> =>
-      new Producer(host.cluster, { value, mayCreateTopics: false }, () => undefined)
+      new Producer(
+        host.cluster,
+        { value, lineTimeoutMs, deliveryTimeoutMs, mayCreateTopics: false },
+        () => undefined,
+      )
     this.#producers = { named: newProducer(), unnamed: newProducer() }
   }
 
@@ -139,9 +196,26 @@ export class Jobs<V = unknown, R = unknown> {
    * @returns Null if there is no such job.
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `GROUP_AUTHORIZATION_FAILED` and others.
    */
-  get(name: string, options: NamedJobOptions = {}): Promise<JobStatus<R> | null> {
-    return this.#withName('get', name, options, async (call) =>
-      (await loadModule(() => import('./named-jobs.ts'))).getJob<R>(call),
+  get(name: string, options: GetJobOptions = {}): Promise<JobStatus<R, V> | null> {
+    const known = { ...NAMED_JOB_OPTIONS, withValue: true } as const
+    return this.#withName('get', name, options, known, async (calls) => {
+      const withValue = flag('withValue', options.withValue ?? false)
+      const status = await (await loadNames()).getNewest<R>(calls)
+      if (status === null || !withValue) return status as JobStatus<R, V> | null
+      return (await loadContents()).addValue(calls[0]!, status, this.#format.deserialize)
+    })
+  }
+
+  /**
+   * Waits for the newest job that has this name, whichever process added it, and returns its result. The queue needs `outcomes`.
+   *
+   * @throws {JobError} If the job has ended without a result, or no job has the name (`unknown`).
+   * @throws {ClientError} As `AddedJob.result`.
+   */
+  result(name: string, options: Pick<NamedJobOptions, 'priority' | 'signal'> = {}): Promise<R> {
+    const known = { priority: true, signal: true } as const
+    return this.#withName('await', name, options, known, async (calls, { results }) =>
+      (await loadNames()).awaitNewest<R>(calls, results),
     )
   }
 
@@ -152,9 +226,155 @@ export class Jobs<V = unknown, R = unknown> {
    * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running; `GROUP_AUTHORIZATION_FAILED` and others.
    */
   cancel(name: string, options: NamedJobOptions = {}): Promise<boolean> {
-    return this.#withName('cancel', name, options, async (call) =>
-      (await loadModule(() => import('./named-jobs.ts'))).cancelNamedJob(call),
+    return this.#withName('cancel', name, options, NAMED_JOB_OPTIONS, async (calls) =>
+      (await loadNames()).cancelAll(calls),
     )
+  }
+
+  /**
+   * Counts the jobs of all priorities.
+   *
+   * @throws {ClientError} As `describeQueues`, and if a partition is unavailable.
+   */
+  counts(options: AdminOptions = {}): Promise<JobsCounts> {
+    return this.#withQueue('count the jobs of', options, CALL_OPTIONS, async (own) =>
+      (await loadContents()).countJobs(this.#requests, this.name, own),
+    )
+  }
+
+  /**
+   * Lists up to `limit` unfinished jobs of all priorities, with their values, by topic, partition and offset. For the next page, pass
+   * the last job as `after`.
+   *
+   * @throws {ClientError} As `listJobs`, and `TOPIC_AUTHORIZATION_FAILED` without the right to read the topics.
+   */
+  list(options: ListJobsOptions = {}): Promise<ListedJob<V>[]> {
+    const known = { ...CALL_OPTIONS, states: true, limit: true, after: true } as const
+    return this.#withQueue('list the jobs of', options, known, async (own) =>
+      (await loadContents()).listWithValues(this.#requests, this.name, own, this.#format.deserialize),
+    )
+  }
+
+  /** Stops the delivery of jobs to all workers, as `pauseQueue` does. Running jobs continue. */
+  pause(options: AdminOptions = {}): Promise<void> {
+    return this.#withQueue('pause', options, CALL_OPTIONS, (own) =>
+      this.#host.client.admin().pauseQueue(this.name, own),
+    )
+  }
+
+  /** Ends a pause, as `resumeQueue` does. */
+  resume(options: AdminOptions = {}): Promise<void> {
+    return this.#withQueue('resume', options, CALL_OPTIONS, (own) =>
+      this.#host.client.admin().resumeQueue(this.name, own),
+    )
+  }
+
+  /**
+   * Adds the dead letters again, each at its priority, as `redriveDeadLetters` does.
+   *
+   * @returns Their number.
+   */
+  redrive(options: Omit<RedriveOptions, 'after'> = {}): Promise<number> {
+    const known = { ...DEAD_LETTER_OPTIONS, topic: true, token: true } as const
+    return this.#withQueue('redrive', options, known, (own) =>
+      this.#host.client.admin().redriveDeadLetters(this.name, own),
+    )
+  }
+
+  /**
+   * Marks the dead letters as handled, as `discardDeadLetters` does.
+   *
+   * @returns Their number.
+   */
+  discard(options: Omit<DeadLetterOptions, 'after'> = {}): Promise<number> {
+    return this.#withQueue('discard the dead letters of', options, DEAD_LETTER_OPTIONS, (own) =>
+      this.#host.client.admin().discardDeadLetters(this.name, own),
+    )
+  }
+
+  /**
+   * Adds a job at each tick of a cron expression, as `client.schedule` does, until the schedule or the handle is closed. The value is
+   * serialized during the call. Each priority has its own schedules.
+   *
+   * @throws {ClientError} As `client.schedule`, and `CLIENT_BAD_FORMAT`.
+   */
+  schedule(
+    name: string,
+    options: ScheduleOptions,
+    value: V,
+    job: ScheduledJobOptions = {},
+  ): Promise<Schedule> {
+    return this.#call(async () => {
+      checkOptions('the options of a scheduled job', job, SCHEDULED_JOB_OPTIONS)
+      writeOptionsOf(job)
+      const [own, stopping] = [copyOptions(options, SCHEDULE_OPTIONS), this.#stopping.signal]
+      const { priority = DEFAULT_PRIORITY, key } = job
+      const record = this.#capture(this.#producers.unnamed, value, null, job)
+      await record.validation
+      if (record.failure !== null) throw record.failure
+      const topic = topicOfPriority((await this.#prepare()).layout, priority)
+      const { valuePayload, headers } = record
+      const schedule = await this.#host.client.schedule(name, own, {
+        topic,
+        key,
+        value: valuePayload,
+        headers,
+      })
+      const close = (): Promise<void> => {
+        this.#schedules.delete(schedule)
+        return schedule.close()
+      }
+      this.#schedules.add(schedule)
+      if (stopping.aborted) await close()
+      return { name, next: () => schedule.next(), close, [Symbol.asyncDispose]: close }
+    })
+  }
+
+  /**
+   * Stores the handle's settings in the queue, as `createQueue` does. It removes no priority, does not turn `outcomes` off, and changes
+   * neither `partitions` nor `replicationFactor`.
+   */
+  configure(options: AdminOptions = {}): Promise<void> {
+    return this.#call(async () => {
+      checkOptions('the options of configure', options, CALL_OPTIONS)
+      const own = copyOptions(options, CALL_OPTIONS)
+      const attempted = `Cannot configure queue '${this.name}'`
+      const { layout } = await abortable(this.#prepare(false), attempted, own.signal)
+      const { applySettings } = await loadModule(() => import('./queue-setup.ts'))
+      await applySettings(
+        { requests: this.#requests, groupId: this.name, given: this.#settings, options: own },
+        layout,
+      )
+    })
+  }
+
+  /**
+   * Drains the handle's workers and closes its schedules, and then deletes the queue with its jobs, settings, schedules and redrive
+   * progress. It deletes only the topics that the queue created and that no other queue or group uses. After a failure, call it again.
+   * The handle stays usable: its next call creates a new queue. Do not await `destroy` in a handler.
+   *
+   * @throws {ClientError} `NON_EMPTY_GROUP` if another worker runs, or `CLUSTER_AUTHORIZATION_FAILED` without the right to see all
+   *   groups. Nothing is deleted then.
+   */
+  destroy(options: AdminOptions = {}): Promise<DestroyedQueue> {
+    return this.#call(async () => {
+      checkOptions('the options of destroy', options, CALL_OPTIONS)
+      const own = copyOptions(options, CALL_OPTIONS)
+      const attempted = `Cannot delete queue '${this.name}'`
+      const { destroyQueue } = await loadModule(() => import('../admin/destroy-queue.ts'))
+      const stopped = this.#stop()
+      if (this.#closing === null) this.#stopping = new AbortController()
+      await abortable(stopped, attempted, own.signal)
+      const earlier = Promise.allSettled([this.#destroyed, this.#preparing, ...this.#adds])
+      const call = { requests: this.#requests, client: this.#host.client, groupId: this.name, options: own }
+      const idle = earlier.then(() => Promise.all(this.#rechecks))
+      const destroying = abortable(idle, attempted, own.signal).then(() =>
+        destroyQueue(call, this.#settings.topic),
+      )
+      this.#destroyed = Promise.allSettled([earlier, destroying])
+      this.#preparing = null
+      return destroying
+    })
   }
 
   /**
@@ -164,17 +384,32 @@ export class Jobs<V = unknown, R = unknown> {
    * @throws {ClientError} As `Queue.run`, and on first use as `createQueue`.
    */
   run(handler: JobHandler<V, R>, options: JobsRunOptions<V> = {}): Promise<void> {
+    const concurrency: ConcurrencyControl = { value: null }
     const start = async (): Promise<void> => {
       const [ownOptions, { deserialize }] = [{ ...options }, this.#format]
+      const worker = { ...this.#host, deserialize, concurrency, stopping: this.#stopping.signal }
       const { runJobs } = await loadModule(() => import('./job-worker.ts'))
-      const worker = { ...this.#host, deserialize, stopping: this.#stopping.signal }
       await runJobs({ ...worker, prepare: async () => (await this.#prepare()).layout }, handler, ownOptions)
     }
-    return track(this.#runs, this.#call(start))
+    this.#concurrencies.add(concurrency)
+    return track(this.#runs, this.#call(start)).finally(() => this.#concurrencies.delete(concurrency))
   }
 
   /**
-   * Drains the handle's workers, and waits for the jobs that are being added. Calls of `result()` then reject. Closing the client does
+   * Changes the concurrency of each running worker of this handle. Running jobs continue, and with 0 no new job starts.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+   */
+  setConcurrency(concurrency: number): void {
+    checkConcurrency(concurrency)
+    for (const control of this.#concurrencies) {
+      control.value = concurrency
+      control.onChange?.()
+    }
+  }
+
+  /**
+   * Drains the handle's workers, closes its schedules, and waits for the jobs that are being added. Calls of `result()` then reject. Closing the client does
    * the same. Do not await `close` in a handler, because it would wait for that handler. Never rejects.
    */
   close(): Promise<void> {
@@ -185,70 +420,151 @@ export class Jobs<V = unknown, R = unknown> {
     return this.close()
   }
 
-  async #close(): Promise<void> {
+  /** Stops the workers and schedules. */
+  #stop(): Promise<unknown> {
     this.#stopping.abort()
-    if (this.#runs.size > 0) await Promise.allSettled(this.#runs)
+    const closing = Array.from(this.#schedules, (schedule) => schedule.close())
+    this.#schedules.clear()
+    return Promise.allSettled([...this.#runs, ...closing])
+  }
+
+  async #close(): Promise<void> {
+    const isBusy = this.#runs.size + this.#schedules.size > 0
+    const stopped = this.#stop()
+    if (isBusy) await stopped
     this.#acceptsCalls = false
     // Wait for the setup, because pending adds reach the producer only after it ends.
+    const { closeTimer } = this.#host.cluster
+    // With `nameScope: 'queue'`, an add also makes requests before and after its send.
     if (this.#adds.size > 0)
-      await this.#host.cluster.closeTimer.waitFor(Promise.allSettled([this.#preparing]))
+      await closeTimer.waitFor(
+        Promise.allSettled(this.#nameScope === 'queue' ? this.#adds : [this.#preparing]),
+      )
     await Promise.all(Object.values(this.#producers).map((producer) => producer.close()))
+    if (this.#rechecks.size > 0) await closeTimer.waitFor(Promise.all(this.#rechecks))
     this.#closed.abort()
     this.#host.onClosed(this)
   }
 
   async #add(value: V, options: AddJobOptions): Promise<AddedJob<R>> {
     checkOptions('the options of add', options, ADD_OPTIONS)
-    const { name = null, priority = DEFAULT_PRIORITY, key = name, headers, signal } = options
+    const { name = null, priority = DEFAULT_PRIORITY, key = name, notBefore, signal } = options
+    const attempted = 'Cannot add a job'
+    const { clock } = this.#host.cluster.ports
     const writeOptions = writeOptionsOf(options)
     const producer = this.#producers[name === null ? 'unnamed' : 'named']
-    const record = producer.holdBack({
-      topic: this.name,
-      key,
-      value: value ?? (null as V),
-      headers: ownHeaders(headers, this.name),
-    })!
+    const record = this.#capture(producer, value, key, options)
+    const deadlineMs = this.#setupTimeoutMs === undefined ? null : clock.monotonicMs() + this.#setupTimeoutMs
+    const limit = <T extends object>(work: Promise<T>): Promise<T> => {
+      if (deadlineMs === null) return abortable(work, attempted, signal)
+      return within(clock, deadlineMs - clock.monotonicMs(), abortable(work, attempted, signal)).then(
+        (result) => {
+          if (result !== undefined) return result
+          const message = `${attempted}: queue '${this.name}' did not respond within ${this.#setupTimeoutMs} ms. The job was not sent`
+          throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
+        },
+      )
+    }
     // Every add awaits the same steps, so that adds reach the producer in the order of their calls.
-    const preparing = this.#prepare()
-    const { layout, results } = await abortable(preparing, 'Cannot add a job', signal)
+    const { layout, results, names, isMillrace } = await limit(this.#prepare())
     record.topic = topicOfPriority(layout, priority)
+    if (notBefore !== undefined && !isMillrace)
+      throw new ClientError(
+        'CLIENT_UNSUPPORTED_BY_BROKER',
+        `${attempted} with notBefore: the broker is Apache Kafka or another product without delays, so the job would run at once. Use a Millrace cluster, or add the job when it is due`,
+      )
     const send = (attempt: number): Promise<Delivery> =>
       producer.send(record, writeOptions).catch(async (error: unknown) => {
         if (!(error instanceof KeyConflictError) || attempt === REROUTES.countMax) throw error
         // Partitions were added, so the name belongs to another one now.
-        await pause(this.#host.cluster.ports.clock, attempt * REROUTES.pauseMs, 'Cannot add a job', signal)
+        await pause(clock, attempt * REROUTES.pauseMs, attempted, signal)
         await this.#requests.refresh({ signal })
         return send(attempt + 1)
       })
-    const delivery = await send(0).catch((error: unknown) => {
-      // The queue was deleted, or the cluster was reset. The next call creates the queue again.
-      const isGone = error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
-      if (isGone && this.#preparing === preparing) this.#preparing = null
-      throw error
-    })
+    const naming = writeOptions[NAMING]
+    const { delivery, priority: chosen } =
+      names === null || naming === undefined
+        ? { delivery: await send(0), priority }
+        : await names.add(
+            {
+              requests: this.#requests,
+              attempted,
+              options: { signal },
+              layout,
+              priority,
+              name: name!,
+              bytes: naming.name,
+            },
+            {
+              isReplacement: naming.isReplacement,
+              limit,
+              send: (topic) => {
+                record.topic = topic
+                return send(0)
+              },
+            },
+          )
     const job = { ...delivery, name }
     return {
       ...job,
-      priority,
+      priority: chosen,
       outcomeStream: outcomeStreamOf(this.name, job),
       result: (resultOptions = {}) => this.#call(() => results.wait<R>(job, resultOptions)),
     }
   }
 
+  /** Serializes a job, with the headers that carry its options. */
+  #capture(
+    producer: Producer<Payload, V>,
+    value: V,
+    key: string | null,
+    options: ScheduledJobOptions,
+  ): CapturedRecord<Payload, V> {
+    const [own, attempts] = [ownHeaders(options.headers, this.name), attemptHeaders(options)]
+    const headers = attempts.length === 0 ? own : [...(own ?? []), ...attempts]
+    return producer.holdBack({ topic: this.name, key, value: value ?? (null as V), headers })!
+  }
+
+  /** Runs a call on the whole queue, once that is set up. */
+  #withQueue<O extends AdminOptions, T>(
+    verb: string,
+    options: O,
+    known: Readonly<Record<string, true>>,
+    use: (options: O) => Promise<T>,
+  ): Promise<T> {
+    return this.#call(async () => {
+      checkOptions(`the options to ${verb} a queue`, options, known)
+      const own = copyOptions(options, known)
+      await abortable(this.#prepare(), `Cannot ${verb} queue '${this.name}'`, own.signal)
+      return use(own)
+    })
+  }
+
+  /** Runs a call by name. `use` gets one `NamedCall` for each priority in the name's scope. */
   #withName<T>(
     verb: string,
     name: string,
     options: NamedJobOptions,
-    use: (call: NamedCall) => Promise<T>,
+    known: Readonly<Record<string, true>>,
+    use: (calls: readonly NamedCall[], prepared: Prepared) => Promise<T>,
   ): Promise<T> {
     return this.#call(async () => {
-      checkOptions(`the options of ${verb}`, options, NAMED_JOB_OPTIONS)
+      checkOptions(`the options of ${verb === 'await' ? 'result' : verb}`, options, known)
       const { priority = DEFAULT_PRIORITY, signal, timeoutMs } = options
       const bytes = nameBytesOf(name)
       const attempted = `Cannot ${verb} job ${show(name)} of queue '${this.name}'`
-      const { layout } = await abortable(this.#prepare(), attempted, signal)
-      const call = { requests: this.#requests, attempted, options: { signal, timeoutMs } }
-      return use({ ...call, layout, priority, name, bytes })
+      const prepared = await abortable(this.#prepare(), attempted, signal)
+      const { layout, names } = prepared
+      const call = {
+        requests: this.#requests,
+        attempted,
+        options: { signal, timeoutMs },
+        layout,
+        priority,
+        name,
+        bytes,
+      }
+      return use(names === null ? [call] : await names.spread(call), prepared)
     })
   }
 
@@ -262,31 +578,59 @@ export class Jobs<V = unknown, R = unknown> {
         'CLIENT_CLOSED',
         `Cannot use the jobs of queue '${this.name}': the handle is closed`,
       )
+    return this.#keepActive(work)
+  }
+
+  async #keepActive<T>(work: () => Promise<T>): Promise<T> {
     const { activeParts } = this.#host.cluster
     if (this.#callCount++ === 0) activeParts.add(this)
+    const before = this.#preparing
     try {
       return await work()
+    } catch (error) {
+      // The next call creates the queue again.
+      const isGone = error instanceof ClientError && GONE.includes(error.code)
+      if (isGone && this.#preparing === (before ?? this.#preparing)) this.#preparing = null
+      throw error
     } finally {
       if (--this.#callCount === 0) activeParts.delete(this)
     }
   }
 
-  /** Sets up the queue once. After a failure, the next call tries again. */
-  #prepare(): Promise<Prepared> {
-    return (this.#preparing ??= loadModule(() =>
-      Promise.all([import('./queue-setup.ts'), import('./job-results.ts')]),
+  /** Sets up the queue once. After a failure, the next call tries again. @param warns - As for `setUpQueue`. */
+  #prepare(warns = true): Promise<Prepared> {
+    if (this.#preparing !== null) return this.#preparing
+    const preparing = this.#setUp(warns).catch((error: unknown) => {
+      if (this.#preparing === preparing) this.#preparing = null
+      throw error
+    })
+    return (this.#preparing = preparing)
+  }
+
+  async #setUp(warns: boolean): Promise<Prepared> {
+    const [[{ setUpQueue }, { JobResults }], scope] = await Promise.all([
+      loadModule(() => Promise.all([import('./queue-setup.ts'), import('./job-results.ts')])),
+      this.#nameScope === 'queue' ? loadNames() : null,
+      this.#destroyed,
+    ])
+    const [requests, { signal }] = [this.#requests, this.#closed]
+    const setup = await setUpQueue(
+      { requests, groupId: this.name, given: this.#settings, options: { signal } },
+      warns,
     )
-      .then(async ([{ setUpQueue }, { JobResults }]) => {
-        const { signal } = this.#closed
-        const layout = await setUpQueue(this.#requests, this.name, this.#settings, { signal })
-        return { layout, results: new JobResults(this.#requests, layout, signal) }
-      })
-      .catch((error: unknown) => {
-        this.#preparing = null
-        throw error
-      }))
+    const { layout, recheck } = setup
+    if (recheck !== undefined)
+      void track(
+        this.#rechecks,
+        this.#keepActive(() => recheck),
+      )
+    const names = scope === null ? null : new scope.QueueNames(requests, layout, signal)
+    return { ...setup, names, results: new JobResults(requests, layout, signal) }
   }
 }
+
+const loadNames = () => loadModule(() => import('./queue-names.ts'))
+const loadContents = () => loadModule(() => import('./queue-contents.ts'))
 
 function track<T>(pending: Set<Promise<unknown>>, work: Promise<T>): Promise<T> {
   pending.add(work)
@@ -295,12 +639,15 @@ function track<T>(pending: Set<Promise<unknown>>, work: Promise<T>): Promise<T> 
 
 /**
  * Leaves out the headers that would make a job replace or repeat the job from which they were copied: every name, and the ID or
- * condition of a consumed record.
+ * condition of a consumed record. A job's attempts are not inherited either.
  */
-function ownHeaders(headers: AddJobOptions['headers'], topic: string): AddJobOptions['headers'] {
+function ownHeaders(
+  headers: AddJobOptions['headers'],
+  topic: string,
+): ReturnType<typeof headerPairs> | undefined {
   if (headers === undefined) return undefined
   return headerPairs(headers, topic).filter(([key, value]) => {
-    if (key === JOB_NAME_HEADER || key === JOB_REPLACES_HEADER) return false
+    if (key === JOB_NAME_HEADER || key === JOB_REPLACES_HEADER || isAttemptHeader(key)) return false
     return !(
       isConditionHeader(key) &&
       typeof value === 'object' &&

@@ -2,7 +2,7 @@
 import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../base/queue-topics.ts'
 import { outcomeKey, type JobIdentity } from '../../records/job-outcomes.ts'
 import { oneOf } from '../check-options.ts'
-import type { OutcomeStream } from './jobs-types.ts'
+import type { JobStatus, OutcomeStream } from './jobs-types.ts'
 
 export interface QueueLayout {
   readonly groupId: string
@@ -18,6 +18,10 @@ export function topicOfPriority({ groupId, topic, priorities }: QueueLayout, pri
   return oneOf('priority', priority, priorities) === DEFAULT_PRIORITY
     ? topic
     : priorityTopic(groupId, priority)
+}
+
+export function isUnfinished({ state }: Pick<JobStatus, 'state'>): boolean {
+  return state === 'waiting' || state === 'delayed' || state === 'running'
 }
 
 export function outcomeStreamOf(groupId: string, job: JobIdentity): OutcomeStream {

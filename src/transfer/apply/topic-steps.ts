@@ -14,7 +14,12 @@ import { toError } from '../../client/client-error.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
-import { ownDeadLetterTopic, queueTopics, type QueueTopic } from '../../base/queue-topics.ts'
+import {
+  ownDeadLetterTopic,
+  QUEUE_OWNER_CONFIG,
+  queueTopics,
+  type QueueTopic,
+} from '../../base/queue-topics.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import {
@@ -202,6 +207,7 @@ function roleOf(topic: string, declared: readonly DeclaredQueue[]): Role {
     ...(queues.length > 0 ? queueTopicConfigs(queues) : {}),
   }
   const keptConfigs = [
+    QUEUE_OWNER_CONFIG,
     ...Object.keys(defaults),
     ...(usersAs('outcomes').length > 0 ? Object.keys(OUTCOME_CONFIGS) : []),
     ...(usersAs('priority', 'outcomes', 'dead-letters').length > 0 ? TIERING_CONFIGS : []),

@@ -13,6 +13,13 @@ export async function POST(request: Request) {
 
   const user = (await findUser()) ?? (await signUp())
   const id = randomUUID()
-  await reports.add({ title, pages }, { name: `${user}:${id}` })
+  try {
+    await reports.add({ title, pages }, { name: `${user}:${id}` })
+  } catch (error) {
+    console.error(error)
+    return new Response('Cannot create the report: the queue is unavailable. Try again later', {
+      status: 503,
+    })
+  }
   return new Response(null, { status: 303, headers: { location: `/reports/${id}` } })
 }

@@ -1,0 +1,132 @@
+/** Counts and lists the jobs of a handle's queue, and reads their values from the log. Control plane. */
+import { groupBy } from '../../base/group-by.ts'
+import { DEFAULT_PRIORITY, priorityTopic } from '../../base/queue-topics.ts'
+import { within } from '../../base/wait.ts'
+import { jobNameOf } from '../../records/job-names.ts'
+import { abortable } from '../abortable-waits.ts'
+import { read } from '../admin/admin-dead-letters.ts'
+import { listJobs } from '../admin/admin-jobs.ts'
+import type { ListJobsOptions, QueueOffset } from '../admin/admin-queue-types.ts'
+import { describeQueues } from '../admin/admin-queues.ts'
+import { listOffsets } from '../admin/admin-records.ts'
+import type { AdminRequests } from '../admin/admin-requests.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
+import { toError } from '../client-error.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import { DeserializerPending } from '../deserializer-pending.ts'
+import { text, type Deserializer } from '../serde.ts'
+import type { Lookup } from './job-lookups.ts'
+import type { JobsCounts, JobStatus, JobValue, ListedJob } from './jobs-types.ts'
+import { isUnfinished } from './queue-layout.ts'
+
+export async function countJobs(
+  requests: AdminRequests,
+  groupId: string,
+  options: AdminOptions,
+): Promise<JobsCounts> {
+  let [queue] = await describeQueues(requests, [groupId], options)
+  const unknown = queue!.partitions.filter(({ depth }) => depth === null)
+  if (unknown.length > 0) {
+    // Wait for the leaders of these partitions, and fail without them, instead of reporting too few jobs.
+    await listOffsets(
+      requests,
+      unknown.map(({ topic, partition }) => ({ topic, partition, at: 'latest' })),
+      options,
+    )
+    ;[queue] = await describeQueues(requests, [groupId], options)
+  }
+  const { depth, inFlight, delayed, deadLetterPending, deadLetters, settings } = queue!
+  const counts = { delayed: delayed ?? 0, running: inFlight ?? 0 }
+  const failedCount = deadLetterPending ?? 0
+  return {
+    waiting: Math.max(0, (depth ?? 0) - counts.delayed - counts.running - failedCount),
+    ...counts,
+    deadLetters:
+      settings.deadLetterTopic === '' ? 0 : deadLetters === null ? null : deadLetters + failedCount,
+  }
+}
+
+export async function listWithValues<V>(
+  requests: AdminRequests,
+  groupId: string,
+  options: ListJobsOptions,
+  deserialize: Deserializer<V | null>,
+): Promise<ListedJob<V>[]> {
+  const lookup = { requests, options, attempted: `Cannot list the jobs of queue '${groupId}'` }
+  const prefix = priorityTopic(groupId, '')
+  const listed: ListedJob<V>[] = []
+  const jobs = await listJobs(requests, groupId, options)
+  for (const some of groupBy(jobs, ({ topic, partition }) => `${topic} ${partition}`).values()) {
+    const records = await readRecords(lookup, some)
+    for (const { topic, partition, offset, timestamp, state, deliveryCount, dueMs, id, error } of some) {
+      const record = records.get(offset)
+      const name = text.deserialize(jobNameOf(record?.headers ?? []))
+      listed.push({
+        ...{ topic, partition, offset, timestamp, state, deliveryCount, name },
+        key: name === null ? text.deserialize(record?.key ?? null) : null,
+        priority: topic.startsWith(prefix) ? topic.slice(prefix.length) : DEFAULT_PRIORITY,
+        ...(dueMs !== null && { dueMs }),
+        ...(id !== undefined && { id }),
+        ...(error !== undefined && { error }),
+        ...(await valueOf(lookup, record, deserialize)),
+      })
+    }
+  }
+  return listed
+}
+
+export async function addValue<R, V>(
+  lookup: Lookup,
+  status: JobStatus<R>,
+  deserialize: Deserializer<V | null>,
+): Promise<JobStatus<R, V>> {
+  if (!isUnfinished(status)) return status as JobStatus<R, V>
+  const record = (await readRecords(lookup, [status])).get(status.offset)
+  return { ...(status as JobStatus<R, V>), ...(await valueOf(lookup, record, deserialize)) }
+}
+
+/** @param places - Of one partition, in ascending order. */
+async function readRecords(
+  { requests, options }: Lookup,
+  places: readonly QueueOffset[],
+): Promise<Map<number, ConsumerRecord>> {
+  const wanted = new Set(places.map(({ offset }) => offset))
+  const found = new Map<number, ConsumerRecord>()
+  let nextOffset = 0
+  for (const place of places) {
+    if (place.offset < nextOffset) continue
+    // Read one batch and then seek, because many finished jobs may lie between two unfinished ones.
+    for await (const batch of read(requests, place, options)) {
+      for (const record of batch.records) if (wanted.has(record.offset)) found.set(record.offset, record)
+      nextOffset = batch.nextOffset
+      if (nextOffset > place.offset) break
+    }
+  }
+  return found
+}
+
+/** A value that cannot be deserialized is reported, not thrown, so that it does not hide the other jobs of a page. */
+async function valueOf<V>(
+  { requests, attempted, options }: Lookup,
+  record: ConsumerRecord | undefined,
+  deserialize: Deserializer<V | null>,
+): Promise<JobValue<V>> {
+  if (record === undefined) return { valueError: 'its record was deleted' }
+  const timeoutMs = requests.timeoutMs(options)
+  let isWaiting = true
+  const decode = async (): Promise<JobValue<V>> => {
+    try {
+      return { value: (await deserialize(record.value)) as V }
+    } catch (error) {
+      if (!(error instanceof DeserializerPending) || !isWaiting) return { valueError: toError(error).message }
+      return error.ready.then(decode)
+    }
+  }
+  const decoding = within(
+    requests.cluster.ports.clock,
+    timeoutMs,
+    abortable(decode(), attempted, options.signal),
+  )
+  const decoded = await decoding.finally(() => (isWaiting = false))
+  return decoded ?? { valueError: `its deserializer did not finish within ${timeoutMs} ms` }
+}
