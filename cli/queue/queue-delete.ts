@@ -30,9 +30,9 @@ export function deleteCommand(context: Context): Command {
     )
     .option('-y, --yes', 'skip the confirmation prompt')
   return addConnectOptions(command).action((groupIds: string[], options: DeleteOptions) =>
-    withClient(context, options, (client) =>
-      (options.withData === true ? destroyQueues : deleteQueues)(context, client, groupIds, options),
-    ),
+    options.withData === true
+      ? withClient(context, options, (client) => destroyQueues(context, client, groupIds, options), 'nothing')
+      : withClient(context, options, (client) => deleteQueues(context, client, groupIds, options)),
   )
 }
 
@@ -54,7 +54,7 @@ async function deleteQueues(
     if (topics.length === 0) continue
     const command = millraceCommand('queue delete', nameOrPlaceholder(groupId), '--with-data')
     await context.err.note(
-      `Its topics remain, including ${topics.join(', ')}, so a new queue of this name can run their finished and cancelled jobs again. To delete them, run \`${command}\``,
+      `Its topics remain, including ${topics.join(', ')}, so a new queue of this name can run their finished and cancelled jobs again. To delete those that the queue created, run \`${command}\``,
     )
   }
 }

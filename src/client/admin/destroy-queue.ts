@@ -11,12 +11,14 @@ import { errorCode } from '../../protocol/errors.ts'
 import { show } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { Client } from '../client.ts'
+import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { DestroyedQueue } from '../jobs/jobs-types.ts'
 import { settingsOf } from '../queue-settings.ts'
 import { RESOURCE_TYPES } from './admin-answers.ts'
 import { alterConfigs, describeConfigs } from './admin-configs.ts'
 import { findFeatureLevel } from './admin-features.ts'
 import { listGroupOffsets } from './admin-group-offsets.ts'
+import type { GroupListing } from './admin-group-types.ts'
 import { deleteGroups, describeGroups, forEachGroup, listGroups, nonEmptyError } from './admin-groups.ts'
 import { checkPermissions } from './admin-permissions.ts'
 import { describePartitions, describeSettings } from './admin-queues.ts'
@@ -25,7 +27,6 @@ import { deleteTopics, listTopics } from './admin-topics.ts'
 import type { AdminOptions, ListingGap } from './admin-types.ts'
 import { redriveGroupOf } from './dead-letter-ranges.ts'
 import { gapError } from './listing-gap.ts'
-import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 
 const RETAINING_GROUPS = 'retention.share.groups'
 
@@ -41,14 +42,11 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   const { requests, client, groupId, options } = call
   const attempted = `Cannot delete queue '${groupId}'`
   const isMillrace = (await findFeatureLevel(requests, options)) !== null
-  // Without this right, the list of groups silently lacks those that the user may not describe.
-  const right = { operation: 'DESCRIBE', resourceType: 'CLUSTER' } as const
-  if (isMillrace && !(await checkPermissions(requests, [right], options))[0]!)
-    throw new ClientError(
-      'CLUSTER_AUTHORIZATION_FAILED',
-      `${attempted}: this user cannot see whether other groups read its topics. Grant DESCRIBE on the cluster`,
-    )
-  const users = await findOtherUsers(call, attempted)
+  if (isMillrace) await checkRights(call, attempted)
+  const gaps: ListingGap[] = []
+  const groups = await listGroups(requests, { ...options, onIncomplete: (gap) => void gaps.push(gap) })
+  if (gaps.length > 0) throw gapError(attempted, gaps[0]!)
+  const users = await findOtherUsers(call, groups, attempted)
   const [group] = (await unlessMissing(describeGroups(requests, [groupId], options))) ?? []
   if (group !== undefined && group.kind !== 'share')
     throw new ClientError('GROUP_ID_NOT_FOUND', `${attempted}: it is a ${group.kind} group`)
@@ -79,8 +77,8 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   for (const { topic, name } of schedules)
     if (scheduled.has(topic)) await client.removeSchedule(topic, name, options)
   for (const topic of deletedTopics) await unlessMissing(deleteTopics(requests, [topic], options))
-  await unlessMissing(deleteGroups(requests, [redriveGroupOf(groupId)], options))
-  if (group !== undefined) await unlessMissing(deleteGroups(requests, [groupId], options))
+  for (const id of [redriveGroupOf(groupId), groupId])
+    if (groups.some((each) => each.groupId === id)) await unlessMissing(deleteGroups(requests, [id], options))
   const set = Object.fromEntries(configs.map(({ name }) => [name, null]))
   if (configs.length > 0) await alterConfigs(requests, [{ type: 'group', name: groupId, set }], options)
   for (const { topic, reason, command } of keptTopics)
@@ -93,15 +91,32 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   return { deletedTopics, keptTopics }
 }
 
+async function checkRights({ requests, groupId, options }: Call, attempted: string): Promise<void> {
+  const rights = [
+    { operation: 'DELETE', resourceType: 'GROUP', resourceName: groupId },
+    { operation: 'DESCRIBE', resourceType: 'CLUSTER' },
+  ] as const
+  const [mayDelete, seesAll] = await checkPermissions(requests, rights, options)
+  if (mayDelete !== true)
+    throw new ClientError(
+      'GROUP_AUTHORIZATION_FAILED',
+      `${attempted}: this user may not delete it. Grant DELETE on its group`,
+    )
+  // Without this right, the list of groups silently lacks those that the user may not describe.
+  if (seesAll !== true)
+    throw new ClientError(
+      'CLUSTER_AUTHORIZATION_FAILED',
+      `${attempted}: this user cannot see whether other groups read its topics. Grant DESCRIBE on the cluster`,
+    )
+}
+
 /** Maps each topic that another group reads, or that another queue writes to, to one such group. */
 async function findOtherUsers(
   { requests, groupId, options }: Call,
+  groups: readonly GroupListing[],
   attempted: string,
 ): Promise<Map<string, string>> {
-  const gaps: ListingGap[] = []
-  const listed = await listGroups(requests, { ...options, onIncomplete: (gap) => void gaps.push(gap) })
-  if (gaps.length > 0) throw gapError(attempted, gaps[0]!)
-  const kinds = new Map(listed.map((each) => [each.groupId, each.kind]))
+  const kinds = new Map(groups.map((each) => [each.groupId, each.kind]))
   const others = [...kinds.keys()].filter((id) => id !== groupId && id !== redriveGroupOf(groupId))
   const users = new Map<string, string>()
   await forEachGroup(requests, attempted, others, options, async (coordinator) => {

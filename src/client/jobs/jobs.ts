@@ -90,9 +90,6 @@ const NAMED_JOB_OPTIONS = { priority: true, ...CALL_OPTIONS } as const satisfies
   true
 >
 
-/** The errors that mean that the queue was deleted, or the cluster was reset. */
-const GONE: readonly string[] = ['UNKNOWN_TOPIC_OR_PARTITION', 'GROUP_ID_NOT_FOUND']
-
 /** How often a named job is sent again after partitions were added, and the step by which the pause before that grows. */
 const REROUTES = { countMax: 10, pauseMs: 100 }
 
@@ -353,8 +350,8 @@ export class Jobs<V = unknown, R = unknown> {
    * progress. It deletes only the topics that the queue created and that no other queue or group uses. After a failure, call it again.
    * The handle stays usable: its next call creates a new queue. Do not await `destroy` in a handler.
    *
-   * @throws {ClientError} `NON_EMPTY_GROUP` if another worker runs, or `CLUSTER_AUTHORIZATION_FAILED` without the right to see all
-   *   groups. Nothing is deleted then.
+   * @throws {ClientError} `NON_EMPTY_GROUP` if another worker runs, or an authorization error without the right to describe the
+   *   cluster and all groups. Nothing is deleted then.
    */
   destroy(options: AdminOptions = {}): Promise<DestroyedQueue> {
     return this.#call(async () => {
@@ -589,8 +586,7 @@ export class Jobs<V = unknown, R = unknown> {
       return await work()
     } catch (error) {
       // The next call creates the queue again.
-      const isGone = error instanceof ClientError && GONE.includes(error.code)
-      if (isGone && this.#preparing === (before ?? this.#preparing)) this.#preparing = null
+      if (isGone(error) && this.#preparing === (before ?? this.#preparing)) this.#preparing = null
       throw error
     } finally {
       if (--this.#callCount === 0) activeParts.delete(this)
@@ -631,6 +627,15 @@ export class Jobs<V = unknown, R = unknown> {
 
 const loadNames = () => loadModule(() => import('./queue-names.ts'))
 const loadContents = () => loadModule(() => import('./queue-contents.ts'))
+
+/** Whether an error means that the queue was deleted, or the cluster was reset. A send to a deleted topic can also time out. */
+function isGone(error: unknown): boolean {
+  if (!(error instanceof ClientError)) return false
+  return (
+    ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID', 'GROUP_ID_NOT_FOUND'].includes(error.code) ||
+    isGone(error.cause)
+  )
+}
 
 function track<T>(pending: Set<Promise<unknown>>, work: Promise<T>): Promise<T> {
   pending.add(work)

@@ -201,3 +201,15 @@ it('names a queue that dropped jobs in health, with a remedy that works', async 
   ])
   expect(findQueueNotes(queues, queues[0].partitions[0].lastLossMs + 3 * 86_400_000)).toEqual([])
 })
+
+it('warns that a deleted queue keeps its jobs, and deletes them with --with-data', async () => {
+  const taken = await broker.createTopic()
+  await millrace(`queue create doomed --dead-letter-topic ${taken}`)
+  expect((await millrace('queue delete doomed')).err).toMatch(
+    /jobs again.*`millrace queue delete doomed --with-data`/,
+  )
+  const { out, err } = await millrace('queue delete doomed --with-data')
+  expect(out).toBe('Deleted queue doomed\nDeleted topic doomed\n')
+  expect(err).toContain(`run \`millrace topic delete ${taken}\``)
+  expect((await millrace(`queue delete ${taken} --with-data`)).err).toContain('it does not exist')
+})

@@ -28,3 +28,40 @@ it('creates a queue, cancels a job and starts a schedule with the permissions th
   await allow('TOPIC', '@keys/millrace/schedules/mail/daily', 'WRITE')
   expect((await schedule()).name).toBe('daily')
 })
+
+it('destroys a queue only for a user who may delete it and sees all groups', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  const admin = owner.admin()
+  await admin.setUser('app', { password: 'a password' })
+  const allow = (resourceType, resourceName, operation) =>
+    admin.createAcls([{ principal: 'User:app', operation, resourceType, resourceName }])
+  await admin.createQueue('mail')
+  await admin.alterGroupOffsets('audit', [{ topic: 'mail', partition: 0, offset: 0 }])
+  for (const topic of ['mail', 'mail-dead-letters']) await allow('TOPIC', topic, 'ALL')
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({ logger: silentLogger, sasl })
+  const destroy = () => client.jobs('mail').destroy()
+
+  await expect(destroy()).rejects.toThrow('Grant DELETE')
+  await allow('GROUP', 'mail', 'ALL')
+  await expect(destroy()).rejects.toThrow('Grant DESCRIBE')
+  await allow('CLUSTER', 'kafka-cluster', 'DESCRIBE')
+  await expect(destroy()).rejects.toThrow('audit')
+  expect(await admin.listTopics()).toHaveLength(2)
+  await allow('GROUP', '*', 'DESCRIBE')
+  await expect(destroy()).rejects.toThrow('key store')
+  await admin.createAcls([
+    {
+      principal: 'User:app',
+      operation: 'ALL',
+      resourceType: 'TOPIC',
+      resourceName: '@keys/millrace/schedules/mail',
+      patternType: 'PREFIXED',
+    },
+  ])
+  expect(await destroy()).toMatchObject({
+    deletedTopics: ['mail-dead-letters'],
+    keptTopics: [{ topic: 'mail' }],
+  })
+})

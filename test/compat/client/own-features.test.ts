@@ -66,6 +66,7 @@ it.skipIf(kafkaMissing !== null)(
       'key.placement': 'x',
       'deduplication.window.ms': 1000,
       'retention.share.groups': 'q',
+      'queue.owner': 'q',
     }
     const calls = [
       ...Object.entries(queueSettings).map(([name, value]) => ['configureQueue', 'q', { [name]: value }]),
@@ -87,5 +88,14 @@ it.skipIf(kafkaMissing !== null)(
     ]
     for (const [method, ...args] of calls)
       await expect(admin[method](...args), JSON.stringify([method, args])).rejects.toThrow('needs Millrace')
+
+    const warned = []
+    const logger = { ...silentLogger, warn: (_, { setting }) => void (setting && warned.push(setting)) }
+    await using app = new Client({ bootstrap: kafka.bootstrap, logger })
+    const open = () =>
+      app.jobs('q', { topic: 't', orderByKey: true, rateLimit: 5, paused: false, deliveryLimit: 5 })
+    await open().add(1)
+    await expect(open().add(1, { notBefore: Date.now() + 60_000 })).rejects.toThrow('would run at once')
+    expect(warned).toEqual(['orderByKey', 'rateLimit'])
   },
 )

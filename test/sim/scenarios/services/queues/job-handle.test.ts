@@ -107,7 +107,7 @@ describe('the calls on the whole queue', () => {
     await run(open({ deliveryLimit: 3, priorities: ['normal'], outcomes: false }).configure())
     expect(await settingsOf()).toMatchObject({ ...PRIORITIES, deliveryLimit: 3 })
     await run(open({ priorities: ['low', 'normal'] }).configure())
-    expect((await settingsOf()).priorities).toEqual(['high', 'low', 'normal'])
+    expect((await settingsOf()).priorities).toEqual(['low', 'high', 'normal'])
   })
 
   it('await a result by name from another process', async () => {
@@ -297,6 +297,15 @@ describe('destroy', () => {
     await run(world.admin.deleteGroups(['mail']))
     await run(open({}).destroy())
     expect(await topics()).toEqual([])
+  })
+
+  it('at level 8, marks and deletes no topic', async () => {
+    const { world, run, jobs, failureOf } = await start({}, { level: 8 })
+    await run(jobs.add(1, { priority: 'high' }))
+    const mark = { type: 'topic', name: 'mail', set: { 'queue.owner': 'mail' } }
+    expect((await failureOf(world.admin.alterConfigs([mark]))).message).toContain('millrace.version 9')
+    const { deletedTopics, keptTopics } = await run(jobs.destroy())
+    expect([deletedTopics.length, keptTopics.length]).toEqual([0, 5])
   })
 
   it('keeps the topics of a restored queue', async () => {
