@@ -5,7 +5,8 @@
  * - A topic is deleted only if it is marked as the queue's own, and a complete list of groups shows no other user.
  * - Topics are deleted before the group, so that an interrupted call makes no finished job run again. Another call completes it.
  */
-import { QUEUE_OWNER_CONFIG, queueTopics } from '../../base/queue-topics.ts'
+import { pushAll } from '../../base/arrays.ts'
+import { namesOf, QUEUE_OWNER_CONFIG, queueTopics } from '../../base/queue-topics.ts'
 import { millraceCommand } from '../../base/shell-command.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { show } from '../check-options.ts'
@@ -14,6 +15,7 @@ import type { Client } from '../client.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { DestroyedQueue } from '../jobs/jobs-types.ts'
 import { settingsOf } from '../queue-settings.ts'
+import type { ScheduleDescription } from '../schedule/schedule-types.ts'
 import { RESOURCE_TYPES } from './admin-answers.ts'
 import { alterConfigs, describeConfigs } from './admin-configs.ts'
 import { findFeatureLevel } from './admin-features.ts'
@@ -61,8 +63,7 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
 
   const deletedTopics: string[] = []
   const keptTopics: DestroyedQueue['keptTopics'][number][] = []
-  const schedules = isMillrace ? await client.listSchedules(options) : []
-  const scheduled = new Set<string>()
+  const schedules: ScheduleDescription[] = []
   for (const { topic, owner, queues } of await readMarks(call, attempted)) {
     if (owner !== groupId && !used.includes(topic)) continue
     const other = users.get(topic) ?? queues.find((queue) => queue !== groupId)
@@ -71,11 +72,12 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
     if (other === undefined && owner === groupId) deletedTopics.push(topic)
     else keptTopics.push({ topic, reason, command: millraceCommand('topic delete', topic) })
     // The schedules of a topic that others use may be theirs.
-    if (other === undefined && (owner === groupId || queues.includes(groupId))) scheduled.add(topic)
+    const isOwn = other === undefined && (owner === groupId || queues.includes(groupId))
+    if (isOwn && !namesOf(named, 'outcomes', 'dead-letters').includes(topic))
+      pushAll(schedules, await client.listSchedules({ ...options, topic }))
   }
 
-  for (const { topic, name } of schedules)
-    if (scheduled.has(topic)) await client.removeSchedule(topic, name, options)
+  for (const { topic, name } of schedules) await client.removeSchedule(topic, name, options)
   for (const topic of deletedTopics) await unlessMissing(deleteTopics(requests, [topic], options))
   for (const id of [redriveGroupOf(groupId), groupId])
     if (groups.some((each) => each.groupId === id)) await unlessMissing(deleteGroups(requests, [id], options))

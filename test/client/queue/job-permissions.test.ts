@@ -50,16 +50,6 @@ it('destroys a queue only for a user who may delete it and sees all groups', asy
   await expect(destroy()).rejects.toThrow('audit')
   expect(await admin.listTopics()).toHaveLength(2)
   await allow('GROUP', '*', 'DESCRIBE')
-  await expect(destroy()).rejects.toThrow('key store')
-  await admin.createAcls([
-    {
-      principal: 'User:app',
-      operation: 'ALL',
-      resourceType: 'TOPIC',
-      resourceName: '@keys/millrace/schedules/mail',
-      patternType: 'PREFIXED',
-    },
-  ])
   expect(await destroy()).toMatchObject({
     deletedTopics: ['mail-dead-letters'],
     keptTopics: [{ topic: 'mail' }],

@@ -170,7 +170,6 @@ describe('the jobs of one name', () => {
     work()
     for (const value of ['one', 'two']) await run((await add(value, NAMED)).result())
     await run(world.admin.deleteTopics(['r']))
-    await run(world.admin.createQueue('r'))
     const job = await run(jobs.add('three', NAMED).catch(() => jobs.add('three', NAMED)))
     expect(await run(job.result())).toBe('three')
     expect(await run(jobs.get('n'))).toMatchObject({ offset: 0, result: 'three' })
