@@ -1,16 +1,41 @@
 /** The load generator for `job-speeds`: an application that adds jobs one by one and runs them, on Millrace or with BullMQ. */
 import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Client } from '../../src/index.ts'
+import { pathToFileURL } from 'node:url'
+import * as own from '../../src/index.ts'
 
 export type JobSpeedTarget =
-  | { readonly bootstrap: string }
+  /** `library` is the client of another build. */
+  | { readonly bootstrap: string; readonly library?: string | undefined }
   /** `bullmq` is the path of that package. */
   | { readonly bullmq: string; readonly backend: 'redis' | 'postgres'; readonly port: number }
 
-export type JobSpeedWork =
-  /** Adds jobs with `concurrency` calls in flight. The result is adds a second. */
-  | { readonly kind: 'add'; readonly count: number; readonly concurrency: number }
+export type JobSpeedWork = JobSpeedCase & {
+  /** Whether the queue has two priorities and stores results. */
+  readonly hasResults?: boolean
+}
+
+type JobSpeedCase =
+  /** Adds jobs with `concurrency` calls in flight. The result is adds a second. A debounced job replaces one of 20 delayed jobs. */
+  | {
+      readonly kind: 'add'
+      readonly count: number
+      readonly concurrency: number
+      readonly naming?: 'all' | 'half' | 'debounced'
+    }
+  /** Finds waiting jobs by name. The result is lookups a second. */
+  | { readonly kind: 'get'; readonly count: number; readonly concurrency: number }
+  /** Each of `concurrency` callers adds a job and awaits its result, in turn. The result is results a second. */
+  | { readonly kind: 'results'; readonly count: number; readonly concurrency: number }
+  /** Awaits one job at a time. The result is the median time to its result in ms: from the add, or from the end of a slow handler. */
+  | {
+      readonly kind: 'result'
+      readonly count: number
+      readonly concurrency: number
+      readonly handlerMs: number
+    }
+  /** The result is the time from opening a new queue to its first result, in ms. */
+  | { readonly kind: 'first'; readonly count: number; readonly concurrency: number }
   /** Adds a job every 20 ms for an idle worker. The result is the median time from add to start, in ms. */
   | { readonly kind: 'start'; readonly count: number; readonly concurrency: number }
   /** Runs a backlog. The result is jobs a second, from the start of the first job to the end of the last handler. */
@@ -22,15 +47,29 @@ interface Job {
   readonly addedMs: number
 }
 
+interface AddOptions {
+  readonly name?: string | undefined
+  readonly isUrgent?: boolean
+  readonly isDebounced?: boolean
+}
+
 interface JobQueue {
-  add(job: Job): Promise<unknown>
+  add(job: Job, options?: AddOptions): Promise<{ result(): Promise<unknown> }>
+  get(name: string): Promise<unknown>
   /** Starts a worker. The promise rejects if the worker fails. */
-  work(concurrency: number, handler: (job: Job) => Promise<void>): Promise<unknown>
+  work(concurrency: number, handler: (job: Job) => Promise<unknown>): Promise<unknown>
   close(): Promise<unknown>
 }
 
 interface Closable {
   close(): Promise<void>
+  setMaxListeners(count: number): void
+  waitUntilReady(): Promise<unknown>
+}
+
+interface BullmqJob {
+  waitUntilFinished(events: unknown): Promise<unknown>
+  getState(): Promise<string>
 }
 
 /** The parts of BullMQ that are used. BullMQ is not a dependency of the project, so its types are not available. */
@@ -40,10 +79,14 @@ interface Bullmq {
     name: string,
     options: object,
     backend: unknown,
-  ) => Closable & { add(name: string, job: Job): Promise<unknown> }
+  ) => Closable & {
+    add(name: string, job: Job, options: object): Promise<BullmqJob>
+    getJob(id: string): Promise<BullmqJob>
+  }
+  readonly QueueEvents: new (name: string, options: object, backend: unknown) => Closable
   readonly Worker: new (
     name: string,
-    handler: (job: { data: Job }) => Promise<void>,
+    handler: (job: { data: Job }) => Promise<unknown>,
     options: object,
     backend: unknown,
   ) => Closable & { run(): Promise<unknown> }
@@ -52,9 +95,12 @@ interface Bullmq {
 export const JOB_TEXT_BYTES = 200
 const TEXT = 'x'.repeat(JOB_TEXT_BYTES)
 const ADD_INTERVAL_MS = 20
+const RESULT_INTERVAL_MS = 10
+const DEBOUNCE = { nameCount: 20, delayMs: 60_000 }
 const BACKLOG_CONCURRENCY = 64
 const CASE_MS_MAX = 120_000
 
+const medianOf = (values: number[]): number => values.sort((a, b) => a - b)[values.length >> 1]!
 const newJob = (): Job => ({ text: TEXT, addedMs: performance.now() })
 
 export async function jobSpeedLoad(
@@ -64,12 +110,15 @@ export async function jobSpeedLoad(
   return {
     async measure(work) {
       const name = `speeds-${queueCount++}`
-      const queue = 'bootstrap' in target ? openMillrace(target.bootstrap, name) : openBullmq(target, name)
+      const [hasResults, openedMs] = [work.hasResults === true, performance.now()]
+      const queue = await ('bootstrap' in target
+        ? openMillrace(target, name, hasResults)
+        : openBullmq(target, name, hasResults))
       const timeout = sleep(CASE_MS_MAX, null, { ref: false }).then(() => {
         throw new Error(`Cannot measure the queue: the case took longer than ${CASE_MS_MAX} ms`)
       })
       try {
-        return await Promise.race([measure(queue, work), timeout])
+        return await Promise.race([measure(queue, work, openedMs), timeout])
       } finally {
         await queue.close()
       }
@@ -77,13 +126,34 @@ export async function jobSpeedLoad(
   }
 }
 
-async function measure(queue: JobQueue, work: JobSpeedWork): Promise<number> {
+async function measure(queue: JobQueue, work: JobSpeedWork, openedMs: number): Promise<number> {
   const { count, concurrency } = work
+  if (work.kind === 'result' || work.kind === 'results' || work.kind === 'first')
+    return measureResults(queue, work, openedMs)
   // The first job creates the queue and opens the connections, and is not measured.
   await queue.add(newJob())
-  if (work.kind === 'add') return addJobs(queue, count, concurrency)
+  const add = (optionsOf: (index: number) => AddOptions) => (index: number) =>
+    queue.add(newJob(), optionsOf(index))
+  if (work.kind === 'add')
+    return perSecond(
+      count,
+      concurrency,
+      add((index) => namingOf(work.naming, index)),
+    )
   if (work.kind === 'start') return measureStart(queue, count, concurrency)
-  await addJobs(queue, count - 1, BACKLOG_CONCURRENCY)
+  if (work.kind === 'get') {
+    await perSecond(
+      count,
+      BACKLOG_CONCURRENCY,
+      add((index) => namingOf('all', index)),
+    )
+    return perSecond(count, concurrency, (index) => queue.get(namingOf('all', index).name!))
+  }
+  await perSecond(
+    count - 1,
+    BACKLOG_CONCURRENCY,
+    add((index) => ({ isUrgent: work.hasResults === true && index % 2 === 0 })),
+  )
   let startMs: number | undefined
   await runJobs(queue, count, concurrency, async () => {
     startMs ??= performance.now()
@@ -92,15 +162,46 @@ async function measure(queue: JobQueue, work: JobSpeedWork): Promise<number> {
   return (1000 * count) / (performance.now() - startMs!)
 }
 
-/** @returns Adds a second. */
-async function addJobs(queue: JobQueue, count: number, concurrency: number): Promise<number> {
+function namingOf(naming: 'all' | 'half' | 'debounced' | undefined, index: number): AddOptions {
+  if (naming === 'debounced') return { name: `job-${index % DEBOUNCE.nameCount}`, isDebounced: true }
+  return naming === 'all' || (naming === 'half' && index % 2 === 0) ? { name: `job-${index}` } : {}
+}
+
+/** @returns Calls a second. */
+async function perSecond(
+  count: number,
+  concurrency: number,
+  call: (index: number) => Promise<unknown>,
+): Promise<number> {
   const startMs = performance.now()
-  let leftCount = count
-  const addInTurn = async (): Promise<void> => {
-    while (leftCount-- > 0) await queue.add(newJob())
+  let nextIndex = 0
+  const callInTurn = async (): Promise<void> => {
+    while (nextIndex < count) await call(nextIndex++)
   }
-  await Promise.all(Array.from({ length: concurrency }, addInTurn))
+  await Promise.all(Array.from({ length: concurrency }, callInTurn))
   return (1000 * count) / (performance.now() - startMs)
+}
+
+async function measureResults(queue: JobQueue, work: JobSpeedWork, openedMs: number): Promise<number> {
+  const handlerMs = work.kind === 'result' ? work.handlerMs : 0
+  let endedMs = 0
+  const worker = queue.work(work.concurrency, async () => {
+    if (handlerMs > 0) await sleep(handlerMs)
+    endedMs = performance.now()
+    return 1
+  })
+  const addAndAwait = async (): Promise<unknown> => (await queue.add(newJob())).result()
+  await Promise.race([worker, addAndAwait()])
+  if (work.kind === 'first') return performance.now() - openedMs
+  if (work.kind === 'results') return perSecond(work.count, work.concurrency, addAndAwait)
+  const waitsMs: number[] = []
+  while (waitsMs.length < work.count) {
+    const startMs = performance.now()
+    await addAndAwait()
+    waitsMs.push(performance.now() - (handlerMs > 0 ? endedMs : startMs))
+    await sleep(RESULT_INTERVAL_MS)
+  }
+  return medianOf(waitsMs)
 }
 
 /** Resolves when the handler has ended `count` times. */
@@ -112,9 +213,10 @@ function runJobs(
 ): Promise<void> {
   let leftCount = count
   return new Promise((resolve, reject) => {
-    const handleAndCount = async (job: Job): Promise<void> => {
+    const handleAndCount = async (job: Job): Promise<number> => {
       await handler(job)
       if (--leftCount === 0) resolve()
+      return 1
     }
     queue.work(concurrency, handleAndCount).catch(reject)
   })
@@ -129,23 +231,43 @@ async function measureStart(queue: JobQueue, count: number, concurrency: number)
   while (waitsMs.length === 0) await Promise.race([running, sleep(ADD_INTERVAL_MS)])
   for (let added = 0; added < count; added++) await Promise.all([queue.add(newJob()), sleep(ADD_INTERVAL_MS)])
   await running
-  return waitsMs.slice(1).sort((a, b) => a - b)[Math.floor(count / 2)]!
+  return medianOf(waitsMs.slice(1))
 }
 
 /** The producer and the worker have a client each, as they have a connection each in BullMQ. */
-function openMillrace(bootstrap: string, name: string): JobQueue {
+async function openMillrace(
+  { bootstrap, library }: Extract<JobSpeedTarget, { bootstrap: string }>,
+  name: string,
+  hasResults: boolean,
+): Promise<JobQueue> {
+  const { Client } = library === undefined ? own : ((await import(pathToFileURL(library).href)) as typeof own)
   const [producer, worker] = [new Client({ bootstrap }), new Client({ bootstrap })]
-  const jobs = producer.jobs<Job>(name)
+  const settings = hasResults ? { priorities: ['urgent', 'normal'], outcomes: true } : {}
+  const jobs = producer.jobs<Job>(name, settings)
+  // Create the queue before the worker starts, as BullMQ's `waitUntilReady` does.
+  if (hasResults) await jobs.get('none')
   return {
-    add: (job) => jobs.add(job),
+    add: (job, { name, isUrgent, isDebounced } = {}) =>
+      jobs.add(job, {
+        name,
+        priority: isUrgent === true ? 'urgent' : undefined,
+        ...(isDebounced === true && { ifExists: 'replace', notBefore: Date.now() + DEBOUNCE.delayMs }),
+      }),
+    get: (jobName) => jobs.get(jobName),
     work: (concurrency, handler) =>
-      worker.jobs<Job>(name).run(({ value }) => handler(value), { concurrency }),
+      worker.jobs<Job>(name, settings).run(({ value }) => handler(value), { concurrency }),
     close: () => Promise.all([producer.close(), worker.close()]),
   }
 }
 
-function openBullmq(target: Exclude<JobSpeedTarget, { bootstrap: string }>, name: string): JobQueue {
-  const { Queue, Worker, createPostgresBackend } = createRequire(import.meta.url)(target.bullmq) as Bullmq
+async function openBullmq(
+  target: Exclude<JobSpeedTarget, { bootstrap: string }>,
+  name: string,
+  hasResults: boolean,
+): Promise<JobQueue> {
+  const { Queue, QueueEvents, Worker, createPostgresBackend } = createRequire(import.meta.url)(
+    target.bullmq,
+  ) as Bullmq
   const isPostgres = target.backend === 'postgres'
   const backend = isPostgres ? createPostgresBackend : undefined
   const connection = {
@@ -153,10 +275,24 @@ function openBullmq(target: Exclude<JobSpeedTarget, { bootstrap: string }>, name
     port: target.port,
     ...(isPostgres && { user: 'postgres', migrate: true }),
   }
-  const queue = new Queue(name, { connection, defaultJobOptions: { removeOnComplete: true } }, backend)
+  const queue = new Queue(name, { connection, defaultJobOptions: { removeOnComplete: !hasResults } }, backend)
+  const events = hasResults ? new QueueEvents(name, { connection }, backend) : undefined
+  for (const part of events === undefined ? [] : [queue, events]) {
+    part.setMaxListeners(0)
+    await part.waitUntilReady()
+  }
   let worker: InstanceType<Bullmq['Worker']> | undefined
   return {
-    add: (job) => queue.add(name, job),
+    async add(job, { name: id, isUrgent, isDebounced } = {}) {
+      const { delayMs } = DEBOUNCE
+      const options =
+        isDebounced === true
+          ? { delay: delayMs, deduplication: { id, ttl: delayMs, extend: true, replace: true } }
+          : { jobId: id, ...(hasResults && { priority: isUrgent === true ? 1 : 2 }) }
+      const added = await queue.add(name, job, options)
+      return { result: () => added.waitUntilFinished(events) }
+    },
+    get: async (id) => (await queue.getJob(id)).getState(),
     work(concurrency, handler) {
       worker = new Worker(
         name,
@@ -166,6 +302,6 @@ function openBullmq(target: Exclude<JobSpeedTarget, { bootstrap: string }>, name
       )
       return worker.run()
     },
-    close: () => Promise.all([queue.close(), worker?.close()]),
+    close: () => Promise.all([queue.close(), worker?.close(), events?.close()]),
   }
 }

@@ -5,7 +5,7 @@
 import { existsSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../src/env/node/launch/free-ports.ts'
-import { BrokerProcess } from '../broker-process.ts'
+import { BrokerProcess, findBaseline } from '../broker-process.ts'
 import { JOB_TEXT_BYTES, type JobSpeedTarget, type JobSpeedWork } from '../load/job-speed-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { bullmqPath } from '../peers/install.ts'
@@ -21,6 +21,7 @@ import {
   type WorkloadContext,
 } from '../workload.ts'
 
+const WITH_RESULTS = { concurrency: 8, hasResults: true }
 const SECTIONS: Readonly<Record<string, JobSpeedWork>> = {
   'add, 1 at a time': { kind: 'add', count: 1000, concurrency: 1 },
   'add, 64 at a time': { kind: 'add', count: 5000, concurrency: 64 },
@@ -29,9 +30,35 @@ const SECTIONS: Readonly<Record<string, JobSpeedWork>> = {
   'handler of 5 ms, 8 at a time': { kind: 'run', count: 2000, concurrency: 8, handlerMs: 5 },
   'handler of 20 ms, 100 at a time': { kind: 'run', count: 4000, concurrency: 100, handlerMs: 20 },
   'handler of 15 ms, 1 at a time': { kind: 'run', count: 100, concurrency: 1, handlerMs: 15 },
+  'named add, 64 at a time': { ...WITH_RESULTS, kind: 'add', count: 3000, concurrency: 64, naming: 'all' },
+  'half named add, 64 at a time': {
+    ...WITH_RESULTS,
+    kind: 'add',
+    count: 3000,
+    concurrency: 64,
+    naming: 'half',
+  },
+  'debounced add, 64 at a time': {
+    ...WITH_RESULTS,
+    kind: 'add',
+    count: 1500,
+    concurrency: 64,
+    naming: 'debounced',
+  },
+  'lookup by name, 16 at a time': { ...WITH_RESULTS, kind: 'get', count: 1000, concurrency: 16 },
+  'priorities and results, 8 at a time': { ...WITH_RESULTS, kind: 'run', count: 2000, handlerMs: 0 },
+  'add to start with priorities': { ...WITH_RESULTS, kind: 'start', count: 60 },
+  'add to result': { ...WITH_RESULTS, kind: 'result', count: 60, handlerMs: 0 },
+  'end of a handler of 300 ms to result': { ...WITH_RESULTS, kind: 'result', count: 5, handlerMs: 300 },
+  'awaited results, 64 callers': { ...WITH_RESULTS, kind: 'results', count: 1500, concurrency: 64 },
+  'new queue to first result': { ...WITH_RESULTS, kind: 'first', count: 1 },
 }
 const METRICS: Readonly<Record<JobSpeedWork['kind'], Omit<Metric, 'value'>>> = {
   add: { name: 'throughput', unit: 'adds/s', better: 'higher' },
+  get: { name: 'throughput', unit: 'lookups/s', better: 'higher' },
+  results: { name: 'throughput', unit: 'results/s', better: 'higher' },
+  result: { name: 'median wait', unit: 'ms', better: 'lower' },
+  first: { name: 'wait', unit: 'ms', better: 'lower' },
   start: { name: 'median wait', unit: 'ms', better: 'lower' },
   run: { name: 'throughput', unit: 'jobs/s', better: 'higher' },
 }
@@ -45,19 +72,22 @@ interface QueueSystem {
 
 export const jobSpeeds: Workload = {
   name: 'job-speeds',
-  summary: 'one node: adds a second, add to start and jobs a second, beside BullMQ on Redis and PostgreSQL',
-  flags: [],
+  summary: 'one node: the rates and waits of adds, jobs and results, beside BullMQ on Redis and PostgreSQL',
+  flags: ['--baseline'],
   open: async (context) => {
     const { bootstrap } = await BrokerProcess.start(context, { directory: join(context.directory, 'broker') })
     const systems: QueueSystem[] = [
       { name: 'Millrace', durability: 'disk', target: { bootstrap } },
+      ...(context.baseline === null ? [] : [await startBaseline(context)]),
       ...(context.isToy ? [] : await startBullmqSystems(context)),
     ]
     const cases: Case[] = []
     for (const { name, durability, target } of systems) {
       const load = await startLoad(context, 'job-speed-load', target)
       for (const [section, full] of Object.entries(SECTIONS)) {
-        const work = { ...full, count: context.isToy ? full.count / TOY_DIVISOR : full.count }
+        // BullMQ on PostgreSQL does not finish this case.
+        if (full.kind === 'results' && 'backend' in target && target.backend === 'postgres') continue
+        const work = { ...full, count: context.isToy ? Math.ceil(full.count / TOY_DIVISOR) : full.count }
         cases.push({
           name: `${section}, ${name}`,
           section,
@@ -78,6 +108,19 @@ export const jobSpeeds: Workload = {
     }
     return cases
   },
+}
+
+async function startBaseline(context: WorkloadContext): Promise<QueueSystem> {
+  const main = findBaseline(context, 'dist/cli/main.js')
+  const { bootstrap } = await BrokerProcess.start(context, {
+    directory: join(context.directory, 'baseline'),
+    main,
+  })
+  return {
+    name: 'baseline',
+    durability: 'disk',
+    target: { bootstrap, library: findBaseline(context, 'dist/lib/index.js') },
+  }
 }
 
 async function startBullmqSystems(context: WorkloadContext): Promise<QueueSystem[]> {

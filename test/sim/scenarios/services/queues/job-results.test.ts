@@ -86,7 +86,7 @@ describe('a cancellation', () => {
     [true, 'connection'],
     [false, 'connection'],
     [false, 'leader'],
-  ])('returns true after a lost response; outcomes: %s, lost: %s', async (outcomes, lost) => {
+  ])('J14: returns true after a lost response; outcomes: %s, lost: %s', async (outcomes, lost) => {
     const { world, cluster, run, leader, client, add, later } = await start({ outcomes })
     const job = await add('job', later())
     const admin = client.admin()
