@@ -236,7 +236,8 @@ export async function createQueue(
   const hasChanged = await change(call, group, own, defaults, given)
   const { deadLetterTopic: former = '' } = settingsFrom(own)
   if (deadLetterTopic === '' && former !== '') warnOfDropping(requests.cluster, groupId, former)
-  if (!isNew) await warnOfStrandedJobs(requests, groupId, settingsFrom(own), wanted, options)
+  if (!isNew && !mergesPriorities)
+    await warnOfStrandedJobs(requests, groupId, settingsFrom(own), wanted, options)
   // Read the configs again, because a concurrent call may have set a value where this call had only a default.
   const final = settingsFrom({ ...defaults, ...(hasChanged ? await ownConfigs(call, group) : own), ...given })
   await onceKnown(call, () => storePositions(call, final.from))

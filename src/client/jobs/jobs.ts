@@ -10,12 +10,12 @@ import type {
   NewQueue,
   RedriveOptions,
 } from '../admin/admin-queue-types.ts'
+import type { Admin } from '../admin/admin.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
 import { abortable, pause } from '../abortable-waits.ts'
 import { checkList, checkOptions, flag, functionOf, isDate, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
-import type { Client } from '../client.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { isConsumedCondition } from '../consumed-conditions.ts'
 import { copyOptions } from '../copy-argument.ts'
@@ -29,8 +29,9 @@ import type { Queue } from '../queue/queue.ts'
 import { checkConcurrency, type ConcurrencyControl, type QueueOptions } from '../queue/queue-options.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
 import { SCHEDULE_OPTIONS } from '../schedule/copy-job.ts'
-import type { Schedule, ScheduleOptions } from '../schedule/schedule-types.ts'
+import type { Schedule, ScheduledRecord, ScheduleOptions } from '../schedule/schedule-types.ts'
 import { json, type Payload } from '../serde.ts'
+import type { ScheduleAdmin } from './destroy-queue.ts'
 import { attemptHeaders, isAttemptHeader } from './job-attempts.ts'
 import type { JobResults } from './job-results.ts'
 import type {
@@ -98,7 +99,10 @@ export interface JobsHost {
   readonly cluster: Cluster
   /** Creates a worker. The client tracks it, and drains it before closing anything that its handler may use. */
   readonly queue: <K, V>(options: QueueOptions<K, V>) => Queue<K, V>
-  readonly client: Pick<Client, 'admin' | 'schedule' | 'listSchedules' | 'removeSchedule'>
+  readonly client: ScheduleAdmin & {
+    admin(): Admin
+    schedule(name: string, options: ScheduleOptions, record: ScheduledRecord): Promise<Schedule>
+  }
   readonly onClosed: (handle: { close(): Promise<void> }) => void
 }
 
@@ -358,7 +362,7 @@ export class Jobs<V = unknown, R = unknown> {
       checkOptions('the options of destroy', options, CALL_OPTIONS)
       const own = copyOptions(options, CALL_OPTIONS)
       const attempted = `Cannot delete queue '${this.name}'`
-      const { destroyQueue } = await loadModule(() => import('../admin/destroy-queue.ts'))
+      const { destroyQueue } = await loadModule(() => import('./destroy-queue.ts'))
       const stopped = this.#stop()
       if (this.#closing === null) this.#stopping = new AbortController()
       await abortable(stopped, attempted, own.signal)
@@ -435,7 +439,7 @@ export class Jobs<V = unknown, R = unknown> {
     // With `nameScope: 'queue'`, an add also makes requests before and after its send.
     if (this.#adds.size > 0)
       await closeTimer.waitFor(
-        Promise.allSettled(this.#nameScope === 'queue' ? this.#adds : [this.#preparing]),
+        this.#nameScope === 'queue' ? Promise.allSettled(this.#adds) : Promise.allSettled([this.#preparing]),
       )
     await Promise.all(Object.values(this.#producers).map((producer) => producer.close()))
     if (this.#rechecks.size > 0) await closeTimer.waitFor(Promise.all(this.#rechecks))

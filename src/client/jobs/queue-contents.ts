@@ -116,7 +116,7 @@ async function valueOf<V>(
   let isWaiting = true
   const decode = async (): Promise<JobValue<V>> => {
     try {
-      return { value: (await deserialize(record.value)) as V }
+      return { value: (await Promise.resolve(deserialize(record.value))) as V }
     } catch (error) {
       if (!(error instanceof DeserializerPending) || !isWaiting) return { valueError: toError(error).message }
       return error.ready.then(decode)

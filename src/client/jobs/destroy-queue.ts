@@ -11,30 +11,40 @@ import { millraceCommand } from '../../base/shell-command.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { show } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
-import type { Client } from '../client.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
-import type { DestroyedQueue } from '../jobs/jobs-types.ts'
+import type { DestroyedQueue } from './jobs-types.ts'
 import { settingsOf } from '../queue-settings.ts'
-import type { ScheduleDescription } from '../schedule/schedule-types.ts'
-import { RESOURCE_TYPES } from './admin-answers.ts'
-import { alterConfigs, describeConfigs } from './admin-configs.ts'
-import { findFeatureLevel } from './admin-features.ts'
-import { listGroupOffsets } from './admin-group-offsets.ts'
-import type { GroupListing } from './admin-group-types.ts'
-import { deleteGroups, describeGroups, forEachGroup, listGroups, nonEmptyError } from './admin-groups.ts'
-import { checkPermissions } from './admin-permissions.ts'
-import { describePartitions, describeSettings } from './admin-queues.ts'
-import type { AdminRequests } from './admin-requests.ts'
-import { deleteTopics, listTopics } from './admin-topics.ts'
-import type { AdminOptions, ListingGap } from './admin-types.ts'
-import { redriveGroupOf } from './dead-letter-ranges.ts'
-import { gapError } from './listing-gap.ts'
+import type { ListSchedulesOptions, ScheduleDescription } from '../schedule/schedule-types.ts'
+import { RESOURCE_TYPES } from '../admin/admin-answers.ts'
+import { alterConfigs, describeConfigs } from '../admin/admin-configs.ts'
+import { findFeatureLevel } from '../admin/admin-features.ts'
+import { listGroupOffsets } from '../admin/admin-group-offsets.ts'
+import type { GroupListing } from '../admin/admin-group-types.ts'
+import {
+  deleteGroups,
+  describeGroups,
+  forEachGroup,
+  listGroups,
+  nonEmptyError,
+} from '../admin/admin-groups.ts'
+import { checkPermissions } from '../admin/admin-permissions.ts'
+import { describePartitions, describeSettings } from '../admin/admin-queues.ts'
+import type { AdminRequests } from '../admin/admin-requests.ts'
+import { deleteTopics, listTopics } from '../admin/admin-topics.ts'
+import type { AdminOptions, ListingGap } from '../admin/admin-types.ts'
+import { redriveGroupOf } from '../admin/dead-letter-ranges.ts'
+import { gapError } from '../admin/listing-gap.ts'
 
 const RETAINING_GROUPS = 'retention.share.groups'
 
+export interface ScheduleAdmin {
+  listSchedules(options: ListSchedulesOptions): Promise<ScheduleDescription[]>
+  removeSchedule(topic: string, name: string, options: AdminOptions): Promise<boolean>
+}
+
 interface Call {
   readonly requests: AdminRequests
-  readonly client: Pick<Client, 'listSchedules' | 'removeSchedule'>
+  readonly client: ScheduleAdmin
   readonly groupId: string
   readonly options: AdminOptions
 }
