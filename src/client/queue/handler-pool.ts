@@ -139,12 +139,16 @@ export class HandlerPool<K, V> {
    */
   get demand(): number {
     if (this.#isStuck || this.#isPaused) return 0
-    return (
-      this.#concurrency +
-      (this.#config.prefetch ?? this.adaptivePrefetch.count) -
-      this.#running.size -
-      this.#waiting.count
-    )
+    return this.#concurrency + (this.#config.prefetch ?? this.adaptivePrefetch.count) - this.#heldCount
+  }
+
+  /** Until when the worker need send no request, because enough records wait. On the monotonic clock. */
+  get restsUntilMs(): number {
+    return this.adaptivePrefetch.restsUntilMs(this.#waiting.count - this.#concurrency)
+  }
+
+  get #heldCount(): number {
+    return this.#running.size + this.#waiting.count
   }
 
   /**
@@ -184,13 +188,13 @@ export class HandlerPool<K, V> {
 
   add(leases: readonly RecordLease[]): void {
     if (this.isIdle) this.#slice.restart()
-    if (this.#config.prefetch === null) this.adaptivePrefetch.noteAcquired()
     const isTrimming = this.#cluster.ports.clock.monotonicMs() < this.#trimsUntilMs
     for (const lease of leases) {
       if (this.#abandonedBy !== null) lease.finish('release')
       else if (this.#isStuck || this.#isPaused || (isTrimming && this.demand <= 0)) lease.releaseUnstarted()
       else if (lease.isHeld) this.#waiting.push(lease)
     }
+    if (this.#config.prefetch === null) this.adaptivePrefetch.noteAcquired(this.#heldCount)
     this.#dispatch()
   }
 
@@ -296,8 +300,10 @@ export class HandlerPool<K, V> {
     const startMs = clock.monotonicMs()
     void this.#handle(lease, record, cancelTimeout).then(() => {
       cancelTimeout?.()
-      this.#onHandled(clock.monotonicMs() - startMs)
+      const durationMs = clock.monotonicMs() - startMs
+      this.#onHandled(durationMs)
       this.#running.delete(lease)
+      this.adaptivePrefetch.noteHandled(durationMs, this.#heldCount)
       if (this.#timedOut.delete(lease) && this.#timedOut.size < this.#concurrency) this.#endStuck()
       this.#leaveOverdue(lease)
       this.#dispatch()

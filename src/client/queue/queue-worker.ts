@@ -129,6 +129,7 @@ export class QueueWorker<K, V> {
       slots,
       adaptivePrefetch: this.#pool.adaptivePrefetch,
       demand,
+      restsUntilMs: () => this.#pool.restsUntilMs,
       hasOneBroker: () => this.#brokerCount === 1,
       onFeatures: (postpones, settings) => {
         this.#pool.brokerPostpones = postpones

@@ -56,6 +56,8 @@ export interface SessionHost {
   readonly adaptivePrefetch: { isEnabled: boolean }
   /** How many records the worker can take now. */
   demand(): number
+  /** Until when no request is needed, because enough records are prefetched. On the monotonic clock. */
+  restsUntilMs(): number
   /** Whether the worker fetches from just one broker. */
   hasOneBroker(): boolean
   /**
@@ -322,6 +324,11 @@ export class ShareSession {
       this.#connection = null
       this.#leases.renewNow(this.#ledKeys)
       return Promise.resolve()
+    }
+    const restsUntilMs = this.#host.restsUntilMs()
+    if (nowMs < restsUntilMs) {
+      this.#wakeAlarm.set(restsUntilMs)
+      return null
     }
     const connection = this.#connection
     const isFetching = !this.#isClosing && this.#assigned.size > 0

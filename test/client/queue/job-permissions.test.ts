@@ -55,3 +55,43 @@ it('destroys a queue only for a user who may delete it and sees all groups', asy
     keptTopics: [{ topic: 'mail' }],
   })
 })
+
+it('keeps a worker running that may not use an added priority or the outcomes', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  await owner.admin().setUser('app', { password: 'a password' })
+  const allow = (resourceType, resourceName, operation) => ({
+    principal: 'User:app',
+    operation,
+    resourceType,
+    resourceName,
+  })
+  await owner
+    .admin()
+    .createAcls([
+      allow('GROUP', 'mail', 'READ'),
+      allow('TOPIC', 'mail', 'READ'),
+      allow('TOPIC', 'mail-priority-high', 'READ'),
+      allow('TOPIC', 'mail-priority-seen', 'DESCRIBE'),
+    ])
+  await owner.jobs('mail').add('first')
+  const [ran, unusable] = [[], new Set()]
+  const warn = (_, { event, topic }) => event === 'client.queue_topic_unusable' && unusable.add(topic)
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({
+    logger: { ...silentLogger, debug() {}, info() {}, error() {}, warn },
+    sasl,
+  })
+  const worker = client.jobs('mail')
+  const running = worker.run(({ value }) => ran.push(value))
+  const WAIT = { timeout: 20_000 }
+  await expect.poll(() => ran, WAIT).toEqual(['first'])
+  const jobs = owner.jobs('mail', { priorities: ['hidden', 'seen', 'high', 'normal'], outcomes: true })
+  for (const priority of ['hidden', 'seen', 'high', 'normal']) await jobs.add(priority, { priority })
+  await expect.poll(() => ran.toSorted(), WAIT).toEqual(['first', 'high', 'normal'])
+  await expect
+    .poll(() => [...unusable].sort(), WAIT)
+    .toEqual(['mail-outcomes', 'mail-priority-hidden', 'mail-priority-seen'])
+  await worker.close()
+  await running
+}, 60_000)
