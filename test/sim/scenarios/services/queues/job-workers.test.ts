@@ -224,6 +224,28 @@ describe('a running worker', () => {
     expect([worker.settled, await letters()]).toEqual([Array(4).fill('accepted'), []])
   })
 
+  it.each([
+    ['runs a brief handler while it fetches the next job', { handlerMs: 15, concurrency: 1, count: 50 }, 60],
+    ['fetches in large sets while it stores results', { outcomes: true, concurrency: 8, count: 1000 }, 90],
+  ])('%s', async (_, { handlerMs = 0, outcomes = false, concurrency, count }, fetchesMax) => {
+    const { world, clock, work, busyFor } = await start({ queue: { outcomes } })
+    await world.send(Array(count).fill('1'))
+    const sent = watchRequests()
+    const ends = []
+    await world.run(
+      new Promise((resolve) => {
+        const handler = async () => {
+          if (handlerMs > 0) await busyFor(handlerMs)
+          if (ends.push(clock.monotonicMs()) === count) resolve()
+        }
+        work(handler, { concurrency })
+      }),
+    )
+    console.log(sent.filter((api) => api === 'ShareFetch').length, ends.at(-1) - ends.at(-41))
+    expect(sent.filter((api) => api === 'ShareFetch').length).toBeLessThan(fetchesMax)
+    if (handlerMs > 0) expect(ends.at(-1) - ends.at(-41)).toBeLessThan(40 * handlerMs + 10)
+  })
+
   it('drains without a limit', async () => {
     const { world, add, work, busyFor } = await start()
     await add('job')
@@ -235,22 +257,20 @@ describe('a running worker', () => {
   })
 
   it('keeps the slot and the lock of a finished job until its result is stored, without a timeout', async () => {
-    const { world, add, work } = await start({ queue: { deliveryLimit: 1, outcomes: true } })
-    const require = (count) =>
-      world.run(
-        world.admin.alterConfigs([
-          { type: 'topic', name: 'q-outcomes', set: { 'min.insync.replicas': count } },
-        ]),
-      )
-    await require('2')
+    const { world, add, work } = await start({ ...THREE, queue: { deliveryLimit: 1, outcomes: true } })
+    const change = { type: 'topic', name: 'q-outcomes', set: { 'min.insync.replicas': '3' } }
+    await world.run(world.admin.alterConfigs([change]))
+    const { node } = world.cluster.hosts[2]
+    node.pause()
+    await world.pass(40_000)
     const added = [await add(1), await add(2)]
     const worker = work(({ value }) => value, { handlerTimeoutMs: 1000, concurrency: 1 })
     await world.pass(200_000)
     expect([worker.ran, worker.settled]).toEqual([[1], []])
-    await require('1')
+    node.resume()
     expect(await world.run(Promise.all(added.map((job) => job.result())))).toEqual([1, 2])
     expect([worker.ran, worker.errors]).toEqual([[1, 2], []])
-  })
+  }, 120_000)
 
   it.each([false, true])('follows added outcomes and priorities (broker of 0.7.0: %s)', async (isOld) => {
     watchRequests({ isOld })
