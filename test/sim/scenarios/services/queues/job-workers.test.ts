@@ -241,7 +241,6 @@ describe('a running worker', () => {
         work(handler, { concurrency })
       }),
     )
-    console.log(sent.filter((api) => api === 'ShareFetch').length, ends.at(-1) - ends.at(-41))
     expect(sent.filter((api) => api === 'ShareFetch').length).toBeLessThan(fetchesMax)
     if (handlerMs > 0) expect(ends.at(-1) - ends.at(-41)).toBeLessThan(40 * handlerMs + 10)
   })
