@@ -17,6 +17,7 @@ export const QUICK_SCENARIOS: readonly string[] = [
   'test/sim/scenarios/services/queues/share-groups.test.ts',
   'test/sim/scenarios/services/queues/share-jobs.test.ts',
   'test/sim/scenarios/services/queues/many-retries.test.ts',
+  'test/sim/scenarios/services/queues/job-workers.test.ts',
 ]
 
 /** The long files of the other folders. */

@@ -226,7 +226,7 @@ describe('a running worker', () => {
 
   it.each([
     ['runs a brief handler while it fetches the next job', { handlerMs: 15, concurrency: 1, count: 50 }, 60],
-    ['fetches in large sets while it stores results', { outcomes: true, concurrency: 8, count: 1000 }, 90],
+    ['fetches in large sets while it stores results', { outcomes: true, concurrency: 8, count: 1000 }, 60],
   ])('%s', async (_, { handlerMs = 0, outcomes = false, concurrency, count }, fetchesMax) => {
     const { world, clock, work, busyFor } = await start({ queue: { outcomes } })
     await world.send(Array(count).fill('1'))
