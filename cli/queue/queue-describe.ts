@@ -1,6 +1,6 @@
 /** `millrace queue describe`: the partitions, workers and settings of queues. */
 import { Command } from 'commander'
-import type { GroupMember, QueueDescription, QueuePartition } from '../../src/index.ts'
+import type { GroupMember, QueueActivity, QueueDescription, QueuePartition } from '../../src/index.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { shortList } from '../group/group-describe.ts'
@@ -46,13 +46,37 @@ const WORKER_COLUMNS: readonly Column<GroupMember>[] = [
   { name: 'partitions', title: 'PARTITIONS', value: ({ assignment }) => shortList(assignment ?? []) },
 ]
 
+const ACTIVITY_COLUMNS: readonly Column<QueueActivity>[] = [
+  { name: 'completed', title: 'COMPLETED', value: ({ completed }) => completed },
+  { name: 'failed', title: 'FAILED ATTEMPTS', value: ({ failed }) => failed },
+  {
+    name: 'waitMs',
+    title: 'MEAN WAIT',
+    value: ({ waitMs, waitCount }) => meanOf(waitMs, waitCount),
+    unit: 'ms',
+  },
+  { name: 'runMs', title: 'MEAN RUN', value: ({ runMs, runCount }) => meanOf(runMs, runCount), unit: 'ms' },
+  {
+    name: 'oldestReadyAgeMs',
+    title: 'OLDEST READY',
+    value: ({ oldestReadyAgeMs }) => oldestReadyAgeMs,
+    unit: 'ms',
+  },
+  { name: 'sinceMs', title: 'COUNTED SINCE', value: ({ sinceMs }) => sinceMs, unit: 'time' },
+]
+
+function meanOf(sumMs: number, count: number): number | null {
+  return count === 0 ? null : Math.round(sumMs / count)
+}
+
 export function describeCommand(context: Context): Command {
   const command = new Command('describe')
     .summary('show partitions, workers and settings of queues')
     .description(
       'Show the workers and settings of a queue. For each partition, show the START offset, before which every record is ' +
         'finished, the counts of unfinished records, and how many were DEAD-LETTERED, DROPPED without a dead-letter topic, ' +
-        'EXPIRED by retention or CANCELLED so far. Plain output lacks the last three, and reports lost jobs on standard error.',
+        'EXPIRED by retention or CANCELLED so far. Plain output lacks the last three, and reports lost jobs on standard error. ' +
+        'Tables and JSON also have the completed and failed attempts, their durations, and the age of the oldest ready job.',
     )
     .argument('<groups...>', 'queue names')
   addOutputOption(command)
@@ -81,12 +105,16 @@ async function warnOfLosses({ err }: Context, queues: readonly QueueDescription[
 }
 
 async function showTable({ out }: Context, queue: QueueDescription): Promise<void> {
-  const { groupId, members, deadLetters, partitions, settings } = queue
+  const { groupId, members, deadLetters, partitions, settings, activity } = queue
   const facts = [stateOf(queue), counted(members.length, 'worker')]
   if (deadLetters !== null) facts.push(counted(deadLetters, 'dead letter'))
   await out.line(`${out.style('bold', printable(groupId))}  ${out.style('dim', facts.join(', '))}`)
   await out.line()
   await printRows(out, 'table', TABLE_COLUMNS, partitions, 'The queue has not read a partition yet')
+  if (activity !== undefined) {
+    await out.line()
+    await printRows(out, 'table', ACTIVITY_COLUMNS, [activity])
+  }
   if (members.length > 0) {
     await out.line()
     await printRows(out, 'table', WORKER_COLUMNS, members)

@@ -149,6 +149,28 @@ groups:
           summary: 'Share group {{ $labels.consumergroup }} cannot write to its dead-letter topic'
           description: The records are kept. Search the broker logs for share.dead_letter_failed.
 
+      - alert: MillraceQueueWaiting
+        expr: >-
+          max by (job, consumergroup) (millrace_share_oldest_ready_age_seconds{job=~"millrace.*"}) > 900
+          unless max by (job, consumergroup) (millrace_share_paused{job=~"millrace.*"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A ready job of queue {{ $labels.consumergroup }} has waited for {{ $value | humanizeDuration }}'
+          description: Its workers are missing, hung or too few. Run millrace queue describe.
+
+      - alert: MillraceQueueFailing
+        expr: >-
+          sum by (job, consumergroup) (rate(millrace_share_failed_attempts_total{job=~"millrace.*"}[10m]))
+          > sum by (job, consumergroup) (rate(millrace_share_completed_attempts_total{job=~"millrace.*"}[10m]))
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Most attempts of queue {{ $labels.consumergroup }} fail'
+          description: See the errors with millrace queue jobs and millrace queue dead-letters --by-error.
+
       - alert: MillraceConsumerLagGrowing
         expr: |
           sum by (job, consumergroup) (kafka_consumergroup_lag{job=~"millrace.*"}) > 10000

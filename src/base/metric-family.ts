@@ -48,12 +48,19 @@ export function singleFamily(
 }
 
 /** The cumulative buckets, sum and count of a histogram, in seconds. */
-export function histogramSamples({ counts, sumMs }: DurationHistogram, labels: Labels = {}): MetricSample[] {
+export function histogramSamples(
+  {
+    counts,
+    sumMs,
+  }: { readonly counts: DurationHistogram['counts'] | readonly number[]; readonly sumMs: number },
+  labels: Labels = {},
+  boundsMs = DURATION_BOUNDS_MS,
+): MetricSample[] {
   const samples: MetricSample[] = []
   let total = 0
   for (const [index, count] of counts.entries()) {
     total += count
-    const boundMs = DURATION_BOUNDS_MS[index]
+    const boundMs = boundsMs[index]
     const le = boundMs === undefined ? '+Inf' : boundMs / 1000
     samples.push({ suffix: '_bucket', labels: labelsOf({ ...labels, le }), value: total })
   }

@@ -111,6 +111,8 @@ export interface Service<Parts> extends Lifecycle {
   readonly coordinator: CoordinatorKind | null
   /** The kinds of state that the service keeps in memory after a request. They count towards `memory.state.max.bytes`. */
   readonly stateKinds: readonly ChargedStateKind<string>[]
+  /** Gathers the metrics that need I/O, before a scrape calls `metrics`. It must have a deadline of at most 2 s. */
+  readonly sample?: () => Promise<void>
   readonly metrics: (findEnd: FindEnd) => readonly MetricFamily[]
 }
 

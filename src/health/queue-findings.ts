@@ -1,5 +1,6 @@
 /** Health findings about queues. */
 import { findLimitNotes } from './queue-limit-notes.ts'
+import { findStallNotes } from './queue-stall-notes.ts'
 import { millraceCommand, nameOrPlaceholder } from '../base/shell-command.ts'
 import type { QueueDescription } from '../client.ts'
 import { describeCompaction } from '../base/compacted-dead-letters.ts'
@@ -39,6 +40,7 @@ export function findQueueNotes(queues: readonly QueueDescription[], nowMs = 0): 
     ...lossNotes(queue, nowMs),
     ...hotKeyNotes(queue),
     ...findLimitNotes(queue),
+    ...findStallNotes(queue, (topic) => !isUnread(queue, topic)),
     ...pauseNotes(queue),
   ])
 }

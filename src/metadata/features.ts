@@ -108,6 +108,8 @@ export const VersionLevel = {
   UNREAD_DELAYS: 9,
   /** The topic config that names the queue for which a topic was created, and the config operation that merges priorities. */
   QUEUE_OWNERS: 9,
+  /** Leaders report the attempts of a queue to its coordinator, and find its oldest ready record. */
+  QUEUE_ACTIVITY: 9,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

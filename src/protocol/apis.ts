@@ -185,6 +185,8 @@ import {
   OpenShareStateResponse,
   FindDelayedRequest,
   FindDelayedResponse,
+  FindReadyRequest,
+  FindReadyResponse,
   TakePermitsRequest,
   TakePermitsResponse,
   WriteShareStateRequest,
@@ -499,6 +501,7 @@ const extensionApis = {
   FindOutcome: api('FindOutcome', 1075, FindOutcomeRequest, FindOutcomeResponse),
   FindDelayed: peerApi('FindDelayed', 1076, FindDelayedRequest, FindDelayedResponse),
   AwaitJobs: api('AwaitJobs', 1077, AwaitJobsRequest, AwaitJobsResponse),
+  FindReady: peerApi('FindReady', 1078, FindReadyRequest, FindReadyResponse),
 
   // Cluster management: 1040 to 1049.
   BalanceCluster: api('BalanceCluster', 1040, BalanceClusterRequest, BalanceClusterResponse),

@@ -251,6 +251,7 @@ export class BrokerComponents {
       laggedPartitions: parts.laggedPartitions,
       findHighWatermarks: (places) => listOffsets(calls, SAMPLE_OFFSETS, places, { timestamp: LATEST }),
       diskSpace: () => logs.space(),
+      sampleServices: () => Promise.all(this.services.flatMap(({ sample }) => sample?.() ?? [])),
     })
     // Stop the broker if its data directory fails. There is only one, and it also holds the metadata log, so nothing can be
     // served without it.

@@ -163,6 +163,8 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeShareGroupOffsetsRequest.groups.acceptsPackedRetries': 'Lets that state pack its retries',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.reachedLimit':
     'The limit that holds back newer records',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.activity':
+    'Attempts, and the age of the oldest ready record',
   'DescribeShareGroupOffsetsRequest.groups.includeDelivery': 'Asks for the delivery state',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.delivery': 'The delivery state, for a copy',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.droppedCount':

@@ -31,6 +31,8 @@ export interface ScrapeSamplerOptions {
   /** Queries the leaders for high watermarks. The result omits partitions whose leader reports none within `SAMPLE_TIMEOUT_MS`. */
   readonly findHighWatermarks: (places: readonly Place[]) => Promise<(Place & { readonly offset: number })[]>
   readonly diskSpace: () => Promise<DiskSpace>
+  /** Lets the services gather their own metrics. */
+  readonly sampleServices?: () => Promise<unknown>
 }
 
 interface Place {
@@ -57,7 +59,11 @@ export class ScrapeSampler {
   }
 
   async #sample(): Promise<ScrapeSample> {
-    const [disk, endOffsets] = await Promise.all([this.#readDisk(), this.#findEndOffsets()])
+    const [disk, endOffsets] = await Promise.all([
+      this.#readDisk(),
+      this.#findEndOffsets(),
+      this.#options.sampleServices?.(),
+    ])
     return { endOffsets, disk }
   }
 

@@ -4,6 +4,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { QueueSettings, QueueSettingsChange } from '../queue-settings.ts'
 import type { GroupMember } from './admin-group-types.ts'
 import type { AdminOptions } from './admin-types.ts'
+import type { QueueActivity } from './queue-activity.ts'
 
 /** Counts of records. A count is null if the broker cannot report it; Kafka reports only `depth`. */
 export interface QueueCounts {
@@ -33,6 +34,8 @@ export interface JobCounts {
 
 /** The state of a queue in one partition. */
 export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
+  /** Needs `millrace.version` 9. */
+  readonly activity?: QueueActivity
   /** When a job was last dropped or found expired, in ms since the Unix epoch. */
   readonly lastLossMs?: number
   /**
@@ -51,6 +54,8 @@ export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
 /** A queue. Its counts are sums over the partitions that report them. */
 export interface QueueDescription extends QueueCounts, JobCounts {
   readonly groupId: string
+  /** Needs `millrace.version` 9. */
+  readonly activity?: QueueActivity
   /** `Stable`, or `Empty` without workers. */
   readonly state: string
   /** ID of the broker that coordinates it. */

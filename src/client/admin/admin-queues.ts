@@ -45,6 +45,7 @@ import type {
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, ValidatingOptions, ListingOptions } from './admin-types.ts'
 import { pendingRanges } from './dead-letter-ranges.ts'
+import { totalActivity } from './queue-activity.ts'
 
 type QueuePosition = QueueOffset & { readonly delivery?: QueueDelivery }
 
@@ -113,6 +114,7 @@ async function describeQueue(
     deadLetterPending: sum('deadLetterPending'),
     deadLettered: sum('deadLettered'),
     ...jobCounts(sum),
+    ...totalActivity(partitions),
     deadLetters: await countDeadLetters(requests, groupId, settings.deadLetterTopic ?? '', options),
     settings,
     partitions,
@@ -165,6 +167,9 @@ function partitionOf(topic: string, wire: WirePartition): QueuePartition {
     deadLettered: known(wire.deadLetteredCount),
     deadLetterError: wire.deadLetterError,
     ...jobCounts((name) => known(wire[`${name}Count`])),
+    ...(wire.activity.sinceMs > 0 && {
+      activity: { ...wire.activity, oldestReadyAgeMs: countOrNull(wire.activity.oldestReadyAgeMs) },
+    }),
     ...(wire.lastLossMs > 0 && { lastLossMs: wire.lastLossMs }),
     ...(wire.reachedLimit === REACHED_LIMITS.retries && { reachedLimit: 'retries' as const }),
     ...(wire.reachedLimit === REACHED_LIMITS.keys && { reachedLimit: 'keys' as const }),

@@ -79,6 +79,21 @@ export const DescribeShareGroupOffsetsResponse = message(
                 hotKeyOffset: int64({ tag: OWN_TAG_FIRST + 11, ignorable: true, fallback: -1 }),
                 hotKeyCount: int64({ tag: OWN_TAG_FIRST + 12, ignorable: true, fallback: -1 }),
                 reachedLimit: int8({ tag: OWN_TAG_FIRST + 13, ignorable: true }), // see `REACHED_LIMITS` in share-state.ts
+                // Millrace extension: see `QueueActivity` in the client. `sinceMs` is 0 if there is none.
+                activity: struct(
+                  {
+                    sinceMs: int64(),
+                    completed: int64(),
+                    failed: int64(),
+                    waitCount: int64(),
+                    waitMs: int64(),
+                    runCount: int64(),
+                    runMs: int64(),
+                    idleMs: int64(),
+                    oldestReadyAgeMs: int64(), // -1: unknown
+                  },
+                  { tag: OWN_TAG_FIRST + 14, ignorable: true },
+                ),
               }),
             ),
           }),

@@ -8,6 +8,7 @@ import {
   array,
   bool,
   bytes,
+  float64,
   int16,
   int32,
   int64,
@@ -56,6 +57,22 @@ export const cancellationsShape = { unreported: bytes(), isAuthorized: bool(), r
 
 /** The limit that keeps a share partition from delivering its newer records. */
 export const REACHED_LIMITS = { none: 0, retries: 1, keys: 2 } as const
+
+/** The inclusive upper bounds of the buckets for the durations of jobs, in ms. A last bucket counts the longer ones. */
+export const JOB_BOUNDS_MS: readonly number[] = [
+  10, 50, 250, 1000, 2500, 10_000, 30_000, 60_000, 300_000, 900_000, 3_600_000, 21_600_000,
+]
+
+const durations = struct({ sumMs: float64(), counts: array(int32()) })
+
+/** The attempts that have ended since the owner's previous report. A report without any says that attempts have begun. */
+const attemptsShape = {
+  number: int64(), // counts the owner's reports from 1; 0 if the write has none
+  completedCount: int64(),
+  failedCount: int64(),
+  waits: durations,
+  runs: durations,
+}
 
 const sharePartition = {
   groupId: string(),
@@ -108,6 +125,7 @@ export const WriteShareStateRequest = message(
     keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 1 }),
     reachedLimit: int8({ tag: OWN_TAG_FIRST + 2 }), // see `REACHED_LIMITS`; not stored
     cancellations: struct(cancellationsShape, { tag: OWN_TAG_FIRST + 3 }),
+    attempts: struct(attemptsShape, { tag: OWN_TAG_FIRST + 4 }), // not stored
   },
 )
 
@@ -154,5 +172,43 @@ export const FindDelayedResponse = message(
   { versions: '0', flexible: '0+' },
   {
     offsets: bytes(), // packed `OffsetRuns`; empty if the log cannot be read
+  },
+)
+
+/**
+ * FindReady (API key 1078): a coordinator asks a leader for the earliest time from which one of the given records is ready. Needs
+ * `millrace.version` 9.
+ */
+export const FindReadyRequest = message(
+  'FindReadyRequest',
+  { versions: '0', flexible: '0+' },
+  {
+    partitions: array(
+      struct({
+        groupId: string(),
+        topicName: string(),
+        partition: int32(),
+        spans: array(struct({ startOffset: int64(), endOffset: int64() })), // ascending
+        unreadOffset: int64(), // the records before it are available, whatever their headers say
+        fromOffset: int64(), // `nextOffset` of the previous response, or 0
+        readyMs: float64(), // `readyMs` of the previous response, or Infinity
+      }),
+    ),
+  },
+)
+
+export const FindReadyResponse = message(
+  'FindReadyResponse',
+  { versions: '0', flexible: '0+' },
+  {
+    // In the order of the request.
+    partitions: array(
+      struct({
+        nextOffset: int64(), // where the search can continue
+        readyMs: float64(), // wall clock; Infinity if no record was found
+        isFinal: bool(), // no later record can be ready earlier
+        isAtEnd: bool(), // the search has reached the end of the log
+      }),
+    ),
   },
 )

@@ -10,6 +10,9 @@ import type { ServiceDefinition } from '../../broker/service.ts'
 import type { GroupParts } from '../groups/parts.ts'
 import { NamedAppends } from './named-appends.ts'
 import { COUNT_NAMES, findFixedTopics } from './fixed-topics.ts'
+import { FIND_READY, findReadyAges } from './oldest-ready.ts'
+import type { SharePosition } from '../groups/group-metrics.ts'
+import type { StoredState } from '../groups/state/share/stored-state.ts'
 import { OutcomeIndex } from './outcome-index.ts'
 import { queueStateKinds, type QueueParts } from './parts.ts'
 import { QueueHolds } from './queue-holds.ts'
@@ -24,7 +27,7 @@ import {
   WRITE_STATE,
 } from './share-calls.ts'
 import { ShareCoordination } from './share-coordination.ts'
-import { shareFamilies } from './share-metrics.ts'
+import { activityFamilies, shareFamilies } from './share-metrics.ts'
 
 export const queueService: ServiceDefinition<
   QueueParts & Pick<ServicePorts, 'findFixedTopics' | 'jobNames'>,
@@ -35,6 +38,7 @@ export const queueService: ServiceDefinition<
   calls: [
     OPEN_STATE,
     FIND_DELAYED,
+    FIND_READY,
     WRITE_STATE,
     TAKE_PERMITS,
     FIND_TRUNCATION,
@@ -52,6 +56,9 @@ export const queueService: ServiceDefinition<
     const queueKinds = queueStateKinds(node.config, shares)
     node.retention.holds.add(new QueueHolds(env.clock, node))
     groups.onShareGroupDeleted = (groupId) => releaseHolds(node, groupId)
+    const places = (): SharePosition[] =>
+      [...groups.reportedPositions()].filter((position) => 'state' in position)
+    let ages = new Map<StoredState, number>()
     return {
       parts: {
         shares,
@@ -62,12 +69,17 @@ export const queueService: ServiceDefinition<
       },
       coordinator: null,
       stateKinds: Object.values(queueKinds),
-      metrics: (findEnd) =>
-        shareFamilies(
-          [...groups.reportedPositions()].filter((position) => 'state' in position),
-          findEnd,
-          env.clock.wallTimeMs(),
-        ),
+      async sample() {
+        const states = shares.hasActivity ? places().map(({ state }) => state) : []
+        ages = await findReadyAges({ clock: env.clock, image: node.image, shares }, states)
+      },
+      metrics(findEnd) {
+        const reported = places()
+        return [
+          ...shareFamilies(reported, findEnd, env.clock.wallTimeMs()),
+          ...activityFamilies(shares.hasActivity ? reported : [], shares, ages),
+        ]
+      },
       drain: () => shares.sessions.keepLocks(),
       close() {
         shares.close()

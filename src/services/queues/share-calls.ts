@@ -37,9 +37,11 @@ export const OPEN_STATE: PeerCall<'OpenShareState', QueueServices> = {
 export const WRITE_STATE: PeerCall<'WriteShareState', QueueServices> = {
   ...STATE_CALL,
   api: 'WriteShareState',
-  handle({ groups }, request) {
+  handle({ clock, groups, shares }, { attempts, ...request }) {
     const shard = groups.findShard(request.groupId)
     if (typeof shard === 'string') return { errorCode: errorCode(shard) }
+    const state = shard.shareGroups.find(request.groupId)?.stateOf(request.topicId, request.partition)
+    if (state !== undefined) shares.activityOf(state).noteWrite(state, request, attempts, clock.wallTimeMs())
     return shard.shareStates.write(request).then(() => ({ errorCode: errorCode('NONE') }), failureOf)
   },
 }

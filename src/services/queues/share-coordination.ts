@@ -7,7 +7,7 @@ import type { NodeParts } from '../../broker/service.ts'
 import type { GroupCoordination } from '../groups/group-coordination.ts'
 import { DESCRIBE_QUEUE, OPEN_STATE } from './share-calls.ts'
 import type { ShareFailure } from './delivery/acknowledgements.ts'
-import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
+import { NO_OFFSET, type StoredState } from '../groups/state/share/stored-state.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import { configsOf, GROUP_RESOURCE } from '../../metadata/cluster-image.ts'
 import { groupLayers } from '../../metadata/config-groups.ts'
@@ -29,6 +29,7 @@ import { DUE_TIMES_BYTES_MAX } from './delivery/due-times.ts'
 import { CACHED_BATCH_BYTES_MAX, type BatchCache } from './partition/batch-cache.ts'
 import { JobWatches } from './job-watches.ts'
 import { LogStarts } from './log-starts.ts'
+import { QueueActivity } from './queue-activity.ts'
 import { RateSchedule, type PermitRequest } from './rate-schedule.ts'
 import type { ShareGroup } from '../groups/state/share/share-group.ts'
 
@@ -76,6 +77,7 @@ export class ShareCoordination {
   readonly #loaded = new Map<string, Map<Partition, SharePartition | Promise<Loaded>>>()
   /** The rate limit schedules of the groups that this broker coordinates. An entry is garbage-collected with its group or shard. */
   readonly #schedules = new WeakMap<ShareGroup, RateSchedule>()
+  readonly #activities = new WeakMap<StoredState, QueueActivity>()
   readonly #configs = new WeakMap<ConfigEntries, ShareConfig>()
   #isClosed = false
 
@@ -124,6 +126,19 @@ export class ShareCoordination {
       this.#configs.set(entries, config)
     }
     return config
+  }
+
+  /** Whether all leaders report their attempts. Until then, the counts would be too low. */
+  get hasActivity(): boolean {
+    return isVersionFinalized(this.#parts.image(), VersionLevel.QUEUE_ACTIVITY)
+  }
+
+  /** Runs on the group's coordinator. */
+  activityOf(state: StoredState): QueueActivity {
+    let activity = this.#activities.get(state)
+    if (activity === undefined)
+      this.#activities.set(state, (activity = new QueueActivity(this.#ports.clock.wallTimeMs())))
+    return activity
   }
 
   /** Grants rate limit permits to a partition leader. Runs on the group's coordinator. */

@@ -1,4 +1,6 @@
 /** The requests that a share group's coordinator handles: heartbeats, descriptions and the offset admin APIs (KIP-932). */
+import { findReadyAges } from './oldest-ready.ts'
+import type { QueueActivity } from './queue-activity.ts'
 import { countUnreadDelays } from './unread-delays.ts'
 import { UNPACKED_RETRIES_MAX } from '../../protocol/messages/queue-delivery.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
@@ -190,14 +192,39 @@ async function describeTopic(
       (endOffsets.get(key.partition) ?? 0) > described[index]!.nextOffset &&
       described[index]!.nextOffset !== NO_OFFSET,
   )
-  const unreadCounts = await countUnreadDelays(services, topicName, includeDelivery ? [] : behind)
-  const partitions = described.map(({ partition, nextOffset, finishedCount }) => {
+  const hasActivity = !includeDelivery && shares.hasActivity
+  const [unreadCounts, ages] = await Promise.all([
+    countUnreadDelays(services, topicName, includeDelivery ? [] : behind),
+    findReadyAges(services, hasActivity ? stored.filter(({ key }) => endOffsets.has(key.partition)) : []),
+  ])
+  const nowMs = services.clock.wallTimeMs()
+  const partitions = described.map(({ partition, nextOffset, finishedCount }, index) => {
+    const state = stored[index]!
     const endOffset = endOffsets.get(partition.partitionIndex)
     return {
       ...partition,
+      ...(hasActivity && { activity: describeActivity(shares.activityOf(state), ages.get(state), nowMs) }),
       delayedCount: partition.delayedCount + (unreadCounts.get(partition.partitionIndex) ?? 0),
       lag: endOffset === undefined ? NO_OFFSET : Math.max(0, Math.max(endOffset, nextOffset) - finishedCount),
     }
   })
   return { topicName, topicId, partitions }
+}
+
+function describeActivity(
+  { totals: { completedCount, failedCount, waits, runs }, sinceMs, activeMs }: QueueActivity,
+  ageMs: number | undefined,
+  nowMs: number,
+): NonNullable<GroupOffsets['topics'][number]['partitions'][number]['activity']> {
+  return {
+    sinceMs: Math.floor(sinceMs),
+    completed: completedCount,
+    failed: failedCount,
+    waitCount: waits.counts.reduce((sum, count) => sum + count),
+    waitMs: Math.round(waits.sumMs),
+    runCount: runs.counts.reduce((sum, count) => sum + count),
+    runMs: Math.round(runs.sumMs),
+    idleMs: Math.max(0, Math.floor(nowMs - activeMs)),
+    oldestReadyAgeMs: ageMs ?? -1,
+  }
 }

@@ -1,4 +1,5 @@
 /** Builds the requests of the queues' calls (share-calls.ts), and interprets their outcomes. */
+import { FIND_READY } from './oldest-ready.ts'
 import { FIND_DELAYED } from './unread-delays.ts'
 import type { Calls } from '../../broker/calls/calls.ts'
 import { findLeaderEpochEnd } from '../../broker/calls/leader-epoch-end.ts'
@@ -6,7 +7,7 @@ import { LIST_OFFSETS, listOffsets } from '../../broker/calls/leader-offsets.ts'
 import { GROUP_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized } from '../../metadata/features.ts'
-import type { RequestOf } from '../../protocol/apis.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 import {
   FIND_TRUNCATION,
@@ -43,6 +44,15 @@ export class ShareLinks {
   async findDelayed(leaderId: number, request: RequestOf<'FindDelayed'>): Promise<Uint8Array | null> {
     const outcome = await this.#calls.toNode(leaderId, FIND_DELAYED, request)
     return typeof outcome === 'string' ? null : outcome.offsets
+  }
+
+  /** @returns No results if the leader does not respond. */
+  async findReady(
+    leaderId: number | null,
+    request: RequestOf<'FindReady'>,
+  ): Promise<ResponseOf<'FindReady'>['partitions']> {
+    const outcome = await this.#calls.toNode(leaderId, FIND_READY, request)
+    return typeof outcome === 'string' ? [] : outcome.partitions
   }
 
   /** Appends a batch with acks=all. The caller has checked that this is authorized. */

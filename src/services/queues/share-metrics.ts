@@ -4,7 +4,16 @@
  */
 import type { SharePosition } from '../groups/group-metrics.ts'
 import { RecordState } from '../groups/state/share/record-ranges.ts'
-import { labelsOf, type MetricFamily } from '../../base/metric-family.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { histogramSamples, labelsOf, type MetricFamily } from '../../base/metric-family.ts'
+import { JOB_BOUNDS_MS } from '../../protocol/messages/share-state.ts'
+import type { StoredState } from '../groups/state/share/stored-state.ts'
+import { emptyReport } from './partition/attempts.ts'
+import { addReport } from './queue-activity.ts'
+import type { ShareCoordination } from './share-coordination.ts'
+
+/** The most pairs of group and topic that get histograms, which take 30 samples together. */
+const HISTOGRAMS_MAX = 1000
 
 export function shareFamilies(
   places: readonly SharePosition[],
@@ -78,6 +87,78 @@ export function shareFamilies(
       'millrace_share_key_blocked_records',
       'Records that wait for an earlier record with the same key.',
       ({ state }) => state.head.keyOrder.blockedCount,
+    ),
+  ]
+}
+
+/** The metrics of attempts. They are summed over the partitions of a topic, to bound the series. @param ages - From `findReadyAges`. */
+export function activityFamilies(
+  places: readonly SharePosition[],
+  shares: ShareCoordination,
+  ages: ReadonlyMap<StoredState, number>,
+): MetricFamily[] {
+  const topics = Array.from(
+    groupBy(places, ({ groupId, topic }) => `${topic} ${groupId}`).values(),
+    (some) => {
+      const totals = emptyReport()
+      let ageMs = 0
+      for (const { state } of some) {
+        addReport(totals, shares.activityOf(state).totals)
+        ageMs = Math.max(ageMs, ages.get(state) ?? 0)
+      }
+      const isKnown = ageMs > 0 || some.every(({ state }) => ages.has(state))
+      return {
+        totals,
+        age: isKnown ? ageMs / 1000 : null,
+        labels: { consumergroup: some[0]!.groupId, topic: some[0]!.topic },
+      }
+    },
+  )
+  const family = (
+    name: string,
+    help: string,
+    valueOf: (topic: (typeof topics)[number]) => number | null,
+  ): MetricFamily => ({
+    name,
+    type: name.endsWith('_total') ? 'counter' : 'gauge',
+    help,
+    samples: topics.flatMap((topic) => {
+      const value = valueOf(topic)
+      return value === null ? [] : [{ labels: labelsOf(topic.labels), value }]
+    }),
+  })
+  const histogram = (name: string, help: string, kind: 'waits' | 'runs'): MetricFamily => ({
+    name,
+    type: 'histogram',
+    help,
+    samples: topics
+      .slice(0, HISTOGRAMS_MAX)
+      .flatMap(({ totals, labels }) => histogramSamples(totals[kind], labels, JOB_BOUNDS_MS)),
+  })
+  return [
+    family(
+      'millrace_share_completed_attempts_total',
+      'Deliveries that a consumer accepted.',
+      ({ totals }) => totals.completedCount,
+    ),
+    family(
+      'millrace_share_failed_attempts_total',
+      'Deliveries that were released or rejected, or whose lock was lost.',
+      ({ totals }) => totals.failedCount,
+    ),
+    histogram(
+      'millrace_share_wait_duration_seconds',
+      'Time from when a record was added or due to its first delivery.',
+      'waits',
+    ),
+    histogram('millrace_share_run_duration_seconds', 'Time from a delivery to the end of its lock.', 'runs'),
+    family(
+      'millrace_share_oldest_ready_age_seconds',
+      'How long the oldest record that is ready has waited; 0 if there is none.',
+      ({ age }) => age,
+    ),
+    family('millrace_share_paused', '1 if the share group is paused.', ({ labels }) =>
+      Number(shares.configOf(labels.consumergroup).isPaused),
     ),
   ]
 }

@@ -41,6 +41,15 @@ const CASES = {
     kafka_consumergroup_current_offset: ['7x40', '7+1x40'],
   },
   DeadLettersBlocked: { millrace_share_dead_letters_blocked: ['1x40', '0x40'] },
+  QueueWaiting: {
+    millrace_share_oldest_ready_age_seconds: ['0+60x40', '0+60x40'],
+    millrace_share_paused: ['0x40', '1x40'],
+  },
+  // The healthy counters are reset halfway.
+  QueueFailing: {
+    millrace_share_failed_attempts_total: ['0+5x40', '0+1x20 0+1x19'],
+    millrace_share_completed_attempts_total: ['0+1x40', '0+50x20 0+50x19'],
+  },
   ConsumerLagGrowing: { kafka_consumergroup_lag: ['20000+100x40', '20000-100x40'] },
   CertificateExpiring: { millrace_tls_certificate_expiry_timestamp_seconds: ['86400x40', '8640000x40'] },
   CertificateReloadFailed: { millrace_tls_reload_failed: ['1x40', '0x40'] },
@@ -171,6 +180,11 @@ skipUnless(tool('prometheus'))('Prometheus, scraping three brokers', () => {
     const reader = client.consumer({ group: 'reader', topics: ['events'], from: 'beginning' })
     await reader[Symbol.asyncIterator]().next()
     await reader.close()
+
+    const jobs = client.jobs('jobs', { partitions: 1 })
+    await jobs.add('a')
+    await new Promise((resolve) => void jobs.run(resolve))
+    await jobs.close()
 
     const lagQuery = String.raw`sum(kafka_consumergroup_lag{consumergroup="odd \"name\"\\u000d\\u001b[2J"})`
     await expect.poll(async () => (await query(lagQuery))[0]?.value[1], PATIENTLY).toBe('3')

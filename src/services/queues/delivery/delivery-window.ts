@@ -113,6 +113,9 @@ const SESSION_ENDED = 'The worker crashed or disconnected while it held the reco
 /** Locks expire at multiples of this, in ms, so that those of consecutive batches merge into one range. */
 const LOCK_STEP_MS = 50
 
+/** `unused`: the lock ended without an attempt, as when a record is returned unstarted or postponed. */
+export type AttemptEnd = 'completed' | 'failed' | 'unused'
+
 export interface WindowPorts {
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallTimeMs'>
   readonly config: () => ShareConfig
@@ -129,6 +132,8 @@ export interface WindowPorts {
   readonly random?: Pick<Random, 'below'>
   /** The memory budget for the cached due times of delay spans. Default: no limit. */
   readonly timesBudget?: SpanPorts['budget']
+  /** @param dueMs - Wall clock: when postponed records are due again. */
+  readonly onLockEnded?: (span: OffsetSpan, end: AttemptEnd, dueMs?: number) => void
 }
 
 export class DeliveryWindow {
@@ -539,6 +544,7 @@ export class DeliveryWindow {
 
   /** Undoes an acquisition that was never sent, so that it does not count as a delivery. */
   cancel(acquired: readonly RecordRange[]): void {
+    for (const range of this.#stillHeld(acquired)) this.#ports.onLockEnded?.(range, 'unused')
     for (const range of this.#stillHeld(acquired))
       if (isReplaced(range)) this.#cancelReplaced(range)
       else this.#set({ ...availableAgain(range), deliveryCount: range.deliveryCount - 1 })
@@ -778,6 +784,10 @@ export class DeliveryWindow {
     // because of unstarted deliveries.
     const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
     const isPostponed = attemptUse === ATTEMPT_USES.unused && this.#ports.allowsPacking?.() === true
+    const isReturned = type === ACKNOWLEDGE_TYPES.release && (isUnstarted || isPostponed)
+    if (type === ACKNOWLEDGE_TYPES.accept) this.#ports.onLockEnded?.(range, 'completed')
+    else if (type !== ACKNOWLEDGE_TYPES.renew)
+      this.#ports.onLockEnded?.(range, isReturned || type === ACKNOWLEDGE_TYPES.gap ? 'unused' : 'failed')
     if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
     else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
     else if (type === ACKNOWLEDGE_TYPES.release && isPostponed) this.#postpone(range, retryAfterMs)
@@ -803,6 +813,7 @@ export class DeliveryWindow {
     const delayMs = retryAfterMs < 0 ? Math.max(this.#backoffMs(range), UNSTARTED_BACKOFF_MS) : retryAfterMs
     const reason = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? range.reason : ''
     const available = { ...availableAgain(range), deliveryCount: range.deliveryCount - 1, reason }
+    this.#ports.onLockEnded?.(range, 'unused', this.#ports.clock.wallTimeMs() + delayMs)
     if (isReplaced(range)) this.#cancelReplaced(range)
     else this.#retryAfter(available, Math.max(1, delayMs))
   }
@@ -819,6 +830,7 @@ export class DeliveryWindow {
   #lose(range: RecordRange, backoffMs: number, reason: string): void {
     const limit = this.#ports.config().deliveryCountLimit
     const isSuspect = range.deliveryCount >= Math.min(throttleThreshold(limit), limit - 1)
+    this.#ports.onLockEnded?.(range, 'failed')
     this.#release({ ...range, isSuspect }, backoffMs, reason)
   }
 

@@ -25,12 +25,14 @@ import {
   isLogAppendTime,
   isTransactional,
   lastOffsetAt,
+  maxTimestampAt,
   producerIdAt,
   recordCountAt,
 } from '../../../records/batch-header.ts'
 import type { CodecSet } from '../../../records/compression/codec-set.ts'
 import { splitBatches } from '../../../records/fetched-batches.ts'
 import { RecordError } from '../../../records/record-error.ts'
+import type { Attempts } from './attempts.ts'
 import type { BatchCache } from './batch-cache.ts'
 import type { IndexedBatch } from './indexed-batch.ts'
 
@@ -62,6 +64,7 @@ export class Acquisition {
   readonly #config: ShareConfig
   readonly #cache: BatchCache
   readonly #allowsLocks: AllowsLocks
+  readonly #attempts: Attempts
   #recordCount = 0
   #bytes = 0
   /** The scan position: all lower offsets have been considered. */
@@ -75,7 +78,9 @@ export class Acquisition {
     config: ShareConfig,
     cache: BatchCache,
     allowsLocks: AllowsLocks,
+    attempts: Attempts,
   ) {
+    this.#attempts = attempts
     this.#allowsLocks = allowsLocks
     this.#cache = cache
     this.#window = window
@@ -128,6 +133,7 @@ export class Acquisition {
         (_, count) => count,
       )
       if (locked.length > 0) this.#send(chunkOf(batch, locked, index))
+      for (const lock of locked) this.#begin(lock, maxTimestampAt(batch, 0), index)
       if (span.endOffset >= endOffset) return
     }
   }
@@ -158,6 +164,7 @@ export class Acquisition {
     })
     this.#offset = batch.endOffset
     if (locked.length > 0) this.#send(batch.select(locked))
+    for (const lock of locked) this.#begin(lock, batch.maxTimestamp, () => batch)
     return true
   }
 
@@ -212,6 +219,17 @@ export class Acquisition {
       offset = range.endOffset
     }
     return this.ranges.slice(firstIndex)
+  }
+
+  #begin(lock: RecordRange, addedMs: number, indexed: () => IndexedBatch): void {
+    let batch: IndexedBatch | null = null
+    try {
+      if (this.#config.honorsNotBefore && lock.deliveryCount === 1) batch = indexed()
+    } catch (error) {
+      // As in `chunkOf`, an undecodable batch is still delivered.
+      if (!(error instanceof RecordError)) throw error
+    }
+    this.#attempts.begin(lock, addedMs, batch)
   }
 
   #send(chunk: Uint8Array): void {

@@ -76,6 +76,10 @@ export class IndexedBatch implements OffsetSpan {
     return this.count === this.#header.recordCount
   }
 
+  get maxTimestamp(): number {
+    return this.#header.maxTimestamp
+  }
+
   get storedBytes(): number {
     return this.#header.batchSize
   }

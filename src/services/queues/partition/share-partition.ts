@@ -44,6 +44,7 @@ import {
   type JobCounts,
   type StoredCancellations,
 } from '../../groups/state/share/stored-types.ts'
+import { Attempts } from './attempts.ts'
 import { BatchCache, type BatchBudget } from './batch-cache.ts'
 import { Cancellations } from './cancellations.ts'
 import { DeliveryGate } from './delivery-gate.ts'
@@ -125,6 +126,7 @@ export class SharePartition {
   readonly #gate: DeliveryGate
   readonly #alarm: Alarm
   readonly #cache: BatchCache
+  readonly #attempts: Attempts
   /** The isolation level under which the cached batches were read. The cache is cleared when the level changes. */
   #isolationLevel = ''
   /** Waiting fetches, with their member IDs. */
@@ -165,6 +167,7 @@ export class SharePartition {
     const allowsPacking = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_CONTROLS)
     const freeRetryCount = (): number =>
       isVersionFinalized(ports.image(), VersionLevel.PACKED_RETRIES) ? options.budgets.retries.freeCount : 0
+    this.#attempts = new Attempts(clock)
     const window = new DeliveryWindow(
       {
         clock,
@@ -174,6 +177,7 @@ export class SharePartition {
         allowsPacking,
         freeRetryCount,
         timesBudget: options.budgets.times,
+        onLockEnded: (span, end, dueMs) => this.#attempts.end(span, end, dueMs),
       },
       options.nextOffset,
       options.ranges,
@@ -489,6 +493,8 @@ export class SharePartition {
     } finally {
       this.#changed()
     }
+    for (const [index, offset] of offsets.entries())
+      if (dueMs !== null && outcomes[index]!.error === 'NONE') this.#attempts.move(offset, dueMs)
     // Commit even if nothing changed: a job is not certain to be finished until its acknowledgement is stored.
     const unsure = { error: await this.commit(), message: 'the change may or may not be stored' }
     // Ignore a failure, because the jobs are cancelled either way, and the write is retried.
@@ -592,6 +598,7 @@ export class SharePartition {
       this.#options.config(),
       this.#cache,
       (hasNames) => this.names.allowsLocks(hasNames),
+      this.#attempts,
     )
     // Read the clock before `expire`, so that a new record cannot be due while an older one with the same due time still waits.
     const nowMs = this.#ports.clock.wallTimeMs()
@@ -769,10 +776,12 @@ export class SharePartition {
       counts: this.#window.counts,
       keyOrder: this.#window.order?.report ?? NOTHING_BLOCKED,
       reachedLimit: (this.#reportedLimit = this.#findLimit()),
+      attempts: this.#attempts.take(),
       cancellations: this.#cancellations.toStored(),
       ...changes,
     })
     if (error !== 'NONE') return error
+    if (this.#attempts.confirm()) void this.commit()
     const ended = changes.ranges.filter(
       ({ state }) => state === RecordState.FINISHED || state === RecordState.CANCELLED,
     )

@@ -92,7 +92,7 @@ export class ShareStates {
    * Handles WriteShareState. A write without changes appends nothing. It only confirms that the sending partition leader still
    * owns the state.
    */
-  async write(request: RequestOf<'WriteShareState'>): Promise<void> {
+  async write(request: Omit<RequestOf<'WriteShareState'>, 'attempts'>): Promise<void> {
     const { groupId, topicId, partition, reachedLimit, ...update } = request
     const state = this.#groups.find(groupId)?.stateOf(topicId, partition)
     if (state?.head.ownerId !== update.ownerId) throw stateFailure('FENCED_STATE_EPOCH')

@@ -137,6 +137,11 @@ export class StoredState {
     return Math.min(this.#head.nextOffset, this.#ranges.startOffset, minOf(this.#spans.keys()))
   }
 
+  /** The log start offset that the leader last reported, or 0. */
+  get logStartOffset(): number {
+    return this.#logStart?.offset ?? 0
+  }
+
   get spans(): DelaySpan[] {
     return [...this.#spans.values()]
   }
