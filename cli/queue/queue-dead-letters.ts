@@ -30,6 +30,7 @@ interface Options extends OutputOptions {
   readonly only?: readonly Place[]
   readonly search?: string
   readonly error?: string
+  readonly name?: string
   readonly after?: Place
   readonly byError?: boolean
   readonly topic?: string
@@ -78,6 +79,7 @@ const ERROR_COLUMNS: readonly Column<ErrorCount>[] = [
 function addFilterOptions(command: Command): void {
   command
     .option('--only <ids>', ONLY_HELP, parseIds)
+    .option('--name <name>', 'only those of the job with exactly this name', parseSearch)
     .option(
       '--search <text>',
       'only those whose name, key, ID, value or error contains this, ignoring case',
@@ -115,11 +117,11 @@ export function deadLettersCommand(context: Context): Command {
   return addConnectOptions(command).action((groupId: string, options: Options & { readonly limit: number }) =>
     withClient(context, options, async (client) => {
       const { out, err } = context
-      const { limit, only, after, error, search: text = '' } = options
+      const { limit, only, after, error, name, search: text = '' } = options
       await getQueue(client, groupId)
-      const search = { text, error, show: printable, only, after, limit }
+      const search = { text, error, name, show: printable, only, after, limit }
       const format = outputFormat(options.output, out)
-      const whenEmpty = `The queue has no dead letters${(options.search ?? error ?? after) === undefined ? '' : ' that match'}`
+      const whenEmpty = `The queue has no dead letters${(options.search ?? error ?? name ?? after) === undefined ? '' : ' that match'}`
       if (options.byError === true) {
         const all = { ...search, limit: Infinity }
         const { count, errors } = await finishSearch(context, tallyDeadLetters(client, groupId, all))
@@ -211,12 +213,12 @@ async function confirmSelection(
   client: Client,
   groupId: string,
   verb: 'Redrive' | 'Discard',
-  { limit, only, error, search: text = '', yes }: Options,
+  { limit, only, error, name, search: text = '', yes }: Options,
 ): Promise<DeadLetterOptions> {
   await getQueue(client, groupId)
-  const isFiltered = text !== '' || error !== undefined
+  const isFiltered = text !== '' || (error ?? name) !== undefined
   if (!isFiltered && (yes === true || !canAsk(context))) return { limit, only }
-  const search = { text, error, show: printable, only, limit: limit ?? Infinity }
+  const search = { text, error, name, show: printable, only, limit: limit ?? Infinity }
   const { count, selection } = await finishSearch(context, tallyDeadLetters(client, groupId, search))
   const kind = isFiltered ? 'matching ' : only === undefined ? '' : 'chosen '
   const question = `${verb} ${counted(count, `${kind}dead letter`)}?`

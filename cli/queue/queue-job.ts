@@ -1,7 +1,8 @@
 /** `millrace queue job`: one job in full, and why it has not finished. */
 import { Command } from 'commander'
 import { millraceCommand } from '../../src/base/shell-command.ts'
-import type { Client, QueueOffset } from '../../src/index.ts'
+import type { Client, JobStatus, QueueDescription, QueueOffset } from '../../src/index.ts'
+import { findNamedJobs } from '../../src/inspection/find-named-job.ts'
 import { inspectJob, type JobDetails } from '../../src/inspection/inspect-job.ts'
 import { placeText } from '../../src/inspection/job-text.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
@@ -19,7 +20,7 @@ import {
   type Column,
 } from '../terminal/output.ts'
 import { JOB_HELP, LIST_ADVICE, parseJob } from './queue-jobs.ts'
-import { getQueue } from './queue-view.ts'
+import { getQueue, parseSearch } from './queue-view.ts'
 
 type Row = JobDetails & { readonly place: QueueOffset }
 
@@ -33,7 +34,7 @@ const FIELDS: readonly Column<Row>[] = [
   {
     name: 'timestampMs',
     title: 'ADDED',
-    value: ({ job, record }) => (job ?? record)!.timestamp,
+    value: ({ timestamp }) => timestamp,
     unit: 'time',
   },
   { name: 'dueMs', title: 'DUE', value: ({ job }) => job?.dueMs ?? null, unit: 'time' },
@@ -69,47 +70,97 @@ export function jobCommand(context: Context): Command {
         'A job that was completed, cancelled, replaced or dead-lettered has the state "ended".',
     )
     .argument('<group>', 'queue name')
-    .argument('<job>', JOB_HELP, parseJob)
+    .argument('[job]', JOB_HELP, parseJob)
+    .option(
+      '--name <name>',
+      'the job with exactly this name, at any priority; also an ended one if the queue stores outcomes',
+      parseSearch,
+    )
   addOutputOption(command)
-  return addConnectOptions(command).action((groupId: string, place: QueueOffset, options: OutputOptions) =>
-    withClient(context, options, async (client) => {
-      const { out, err } = context
-      const queue = await getQueue(client, groupId)
-      const details = await inspectJob(client, queue, place, {}).catch((error: unknown) => {
-        if (codeOf(error) !== 'RESOURCE_NOT_FOUND') throw error
-        throw new CommandError(EXIT.notFound, (error as Error).message, LIST_ADVICE)
-      })
-      const row = { ...details, place }
-      const record = details.record ?? { ...details.job!, headers: [] }
-      const format = outputFormat(options.output, out)
-      if (format === 'json' || format === 'ndjson') {
-        const fields = Object.fromEntries(FIELDS.map(({ name, value }) => [name, value(row)]))
-        const { waitsFor, progress = null } = details
-        const json = {
-          ...fields,
-          ...place,
-          ...toRecordObject(record),
-          waitsFor,
-          progress,
-          result: resultOf(row) ?? null,
-        }
-        await out.line(format === 'json' ? formatJson(json) : jsonLine(json))
-      } else {
-        const [key, value] = [await textOf(client, record.key), await textOf(client, record.value)]
-        const columns: Column<Row>[] = [
-          ...FIELDS,
-          { name: 'key', title: 'KEY', value: () => key },
-          { name: 'value', title: 'VALUE', value: () => value },
-        ]
-        const shown = format === 'plain' ? columns : columns.filter((one) => one.value(row) !== null)
-        await printFields(out, format, shown, row)
-      }
-      if (details.job === null && details.outcome === null && (queue.deadLetters ?? 0) > 0)
-        await err.note(
-          `To see whether it failed, run \`${millraceCommand('queue dead-letters', groupId, `--search ${placeText(place)}`)}\``,
+  return addConnectOptions(command).action(
+    (
+      groupId: string,
+      given: QueueOffset | undefined,
+      options: OutputOptions & { readonly name?: string },
+    ) => {
+      const { name } = options
+      if ((given === undefined) === (name === undefined))
+        throw new CommandError(
+          EXIT.usage,
+          'Cannot show the job: expected either its position or --name',
+          LIST_ADVICE,
         )
-    }),
+      return withClient(context, options, async (client) => {
+        const { out, err } = context
+        const queue = await getQueue(client, groupId)
+        const named = name === undefined ? null : await getNamedJob(context, client, queue, name)
+        const { topic, partition, offset } = named ?? given!
+        const place = { topic, partition, offset }
+        const details = await inspectJob(client, queue, place, {}, null, named).catch((error: unknown) => {
+          if (codeOf(error) !== 'RESOURCE_NOT_FOUND') throw error
+          throw new CommandError(EXIT.notFound, (error as Error).message, LIST_ADVICE)
+        })
+        const row = { ...details, place }
+        const record = details.record ?? {
+          ...place,
+          timestamp: details.timestamp,
+          key: null,
+          value: null,
+          ...details.job,
+          headers: [],
+        }
+        const format = outputFormat(options.output, out)
+        if (format === 'json' || format === 'ndjson') {
+          const fields = Object.fromEntries(FIELDS.map(({ name, value }) => [name, value(row)]))
+          const { waitsFor, progress = null } = details
+          const json = {
+            ...fields,
+            ...place,
+            ...toRecordObject(record),
+            waitsFor,
+            progress,
+            result: resultOf(row) ?? null,
+          }
+          await out.line(format === 'json' ? formatJson(json) : jsonLine(json))
+        } else {
+          const [key, value] = [await textOf(client, record.key), await textOf(client, record.value)]
+          const columns: Column<Row>[] = [
+            ...FIELDS,
+            { name: 'key', title: 'KEY', value: () => key },
+            { name: 'value', title: 'VALUE', value: () => value },
+          ]
+          const shown = format === 'plain' ? columns : columns.filter((one) => one.value(row) !== null)
+          await printFields(out, format, shown, row)
+        }
+        if (details.job === null && details.outcome === null && (queue.deadLetters ?? 0) > 0)
+          await err.note(
+            `To see whether it failed, run \`${millraceCommand('queue dead-letters', groupId, `--search ${placeText(place)}`)}\``,
+          )
+      })
+    },
   )
+}
+
+async function getNamedJob(
+  { err }: Context,
+  client: Client,
+  queue: QueueDescription,
+  name: string,
+): Promise<JobStatus<unknown>> {
+  const { groupId, settings, deadLetters } = queue
+  const [job, ...others] = await findNamedJobs(client, queue, name, {})
+  if (others.length > 0)
+    await err.note(`Other priorities also have this name: ${others.map(placeText).join(', ')}`)
+  if (job !== undefined) return job
+  const cause =
+    settings.outcomes === true
+      ? 'no unfinished job and no outcome has this name'
+      : 'no unfinished job has this name, and the queue stores no outcomes'
+  const advice =
+    (deadLetters ?? 0) > 0
+      ? `To see whether it failed, run \`${millraceCommand('queue dead-letters', groupId, '--name NAME')}\``
+      : LIST_ADVICE
+  throw new CommandError(EXIT.notFound, `Cannot find job ${JSON.stringify(name)}: ${cause}`, advice)
 }
 
 function resultOf({ outcome }: Row): unknown {

@@ -2,6 +2,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, Job, JobSelection, JobState, QueueOffset } from '../../src/index.ts'
+import { cancelNamedJobs } from '../../src/inspection/find-named-job.ts'
 import { parsePlace, placeText, priorityOf } from '../../src/inspection/job-text.ts'
 import { searchJobs } from '../../src/inspection/search-jobs.ts'
 import { parseDuration, parseTime, parseWhole } from '../arguments.ts'
@@ -32,6 +33,7 @@ interface JobsOptions extends OutputOptions {
 interface CancelOptions extends ConnectOptions {
   readonly state?: JobSelection['states'][number]
   readonly all?: boolean
+  readonly name?: string
   readonly yes?: boolean
 }
 
@@ -135,19 +137,24 @@ export function cancelCommand(context: Context): Command {
       parseJob(text),
     ])
     .addOption(new Option('--state <state>', 'every job in this state').choices(['waiting', 'delayed']))
+    .option('--name <name>', 'the job with exactly this name, at every priority', parseSearch)
     .option('--all', 'every waiting and delayed job')
     .option('-y, --yes', 'skip the confirmation prompt')
   return addConnectOptions(command).action((groupId: string, jobs: QueueOffset[], options: CancelOptions) => {
-    const { state, all = false } = options
-    if ([jobs.length > 0, state !== undefined, all].filter(Boolean).length !== 1)
+    const { state, name, all = false } = options
+    if ([jobs.length > 0, name !== undefined, state !== undefined, all].filter(Boolean).length !== 1)
       throw new CommandError(
         EXIT.usage,
-        'Cannot cancel jobs: expected either their names, --state or --all',
+        'Cannot cancel jobs: expected either their positions, --name, --state or --all',
         LIST_ADVICE,
       )
     return withClient(context, options, async (client) => {
-      await getQueue(client, groupId)
-      if (jobs.length === 1) {
+      const queue = await getQueue(client, groupId)
+      if (name !== undefined) {
+        const count = await cancelNamedJobs(client, queue, name)
+        if (count === 0) throw notFound('cancel', name)
+        await context.out.line(`Cancelled ${counted(count, 'job')} of queue ${printable(groupId)}`)
+      } else if (jobs.length === 1) {
         if (!(await client.admin().cancelJob(groupId, jobs[0]!))) throw notFound('cancel', jobs[0]!)
         await context.out.line(`Cancelled job ${placeText(jobs[0]!)} of queue ${printable(groupId)}`)
       } else if (jobs.length > 1) await cancelMany(context, client, groupId, jobs)
@@ -229,10 +236,10 @@ async function cancelMany(
   await err.note(message)
 }
 
-function notFound(verb: string, job: QueueOffset): CommandError {
+function notFound(verb: string, job: QueueOffset | string): CommandError {
   return new CommandError(
     EXIT.notFound,
-    `Cannot ${verb} job ${placeText(job)}: it is finished, or does not exist`,
+    `Cannot ${verb} job ${typeof job === 'string' ? JSON.stringify(job) : placeText(job)}: it is finished, or does not exist`,
     LIST_ADVICE,
   )
 }

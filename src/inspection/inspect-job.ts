@@ -22,6 +22,7 @@ export interface JobDetails {
   readonly job: Job | null
   /** The job's record, with the whole key and value. Null if the topic no longer has it. */
   readonly record: ConsumerRecord | null
+  readonly timestamp: number
   readonly name: string | null
   readonly id: string | null
   readonly priority: string | null
@@ -41,6 +42,7 @@ const NO_REPORTS = { progress: undefined, outcome: null }
 
 /**
  * @param known - The job's record from an earlier call, which saves reading it again.
+ * @param named - The job as a lookup by name has found it. Its outcome is then shown even if the topic no longer has its record.
  * @throws {ClientError} `RESOURCE_NOT_FOUND` if there is no such job.
  */
 export async function inspectJob(
@@ -49,6 +51,7 @@ export async function inspectJob(
   place: QueueOffset,
   options: ReadOptions,
   known: ConsumerRecord | null = null,
+  named: Pick<JobIdentity, 'name' | 'timestamp'> | null = null,
 ): Promise<JobDetails> {
   const { groupId, partitions, members } = queue
   const { topic, partition, offset } = place
@@ -68,19 +71,21 @@ export async function inspectJob(
   if (record === null) for await (const found of readRecords(client, [place], options)) record = found
   const isUnstable = listed === null && offset >= (range?.endOffset ?? Infinity)
   const job = listed ?? (isUnstable && record !== null ? unlistedJob(record) : null)
-  if (job === null && record === null) throw notFound('it does not exist, or was deleted from its topic')
+  const timestamp = (job ?? record ?? named)?.timestamp
+  if (timestamp === undefined) throw notFound('it does not exist, or was deleted from its topic')
   const line =
     listed?.state === 'waiting'
       ? await readJobsFrom(requests, groupId, { ...place, offset: 0 }, LISTED_JOBS_MAX, options)
       : []
-  const name = record && findHeader(record, JOB_NAME_HEADER)
-  const identity = { ...place, timestamp: (job ?? record)!.timestamp, name }
+  const name = record === null ? (named?.name ?? null) : findHeader(record, JOB_NAME_HEADER)
+  const identity = { ...place, timestamp, name }
   const reports =
     queue.settings.outcomes === true ? await findReports(requests, groupId, identity, options) : NO_REPORTS
   return {
     queue,
     job,
     record,
+    timestamp,
     name,
     id: job?.id ?? (record && findHeader(record, DEDUPLICATION_ID_HEADER)),
     priority: priorityOf(queue, topic),

@@ -4,6 +4,8 @@
  * Invariant: a tally's `selection` covers exactly the dead letters that it counted, and none that arrive later.
  */
 import type { Client, DeadLetter, DeadLetterOptions } from '../client.ts'
+import { Admin } from '../client/admin/admin.ts'
+import { pendingRanges } from '../client/admin/dead-letter-ranges.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
 import { containsText, findHeader, placeText, type ReadOptions } from './job-text.ts'
 import type { Found } from './search-jobs.ts'
@@ -18,6 +20,8 @@ export interface LetterFilter {
   readonly text: string
   /** Matches only the dead letters whose `errorOf` equals this text. */
   readonly error?: string | undefined
+  /** Matches only the dead letters of jobs with exactly this name. */
+  readonly name?: string | undefined
 }
 
 export interface LetterSearch extends LetterFilter, ReadOptions {
@@ -88,13 +92,68 @@ export async function* searchDeadLetters(
   }
 }
 
+/**
+ * Like `searchDeadLetters`, but newest first. It reads each partition backwards, and merges them by time.
+ *
+ * @param before - The dead letters of earlier pages. The oldest of each partition is enough.
+ */
+export async function* searchNewestDeadLetters(
+  client: Client,
+  { groupId, topic }: { readonly groupId: string; readonly topic: string },
+  search: Omit<LetterSearch, 'only' | 'after'>,
+  before: readonly LetterPlace[],
+): AsyncGenerator<Found<DeadLetter, LetterPlace>> {
+  const { limit, signal, timeoutMs } = search
+  const ranges = await pendingRanges(Admin.requestsOf(client.admin()), groupId, topic, { signal, timeoutMs })
+  let rows: DeadLetter[] = []
+  let searchedCount = 0
+  const found = (): Found<DeadLetter, LetterPlace> => ({
+    rows: rows.slice(0, limit),
+    searchedCount,
+    next: rows.length > limit ? rows[limit - 1]! : null,
+  })
+  for (const { partition, startOffset, endOffset } of ranges) {
+    const others = rows
+    const own: DeadLetter[] = []
+    let end = Math.min(endOffset, ...before.flatMap((one) => (one.partition === partition ? one.offset : [])))
+    for (let count = STEP_LETTERS.first; end > startOffset && own.length <= limit;) {
+      const [after, upTo] = [
+        { partition, offset: Math.max(startOffset, end - count) - 1 },
+        [{ partition, offset: end - 1 }],
+      ]
+      const letters = await client
+        .admin()
+        .listDeadLetters(groupId, { after, upTo, limit: count, signal, timeoutMs })
+      for (const letter of letters.toReversed()) {
+        if (own.length > limit) break
+        if (await matches(client, letter, search)) own.push(detached(letter))
+        searchedCount++
+      }
+      rows = mergeNewest(others, own, limit + 1)
+      yield found()
+      end = after.offset + 1
+      count = nextStepCount(letters)
+    }
+  }
+  yield found()
+}
+
+/** Keeps the order within each list, even if a clock went back, so that paging skips nothing. */
+function mergeNewest(a: readonly DeadLetter[], b: readonly DeadLetter[], countMax: number): DeadLetter[] {
+  const merged: DeadLetter[] = []
+  for (let [i, j] = [0, 0]; merged.length < Math.min(countMax, a.length + b.length);)
+    merged.push((a[i]?.timestamp ?? -Infinity) >= (b[j]?.timestamp ?? -Infinity) ? a[i++]! : b[j++]!)
+  return merged
+}
+
 /** Counts the matching dead letters by error, and yields the running tally after each batch that it reads. It keeps no payloads. */
 export async function* tallyDeadLetters(
   client: Client,
   groupId: string,
   search: LetterSearch,
 ): AsyncGenerator<Tally> {
-  const isFiltered = search.text !== '' || (search.error ?? search.only ?? search.after) !== undefined
+  const isFiltered =
+    search.text !== '' || (search.error ?? search.name ?? search.only ?? search.after) !== undefined
   const counts = new Map<string, number>()
   const only: LetterPlace[] = []
   const lastPlaces = new Map<number, LetterPlace>()
@@ -146,13 +205,18 @@ async function* steps(
     const next = isFull || letters.length === limit ? after! : null
     yield { rows, searchedCount, next, isFull }
     if (isFull || next === null) return
-    const bytes = letters.reduce((sum, { key, value }) => sum + (key?.length ?? 0) + (value?.length ?? 0), 1)
-    limit = Math.min(STEP_LETTERS.max, Math.ceil((STEP_BYTES / bytes) * letters.length))
+    limit = nextStepCount(letters)
   }
 }
 
+function nextStepCount(letters: readonly DeadLetter[]): number {
+  const bytes = letters.reduce((sum, { key, value }) => sum + (key?.length ?? 0) + (value?.length ?? 0), 1)
+  return Math.min(STEP_LETTERS.max, Math.ceil((STEP_BYTES / bytes) * Math.max(1, letters.length)))
+}
+
 async function matches(client: Client, letter: DeadLetter, search: LetterSearch): Promise<boolean> {
-  const { text, error, show } = search
+  const { text, error, name, show } = search
+  if (name !== undefined && letter.name !== name) return false
   if (error !== undefined && errorOf(letter) !== error && show?.(errorOf(letter)) !== error) return false
   if (text === '' || text === letterId(letter) || text === placeText(letter.origin)) return true
   return containsText(

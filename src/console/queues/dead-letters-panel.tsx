@@ -1,5 +1,5 @@
 /** The dead letters of a queue that were neither redriven nor discarded: their counts by error, and a page of them. */
-import { Box, Button, Checkbox, Group } from '@mantine/core'
+import { Box, Button, Checkbox, Group, SegmentedControl } from '@mantine/core'
 import { Redo2, Trash2 } from 'lucide-react'
 import { Fragment, useState, type ReactNode } from 'react'
 import type { DeadLetter, QueueDescription } from '../../browser.ts'
@@ -7,6 +7,7 @@ import { placeText } from '../../inspection/job-text.ts'
 import {
   letterId,
   searchDeadLetters,
+  searchNewestDeadLetters,
   sentIdOf,
   type LetterPlace,
 } from '../../inspection/search-dead-letters.ts'
@@ -18,7 +19,7 @@ import { useParameter } from '../route.ts'
 import { useMay } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
-import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
+import { DataTable, nameColumn, useIsPhone, type Column } from '../ui/data-table.tsx'
 import { counted, formatCount, formatTime, visible } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
@@ -39,29 +40,56 @@ const PAGE_LETTERS = 100
 /** The list is polled rarely, because each listing opens a consumer and reads records. */
 const LIST_POLL_MS = 10_000
 
+/** The button needs no handler, because its click bubbles up to the row. */
+function nameOf({ name, key, origin }: DeadLetter): ReactNode {
+  return (
+    <button className="link-button name">
+      {name === undefined && key !== null && key.length > 0 ? (
+        <Preview bytes={key} />
+      ) : (
+        <Name text={name ?? placeText(origin)} />
+      )}
+    </button>
+  )
+}
+
+const REASON = nameColumn<DeadLetter>('Reason', ({ error, reason }) => error ?? reason ?? '')
+
 const COLUMNS: readonly Column<DeadLetter>[] = [
+  { title: 'Name or key', width: 'minmax(130px, 1.3fr)', cell: nameOf },
+  { title: 'Value', width: 'minmax(160px, 2.5fr)', cell: ({ value }) => <Preview bytes={value} /> },
+  { ...REASON, width: 'minmax(160px, 2.2fr)' },
+  { title: 'Attempts', width: '76px', cell: ({ deliveryCount }) => deliveryCount },
   {
     title: 'Time',
-    width: '170px',
+    width: '164px',
     cell: ({ timestamp }) => <span className="dimmed mono">{formatTime(timestamp).slice(0, 19)}</span>,
   },
+]
+
+const PHONE_COLUMNS: readonly Column<DeadLetter>[] = [
   {
-    title: 'Origin',
-    width: 'minmax(160px, 1.3fr)',
-    // The button needs no handler, because its click bubbles up to the row.
-    cell: ({ origin }) => (
-      <button className="link-button name">
-        <Name text={`${origin.topic}-${origin.partition} at ${origin.offset}`} />
-      </button>
+    title: 'Name and value',
+    width: 'minmax(100px, 1.2fr)',
+    cell: (letter) => (
+      <span className="two-lines">
+        {nameOf(letter)}
+        <Preview bytes={letter.value} />
+      </span>
     ),
   },
-  numberColumn('Deliveries', ({ deliveryCount }) => deliveryCount),
-  {
-    ...nameColumn<DeadLetter>('Reason', ({ error, reason }) => error ?? reason ?? ''),
-    width: 'minmax(200px, 3fr)',
-  },
-  { title: 'Value', width: 'minmax(160px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
+  { ...REASON, width: 'minmax(90px, 1fr)' },
 ]
+
+/** The last dead letter of each partition, in the order of their last appearance. */
+function lastPlaces(places: readonly LetterPlace[]): LetterPlace[] {
+  const last = new Map<number, LetterPlace>()
+  for (const { partition, offset } of places) {
+    last.delete(partition)
+    last.set(partition, { partition, offset })
+  }
+  return [...last.values()]
+}
 
 export function DeadLettersPanel(props: Props): ReactNode {
   const topic = props.queue.settings.deadLetterTopic
@@ -77,16 +105,24 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
   const [error, setError] = useParameter('error')
   const filter = { text, error: error || undefined }
   const isFiltered = text !== '' || error !== ''
-  const { after, buttons } = usePages<LetterPlace>(JSON.stringify(filter))
+  const [order, setOrder] = useParameter('order')
+  const isNewest = order === 'newest'
+  const { after: passed = [], buttons } = usePages<LetterPlace[]>(JSON.stringify([filter, isNewest]))
+  const after = passed.at(-1)
+  const columns = useIsPhone() ? PHONE_COLUMNS : COLUMNS
   const scan = useScan(
-    ['dead-letters', groupId, topic, filter, after && letterId(after), deadLetters === 0],
+    ['dead-letters', groupId, topic, filter, isNewest, passed.map(letterId), deadLetters === 0],
     async function* (signal) {
       const search = { ...READ, ...filter, after, limit: PAGE_LETTERS, signal }
-      for await (const found of searchDeadLetters(client, groupId, search)) {
+      const steps = isNewest
+        ? searchNewestDeadLetters(client, { groupId, topic }, search, passed)
+        : searchDeadLetters(client, groupId, search)
+      for await (const found of steps) {
         const rows = found.rows.slice(0, countFitting(found.rows, PAGE_LETTERS))
         const isFull = rows.length < found.rows.length
         yield isFull ? { ...found, rows, next: rows.at(-1)! } : found
-        if (isFull) return
+        // Newer dead letters may still be in a later partition.
+        if (isFull && !isNewest) return
       }
     },
     () => !isFiltered && LIST_POLL_MS,
@@ -102,7 +138,7 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
     )
   const choice: Column<DeadLetter> = {
     title: 'Choose',
-    width: '80px',
+    width: '62px',
     cell: (letter) => (
       <Checkbox
         size="xs"
@@ -128,10 +164,20 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
         </Fragment>
       ) : (
         <span className="dimmed wrapping">
-          Oldest first, from <Name text={topic} to={['topics', topic]} />
+          From <Name text={topic} to={['topics', topic]} />
         </span>
       )}
-      {buttons(scan.isRunning ? null : next)}
+      {buttons(scan.isRunning || next === null ? null : lastPlaces([...passed, ...rows, next]))}
+      <SegmentedControl
+        size="xs"
+        aria-label="Order of the dead letters"
+        value={isNewest ? 'newest' : 'oldest'}
+        data={[
+          { value: 'oldest', label: 'Oldest first' },
+          { value: 'newest', label: 'Newest first' },
+        ]}
+        onChange={(value) => setOrder(value === 'newest' ? value : '')}
+      />
     </Group>
   )
   const empty =
@@ -164,10 +210,9 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
           <DataTable
             label="Dead letters"
             rows={rows}
-            columns={!mayChoose ? COLUMNS : [choice, ...COLUMNS]}
-            firstOnPhone={['Reason', 'Value']}
+            columns={!mayChoose ? columns : [choice, ...columns]}
             keyOf={letterId}
-            maxHeight="300px"
+            maxHeight="400px"
             onRowClick={open}
             empty={state === 'done' && empty}
           />

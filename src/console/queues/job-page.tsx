@@ -39,13 +39,14 @@ export function JobPage({
   const job = query.data?.job
   return (
     <Page
-      title={placeText(place)}
+      title={query.data?.name ?? placeText(place)}
       parent={{ path: ['queues', groupId], label: groupId }}
       badge={
         job !== undefined && (
           <Badge color={job ? COLORS[job.state] : 'gray'}>{job ? STATE_LABELS[job.state] : 'Ended'}</Badge>
         )
       }
+      leadsWithActions
       actions={job && <JobControls groupId={groupId} job={job} look="default" />}
     >
       <Loaded query={query}>
@@ -63,7 +64,7 @@ export function JobPage({
 }
 
 function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactNode> {
-  const { queue, job, record, worker, acquiredMs, waitsFor, outcome } = details
+  const { queue, job, worker, acquiredMs, waitsFor, outcome } = details
   const { deliveryLimit } = queue.settings
   const isRunning = job?.state === 'running'
   return {
@@ -88,9 +89,10 @@ function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactN
     Attempts: job && `${job.deliveryCount}${deliveryLimit === undefined ? '' : ` of ${deliveryLimit}`}`,
     'Last error': outcome !== null && 'error' in outcome ? outcome.error : job?.error,
     Name: details.name,
+    Job: placeText(place),
     ID: details.id,
     Priority: details.priority,
-    Added: timeOf((job ?? record)!.timestamp),
+    Added: timeOf(details.timestamp),
   }
 }
 

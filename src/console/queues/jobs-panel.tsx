@@ -1,18 +1,20 @@
 /** The unfinished jobs of a queue, a page at a time, with their controls. */
 import { Group, SegmentedControl } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
 import { CalendarClock, Play, X } from 'lucide-react'
 import type { ReactNode } from 'react'
-import type { Job, JobState, QueueDescription, QueueOffset } from '../../browser.ts'
+import type { JobState, QueueDescription, QueueOffset } from '../../browser.ts'
+import { listNamedJobs, type JobRow as Row } from '../../inspection/find-named-job.ts'
 import { placeText, priorityOf } from '../../inspection/job-text.ts'
 import { searchJobs } from '../../inspection/search-jobs.ts'
 import { Preview } from '../records/record-details.tsx'
-import { navigate, useParameter } from '../route.ts'
+import { hrefOf, navigate, useParameter } from '../route.ts'
 import { onGroup, onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
-import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
-import { counted, formatCount, formatTime } from '../ui/format.ts'
-import { Empty, Loaded, Panel } from '../ui/states.tsx'
+import { DataTable, useIsPhone, type Column } from '../ui/data-table.tsx'
+import { counted, formatCount, formatDuration } from '../ui/format.ts'
+import { Empty, ErrorAlert, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
 import { CancelForm, CancelManyForm, RescheduleForm, RunNowForm } from './job-forms.tsx'
 import { usePages } from './use-pages.tsx'
@@ -24,34 +26,68 @@ const POLL_MS = 5000
 
 export const STATE_LABELS = { waiting: 'Waiting', delayed: 'Delayed', running: 'Running', failed: 'Failed' }
 
-const COLUMNS: readonly (Column<Job> & { readonly field?: keyof Job; readonly emptyWidth?: string })[] = [
-  { title: 'State', width: '80px', cell: ({ state }) => STATE_LABELS[state] },
-  { ...numberColumn<Job>('Deliveries', ({ deliveryCount }) => deliveryCount), width: '84px' },
-  {
-    title: 'Due',
-    width: '170px',
-    field: 'dueMs',
-    emptyWidth: '60px',
-    cell: ({ dueMs }) =>
-      dueMs !== null && <span className="dimmed mono">{formatTime(dueMs).slice(0, 19)}</span>,
-  },
-  { title: 'Name or key', width: 'minmax(100px, 1fr)', cell: ({ key }) => <Preview bytes={key} /> },
-  { title: 'Value', width: 'minmax(140px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
-  {
-    title: 'ID',
-    field: 'id',
-    emptyWidth: '36px',
-    width: 'minmax(70px, 0.8fr)',
-    cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell,
-  },
-  {
-    title: 'Last error',
-    field: 'error',
-    emptyWidth: '80px',
-    width: 'minmax(100px, 1.5fr)',
-    cell: nameColumn<Job>('Last error', ({ error }) => error ?? '').cell,
-  },
-]
+const ROW_LABELS = { ...STATE_LABELS, completed: 'Completed', cancelled: 'Cancelled', unknown: 'Ended' }
+
+/** Names and values come first. Columns that are empty on this page are left out, so that the actions stay in view. */
+function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boolean): Column<Row>[] {
+  const { groupId, settings } = queue
+  const name = (job: Row): ReactNode => (
+    <a className="name" href={hrefOf(['queues', groupId, placeText(job)])}>
+      {job.key === null || job.key.length === 0 ? placeText(job) : <Preview bytes={job.key} />}
+    </a>
+  )
+  const value = (job: Row): ReactNode => <Preview bytes={job.value} />
+  const state: Column<Row> = {
+    title: 'State',
+    width: isPhone ? '72px' : '90px',
+    cell: (job) => ROW_LABELS[job.state],
+  }
+  const actions: Column<Row> = {
+    title: 'Actions',
+    width: '108px',
+    // Stop click events here, because clicks in the controls' dialogs would otherwise bubble up to the row.
+    cell: (job) => (
+      <Group gap={2} wrap="nowrap" onClick={(event) => event.stopPropagation()}>
+        <JobControls groupId={groupId} job={job} look="icon" />
+      </Group>
+    ),
+  }
+  const hasActions = rows.some((job) => job.state === 'waiting' || job.state === 'delayed')
+  if (isPhone) {
+    const cell = (job: Row): ReactNode => (
+      <span className="two-lines">
+        {name(job)}
+        {value(job)}
+      </span>
+    )
+    return [
+      { title: 'Name and value', width: 'minmax(100px, 1fr)', cell },
+      hasActions ? state : { ...state, width: '90px' },
+      ...(hasActions ? [actions] : []),
+    ]
+  }
+  const optional = (
+    title: string,
+    width: string,
+    textOf: (job: Row) => string | null | undefined,
+  ): Column<Row>[] =>
+    rows.some(textOf) ? [{ title, width, cell: (job) => <Name text={textOf(job) ?? ''} /> }] : []
+  return [
+    { title: 'Name or key', width: 'minmax(130px, 1.3fr)', cell: name },
+    { title: 'Value', width: 'minmax(160px, 3fr)', cell: value },
+    state,
+    ...optional('Priority', '76px', (job) =>
+      (settings.priorities?.length ?? 0) > 1 ? priorityOf(queue, job.topic) : null,
+    ),
+    { title: 'Attempts', width: '76px', cell: ({ deliveryCount }) => deliveryCount },
+    ...optional('Due', '90px', ({ dueMs }) =>
+      dueMs === null ? null : `in ${formatDuration(Math.max(0, dueMs - Date.now()))}`,
+    ),
+    ...optional('ID', 'minmax(70px, 0.7fr)', ({ id }) => id),
+    ...optional('Last error', 'minmax(100px, 1.3fr)', ({ error }) => error),
+    actions,
+  ]
+}
 
 /** @param text - What to search for; empty for all jobs. */
 export function JobsPanel({
@@ -79,37 +115,18 @@ export function JobsPanel({
       }),
     () => text === '' && POLL_MS,
   )
-  const { rows = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
-  const hasPriorities = (queue.settings.priorities?.length ?? 0) > 1
-  const priority: Column<Job> = {
-    title: 'Priority',
-    width: '80px',
-    cell: (job) => <Name text={priorityOf(queue, job.topic)!} />,
-  }
-  const columns: Column<Job>[] = [
-    {
-      title: 'Job',
-      width: hasPriorities ? 'minmax(220px, 1.3fr)' : 'minmax(150px, 1.3fr)',
-      cell: (job) => <Name text={placeText(job)} to={['queues', groupId, placeText(job)]} />,
-    },
-    ...(hasPriorities ? [priority] : []),
-    // Shrink columns that are empty on this page, to leave more width for the value and the error.
-    ...COLUMNS.map((column) =>
-      column.emptyWidth !== undefined && rows.every((job) => (job[column.field!] ?? null) === null)
-        ? { ...column, width: column.emptyWidth }
-        : column,
-    ),
-    {
-      title: 'Actions',
-      width: '108px',
-      // Stop click events here, because clicks in the controls' dialogs would otherwise bubble up to the row.
-      cell: (job) => (
-        <Group gap={2} wrap="nowrap" onClick={(event) => event.stopPropagation()}>
-          <JobControls groupId={groupId} job={job} look="icon" />
-        </Group>
-      ),
-    },
-  ]
+  const { rows: listed = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
+  // The job with exactly this name comes first. The listing may not have reached it, and lacks it once it has ended.
+  const lookup = useQuery({
+    queryKey: ['named-jobs', groupId, text],
+    queryFn: ({ signal }) => listNamedJobs(client, queue, text, { ...READ, signal }),
+    enabled: text !== '',
+    gcTime: 0,
+    refetchInterval: false,
+  })
+  const named = (lookup.data ?? []).filter((job) => after === undefined && (state ?? job.state) === job.state)
+  const rows = [...new Map<string, Row>([...named, ...listed].map((job) => [placeText(job), job])).values()]
+  const columns = columnsOf(queue, rows, useIsPhone())
   const aside = (
     <Group gap="xs">
       {state !== 'running' && state !== 'failed' && text === '' && rows.length > 0 && (
@@ -147,20 +164,20 @@ export function JobsPanel({
     <Panel title="Jobs" aside={aside}>
       {text !== '' && (
         <ScanStatus scan={scan}>
-          Found {formatCount(rows.length)} in {counted(searchedCount, 'job')}
+          Found {formatCount(rows.length)} in {counted(searchedCount + rows.length - listed.length, 'job')}
         </ScanStatus>
       )}
+      {lookup.error !== null && !scan.query.isError && <ErrorAlert error={lookup.error} />}
       <Loaded query={scan.query}>
         {(scanned) => (
           <DataTable
             label="Jobs"
             rows={rows}
             columns={columns}
-            firstOnPhone={['Job', 'State', 'Value']}
             keyOf={placeText}
-            maxHeight="300px"
+            maxHeight="400px"
             onRowClick={(job) => navigate('queues', groupId, placeText(job))}
-            empty={scanned.state === 'done' && empty}
+            empty={scanned.state === 'done' && !lookup.isFetching && empty}
           />
         )}
       </Loaded>
@@ -170,7 +187,7 @@ export function JobsPanel({
 
 interface ControlsProps {
   readonly groupId: string
-  readonly job: Job
+  readonly job: QueueOffset & Pick<Row, 'state'>
   readonly look: 'icon' | 'default'
 }
 

@@ -12,11 +12,19 @@ import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn, type Column } from '../ui/data-table.tsx'
 import { FilterInput } from '../ui/filter-input.tsx'
-import { formatCount } from '../ui/format.ts'
+import {
+  counted,
+  formatCompact,
+  formatCount,
+  formatDuration,
+  formatFineDuration,
+  formatTime,
+} from '../ui/format.ts'
 import { withSample, type Sample } from '../ui/history.ts'
 import { Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
 import { QueueBadge, Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
+import { withActivity, type ActivityHistory } from './activity-history.ts'
 import { DeadLetterForm } from './dead-letter-forms.tsx'
 import {
   countLostJobs,
@@ -33,9 +41,18 @@ import { NotesAlert } from '../cluster/findings-alert.tsx'
 interface QueueView {
   readonly queue: QueueDescription
   readonly depths: readonly Sample[]
+  readonly history: ActivityHistory | undefined
 }
 
 const TYPING_PAUSE_MS = 400
+
+const CHARTS = [
+  { name: 'oldest', title: 'Age of the oldest ready job', format: formatFineDuration },
+  { name: 'completed', title: 'Completed per second', format: formatCompact },
+  { name: 'failed', title: 'Failed attempts per second', format: formatCompact },
+  { name: 'wait', title: 'Mean time waiting', format: formatFineDuration },
+  { name: 'run', title: 'Mean time running', format: formatFineDuration },
+] as const
 
 const COLUMNS: readonly Column<QueuePartition>[] = [
   nameColumn('Topic', ({ topic }) => topic, 'topics'),
@@ -57,9 +74,11 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
     queryKey,
     queryFn: async (): Promise<QueueView> => {
       const queue = (await admin.describeQueues([groupId], READ))[0]!
+      const { depths, history } = queries.getQueryData<QueueView>(queryKey) ?? {}
       return {
         queue,
-        depths: withSample(queries.getQueryData<QueueView>(queryKey)?.depths, Date.now(), queue.depth),
+        depths: withSample(depths, Date.now(), queue.depth),
+        history: queue.activity && withActivity(history, Date.now(), queue.activity),
       }
     },
   })
@@ -101,6 +120,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
       title={groupId}
       parent={{ path: 'queues', label: 'Queues' }}
       badge={<QueueBadge state={queue?.state ?? null} isPaused={isPaused} />}
+      leadsWithActions
       actions={
         <>
           {controls}
@@ -113,36 +133,55 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
   )
 }
 
-function Details({ queue, depths }: QueueView): ReactNode {
+function Details({ queue, depths, history }: QueueView): ReactNode {
+  const { activity } = queue
   const { rateLimit = 0, rateLimitIntervalMs = 1000 } = queue.settings
   const [text] = useDebouncedValue(useParameter('q')[0].trim(), TYPING_PAUSE_MS)
   const problem = findDeadLetterFailures([queue])[0]?.message ?? null
   return (
     <>
-      <div className="stats">
-        <Stat label="Depth" detail="Unfinished records">
+      <div className="stats" data-dense>
+        <Stat label="Depth" detail="Unfinished">
           {formatCount(queue.depth)}
         </Stat>
         <Stat
           label="In flight"
           detail={
             rateLimit === 0
-              ? 'Locked by workers'
+              ? 'With workers'
               : `Limit: ${formatCount(rateLimit)} jobs per ${intervalText(rateLimitIntervalMs)}`
           }
         >
           {formatCount(queue.inFlight)}
         </Stat>
-        <Stat label="Delayed" detail="Waiting for their time">
+        <Stat label="Delayed" detail="Not due yet">
           {formatCount(queue.delayed)}
         </Stat>
-        <Stat label="Dead letters" detail="Not redriven or discarded">
+        {activity !== undefined && (
+          <>
+            <Stat label="Oldest ready" detail="Time waited">
+              {activity.oldestReadyAgeMs
+                ? formatDuration(activity.oldestReadyAgeMs)
+                : activity.oldestReadyAgeMs === 0
+                  ? 'None'
+                  : '–'}
+            </Stat>
+            <Stat label="Completed" detail={counted(activity.failed, 'failure')}>
+              <span title={`Since ${formatTime(activity.sinceMs).slice(0, 19)}`}>
+                {activity.completed < 1e6
+                  ? formatCount(activity.completed)
+                  : formatCompact(activity.completed)}
+              </span>
+            </Stat>
+          </>
+        )}
+        <Stat label="Dead letters" detail="Not handled">
           {formatCount(queue.deadLetters)}
         </Stat>
         <Stat label="Lost" detail="Dropped or expired">
           {formatCount(countLostJobs(queue))}
         </Stat>
-        <Stat label="Workers" detail={`Coordinator: broker ${queue.coordinator}`}>
+        <Stat label="Workers" detail={`Coordinator: ${queue.coordinator}`}>
           {queue.members.length}
         </Stat>
       </div>
@@ -151,7 +190,13 @@ function Details({ queue, depths }: QueueView): ReactNode {
       <FilterInput label="Find a job by name, ID or content" width="min(100%, 420px)" />
       <JobsPanel queue={queue} text={text} />
       <DeadLettersPanel queue={queue} text={text} />
-      <TimeChart title="Depth over time" samples={depths} />
+      <div className="columns">
+        <TimeChart title="Depth over time" samples={depths} />
+        {history !== undefined &&
+          CHARTS.map(({ name, ...chart }) => (
+            <TimeChart key={name} samples={history.samples[name]} {...chart} />
+          ))}
+      </div>
       <Panel title="Partitions">
         <DataTable
           label="Partitions"

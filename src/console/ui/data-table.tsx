@@ -38,6 +38,10 @@ const ROW_HEIGHT = 40
 /** The media query for phones. It must match ui.css. */
 const PHONE = '(max-width: 560px)'
 
+export function useIsPhone(): boolean {
+  return useMediaQuery(PHONE, false, { getInitialValueInEffect: false })
+}
+
 export function numberColumn<T>(
   title: string,
   valueOf: (row: T) => number | null,
@@ -64,7 +68,7 @@ export function nameColumn<T>(title: string, textOf: (row: T) => string, section
 
 export function DataTable<T>(props: Props<T>): ReactNode {
   const { label, keyOf, empty, maxHeight = 'max(320px, 100vh - 110px)', onRowClick } = props
-  const isPhone = useMediaQuery(PHONE, false, { getInitialValueInEffect: false })
+  const isPhone = useIsPhone()
   const columns = isPhone ? withFirst(props.columns, props.firstOnPhone ?? []) : props.columns
   const [order, setOrder] = useState<Order | null>(null)
   const rows = sorted(props.rows, columns, order)

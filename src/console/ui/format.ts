@@ -35,6 +35,11 @@ export function formatDuration(ms: number): string {
   return ms < 172_800_000 ? `${Math.round(ms / 3_600_000)} h` : `${Math.round(ms / 86_400_000)} days`
 }
 
+/** Like `formatDuration`, with a decimal, so that the labels of an axis differ. */
+export function formatFineDuration(ms: number): string {
+  return ms < 1000 ? `${Number(ms.toFixed(ms < 10 ? 1 : 0))} ms` : scaled(ms / 1000, 60, [' s', ' min', ' h'])
+}
+
 /** The time since then, by the browser's clock. */
 export function formatAge(timestamp: number | null): string {
   return timestamp === null || timestamp < 0 ? UNKNOWN : formatDuration(Math.max(0, Date.now() - timestamp))

@@ -17,15 +17,17 @@ interface PageProps {
   readonly title: string
   readonly parent?: { readonly path: string | readonly string[]; readonly label: string }
   readonly badge?: ReactNode
+  /** Keeps the actions at the top on a phone, where those of a page with a parent otherwise come last. */
+  readonly leadsWithActions?: true
   readonly actions?: ReactNode
   readonly children: ReactNode
 }
 
-export function Page({ title, parent, badge, actions, children }: PageProps): ReactNode {
+export function Page({ title, parent, badge, actions, leadsWithActions, children }: PageProps): ReactNode {
   useDocumentTitle(`${visible(title)} · Millrace`)
   return (
     <>
-      <header className="page-header" data-has-parent={parent !== undefined}>
+      <header className="page-header" data-defers-actions={parent !== undefined && leadsWithActions !== true}>
         <div className="page-title">
           {parent !== undefined && (
             <a href={hrefOf([parent.path].flat())}>

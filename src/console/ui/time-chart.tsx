@@ -11,6 +11,8 @@ interface Props {
   readonly title: string
   readonly samples: readonly Sample[]
   readonly isBytes?: boolean
+  /** Formats the heading's value and the axis. It must be the same function in each render. */
+  readonly format?: (value: number) => string
 }
 
 const HEIGHT = 150
@@ -22,7 +24,7 @@ const COLORS = {
   dark: { line: '#58a6ff', fill: '#58a6ff26', grid: '#232b38', text: '#929db0' },
 }
 
-export function TimeChart({ title, samples, isBytes = false }: Props): ReactNode {
+export function TimeChart({ title, samples, isBytes = false, format }: Props): ReactNode {
   const { ref, width } = useElementSize<HTMLDivElement>()
   const target = useRef<HTMLDivElement>(null)
   const colors = COLORS[useComputedColorScheme()]
@@ -55,7 +57,8 @@ export function TimeChart({ title, samples, isBytes = false }: Props): ReactNode
           ...(isBytes && { incrs: BYTE_STEPS }),
           size: 62,
           space: 24,
-          values: (_plot, ticks) => ticks.map((tick) => (isBytes ? formatBytes : formatCompact)(tick)),
+          values: (_plot, ticks) =>
+            ticks.map((tick) => (format ?? (isBytes ? formatBytes : formatCompact))(tick)),
         },
       ],
       series: [{}, { stroke: colors.line, fill: colors.fill, width: 2, points: { show: false } }],
@@ -63,17 +66,20 @@ export function TimeChart({ title, samples, isBytes = false }: Props): ReactNode
     const created = new uPlot(options, [[], []], target.current!)
     setPlot(created)
     return () => created.destroy()
-  }, [width, colors, isBytes])
+  }, [width, colors, isBytes, format])
 
   useLayoutEffect(() => {
     plot?.setData([samples.map(({ timeMs }) => timeMs / 1000), samples.map(({ value }) => value)])
   }, [plot, samples])
 
   const pointed = pointedIndex === null ? undefined : samples[pointedIndex]
+  const value = (pointed ?? samples.at(-1))?.value ?? null
   const aside = (
     <span className="chart-value">
       {pointed !== undefined && <span className="dimmed">{clockOf(pointed.timeMs)}</span>}
-      <strong>{(isBytes ? formatBytes : formatCount)((pointed ?? samples.at(-1))?.value ?? null)}</strong>
+      <strong>
+        {format && value !== null ? format(value) : (isBytes ? formatBytes : formatCount)(value)}
+      </strong>
     </span>
   )
   return (

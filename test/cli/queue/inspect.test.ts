@@ -4,7 +4,7 @@ import { redriveDeadLetters } from '../../../src/client/admin/admin-dead-letters
 import { Admin } from '../../../src/client/admin/admin.ts'
 import { RedriveSender } from '../../../src/client/admin/redrive-sender.ts'
 import { RejectError } from '../../../src/index.ts'
-import { tallyDeadLetters } from '../../../src/inspection/search-dead-letters.ts'
+import { searchNewestDeadLetters, tallyDeadLetters } from '../../../src/inspection/search-dead-letters.ts'
 import { until } from '../../support/cluster-processes.ts'
 import { useBroker } from '../embedded.ts'
 
@@ -269,4 +269,71 @@ it.each([
   onTestFinished(() => spy.mockRestore())
   await redriveDeadLetters(Admin.requestsOf(broker.client.admin()), group, options)
   expect((await json(`queue dead-letters ${group}`)).map(({ id }) => id)).toEqual(left)
+})
+
+it('finds, cancels and redrives jobs by their exact names, at any priority', async () => {
+  const jobs = broker.client.jobs('named', {
+    priorities: ['urgent', 'normal'],
+    outcomes: true,
+    partitions: 3,
+  })
+  onTestFinished(() => jobs.close())
+  const stop = new AbortController()
+  const done = await jobs.add({ id: 1 }, { name: 'order:1\u001b[2J', priority: 'urgent' })
+  for (const name of ['order:71', 'order:710', 'order:711']) await jobs.add({}, { name })
+  const running = jobs.run(
+    ({ offset, topic }) => (topic === 'named' ? Promise.reject(new RejectError(`${offset}`)) : 'invoiced'),
+    {
+      signal: stop.signal,
+      onError: () => undefined,
+    },
+  )
+  await done.result()
+  await until('three have failed', async () => (await countLetters('named')) === 3)
+  stop.abort()
+  await running
+  const show = 'queue job named --name order:1\u001b[2J'
+  expect(await json(show)).toMatchObject({ priority: 'urgent', outcome: 'completed', result: 'invoiced' })
+  expect((await millrace(`${show} -o table`)).out).not.toContain('\u001b[2J')
+  await broker.client.admin().deleteRecords([{ topic: done.topic, partition: done.partition, before: 1 }])
+  expect(await json(show)).toMatchObject({ outcome: 'completed', value: null })
+  expect((await millrace('queue describe named -o table')).out).toMatch(
+    /COMPLETED +FAILED ATTEMPTS.*\n +1 +3 /,
+  )
+
+  expect((await millrace('queue redrive named --name order:71')).out).toContain('Redrove 1 dead letter ')
+  expect((await millrace('queue discard named --name order:710')).out).toContain('Discarded 1 dead letter ')
+  expect(await json('queue dead-letters named')).toMatchObject([{ name: 'order:711' }])
+  expect(await json('queue job named --name order:71')).toMatchObject({ state: 'waiting' })
+  expect((await millrace('queue cancel named --name order:7')).err).toContain(
+    'is finished, or does not exist',
+  )
+  expect((await millrace('queue cancel named --name order:71')).out).toContain('Cancelled 1 job ')
+  expect(await json('queue job named --name order:71')).toMatchObject({ outcome: 'cancelled' })
+  expect((await millrace('queue job named --name order:7')).err).toContain('no unfinished job and no outcome')
+  expect((await millrace('queue job named')).err).toContain('expected either its position or --name')
+})
+
+it('pages through the dead letters of several partitions from the newest, past those of another queue', async () => {
+  const topic = 'newest-letters'
+  await broker.client.admin().createTopics([{ name: topic, partitions: 2 }])
+  await broker.client.admin().createQueue('newest', { deadLetterTopic: topic })
+  await addLetters('newest', numbered(150, String), { topic })
+  await addLetters('other', numbered(300, String), { topic })
+  await addLetters('newest', numbered(30, String), { topic, partition: 1 })
+  const seen = []
+  for (let found; found?.next !== null; seen.push(...found.rows))
+    for await (found of searchNewestDeadLetters(
+      broker.client,
+      { groupId: 'newest', topic },
+      { text: '', limit: 70 },
+      seen,
+    ));
+  const offsetsOf = (partition) => seen.flatMap((one) => (one.partition === partition ? one.offset : []))
+  expect([offsetsOf(0), offsetsOf(1)]).toEqual(
+    [150, 30].map((count) => numbered(count, (index) => count - 1 - index)),
+  )
+  expect(seen.map(({ timestamp }) => timestamp)).toEqual(
+    seen.map(({ timestamp }) => timestamp).sort((a, b) => b - a),
+  )
 })

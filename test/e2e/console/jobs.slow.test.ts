@@ -12,6 +12,7 @@ import {
   program,
   rows,
   screenshot,
+  stat,
   STEADY_SETTINGS,
   submit,
   useBrowser,
@@ -127,9 +128,9 @@ skipUnless(program)('jobs in the console', () => {
       { signal: stop.signal, onError: () => undefined },
     )
     const page = await open('queues/reports')
-    await eventually(async () => (await rows(page, 'Jobs'))[0]?.slice(1, 4)).toEqual([
-      'urgent',
+    await eventually(async () => (await rows(page, 'Jobs'))[0]?.slice(2, 5)).toEqual([
       'Running',
+      'urgent',
       '2',
     ])
     await screenshot(page, 'jobs-priorities')
@@ -150,6 +151,62 @@ skipUnless(program)('jobs in the console', () => {
     stop.abort()
     await running
     await page.getByText('Ended', { exact: true }).waitFor()
+  })
+
+  it('keeps names and actions in view, and finds a completed job and the newest dead letter', async () => {
+    const orders = client.jobs('orders', {
+      priorities: ['urgent', 'normal'],
+      outcomes: true,
+      partitions: 1,
+      retryBackoffMs: 600_000,
+    })
+    const add = (first, count, options) =>
+      Promise.all(
+        Array.from({ length: count }, (_, index) => first + index).map((id) =>
+          orders.add(
+            { orderId: id, to: `user${id}@example.com`, items: ['book', 'lamp'] },
+            { name: `order:${id}`, ...options },
+          ),
+        ),
+      )
+    await add(0, 150, { priority: 'urgent' })
+    const page = await open('queues/orders')
+    const running = orders.run(
+      ({ offset }) => {
+        if (offset >= 10) throw offset < 140 ? new RejectError(ERRORS[offset % 3]) : new Error(ERRORS[2])
+      },
+      { concurrency: 8, onError: () => undefined },
+    )
+    await eventually(async () => (await describe('orders')).activity).toMatchObject({
+      completed: 10,
+      failed: 140,
+    })
+    await add(150, 20, { notBefore: Date.now() + 3_600_000 })
+    await admin.pauseQueue('orders')
+    await add(170, 2000)
+    await eventually(() => stat(page, 'Completed')).toBe('10')
+    await page.getByText('Newest first').click()
+    await eventually(async () => (await rows(page, 'Dead letters'))[0]?.[1]).toMatch(/^order:13\d$/)
+    for (const [name, viewport] of [
+      ['desktop', { width: 1360, height: 900 }],
+      ['phone', PHONE.viewport],
+    ]) {
+      await page.setViewportSize(viewport)
+      await page.getByLabel('Find a job').fill('')
+      await eventually(async () => (await rows(page, 'Jobs'))[0]?.[0]).toContain('order:150')
+      await screenshot(page, `jobs-named-${name}`, { fullPage: true })
+      for (const label of ['Jobs', 'Dead letters']) {
+        const table = page.getByRole('table', { name: label, exact: true })
+        await eventually(() => table.evaluate((one) => one.scrollWidth - one.clientWidth)).toBe(0)
+      }
+      await page.getByLabel('Find a job').fill('order:7')
+      await eventually(async () => (await rows(page, 'Jobs'))[0]?.join()).toMatch(
+        /^order:7,?\{"orderId":7,.*Completed/,
+      )
+      await screenshot(page, `jobs-completed-${name}`, { fullPage: true })
+    }
+    await orders.close()
+    await running
   })
 
   it('pages through dead letters, and redrives those of one error that it counted', async () => {

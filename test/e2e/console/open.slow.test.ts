@@ -365,8 +365,8 @@ skipUnless(program)('the console on an open cluster', () => {
     ])
     await page.getByRole('link', { name: 'mailer' }).click()
     await eventually(async () =>
-      (await rows(page, 'Dead letters')).map((cells) => [cells[2], cells[4], cells[5]]),
-    ).toEqual([['mail-0 at 0', `bounced ${MARKUP}`, MARKUP]])
+      (await rows(page, 'Dead letters')).map((cells) => [cells[1], cells[3], cells[2]]),
+    ).toEqual([['mail:0:0', `bounced ${MARKUP}`, MARKUP]])
     await page.getByLabel('Choose dead letter 0:0').check()
     await submit(await openAction(page, 'Redrive 1 chosen'), 'Redrive')
     await eventually(() => seen).toEqual([MARKUP, 'slow', MARKUP])
@@ -380,9 +380,9 @@ skipUnless(program)('the console on an open cluster', () => {
     await admin.deleteRecords([{ topic: 'reminders', partition: 0, before: 1 }])
     await admin.deleteTopics(['reminders-dead-letters'])
     const page = await open('queues/reminders')
-    const jobs = async () => (await rows(page, 'Jobs')).map((cells) => [cells[0], cells[1], cells[5]])
+    const jobs = async () => (await rows(page, 'Jobs')).map((cells) => [cells[0], cells[2], cells[1]])
     await eventually(jobs).toEqual([
-      ['reminders:0:1', 'Waiting', MARKUP],
+      ['ada', 'Waiting', MARKUP],
       ['reminders:0:2', 'Delayed', 'renew'],
     ])
     await page.getByText('The dead-letter topic does not exist').waitFor()
