@@ -126,8 +126,8 @@ export interface ListedJob<V = unknown>
 export interface JobsCounts {
   readonly waiting: number
   /**
-   * Before their due time, or waiting for a retry. Of the jobs that no worker has reached, the first MiB of each partition is examined,
-   * and the others count as waiting.
+   * Before their due time, or waiting for a retry. If the backlog has over 100,000 jobs or takes over 2 s to read, those
+   * that no worker has reached may count as waiting.
    */
   readonly delayed: number
   readonly running: number

@@ -1,5 +1,6 @@
 /** Counts and lists the jobs of a handle's queue, and reads their values from the log. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
+import { onAbort } from '../../base/on-abort.ts'
 import { DEFAULT_PRIORITY, priorityTopic } from '../../base/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { jobNameOf } from '../../records/job-names.ts'
@@ -11,13 +12,16 @@ import { describeQueues } from '../admin/admin-queues.ts'
 import { listOffsets } from '../admin/admin-records.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
-import { toError } from '../client-error.ts'
+import { ClientError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import { text, type Deserializer } from '../serde.ts'
 import type { Lookup } from './job-lookups.ts'
 import type { JobsCounts, JobStatus, JobValue, ListedJob } from './jobs-types.ts'
 import { isUnfinished } from './queue-layout.ts'
+
+/** The limits of the search for delayed jobs, which makes the leaders read the backlog. */
+const SCAN = { jobsMax: 100_000, timeMsMax: 2000, pageLength: 1000 }
 
 export async function countJobs(
   requests: AdminRequests,
@@ -36,13 +40,52 @@ export async function countJobs(
     ;[queue] = await describeQueues(requests, [groupId], options)
   }
   const { depth, inFlight, delayed, deadLetterPending, deadLetters, settings } = queue!
-  const counts = { delayed: delayed ?? 0, running: inFlight ?? 0 }
-  const failedCount = deadLetterPending ?? 0
+  const [running, failedCount] = [inFlight ?? 0, deadLetterPending ?? 0]
+  const idleCount = Math.max(0, (depth ?? 0) - running - failedCount)
+  const mayLackDelayed =
+    delayed !== null && delayed < idleCount && idleCount <= SCAN.jobsMax && settings.delays !== false
+  const listedCount = mayLackDelayed ? await countDelayed(requests, groupId, options) : 0
+  const delayedCount = Math.min(idleCount, Math.max(delayed ?? 0, listedCount))
   return {
-    waiting: Math.max(0, (depth ?? 0) - counts.delayed - counts.running - failedCount),
-    ...counts,
+    waiting: idleCount - delayedCount,
+    delayed: delayedCount,
+    running,
     deadLetters:
       settings.deadLetterTopic === '' ? 0 : deadLetters === null ? null : deadLetters + failedCount,
+  }
+}
+
+/**
+ * Counts the delayed jobs by listing them, because a queue's description examines only the start of an unread backlog.
+ *
+ * @returns Those found within `SCAN.timeMsMax`.
+ */
+async function countDelayed(
+  requests: AdminRequests,
+  groupId: string,
+  options: AdminOptions,
+): Promise<number> {
+  const stop = new AbortController()
+  const cancels = [
+    requests.cluster.ports.clock.after(SCAN.timeMsMax, () => stop.abort()),
+    onAbort(options.signal, () => stop.abort()),
+  ]
+  const query = { ...options, signal: stop.signal, states: ['delayed'], limit: SCAN.pageLength } as const
+  let count = 0
+  try {
+    for (let after: QueueOffset | undefined; ;) {
+      const page = await listJobs(requests, groupId, { ...query, after })
+      count += page.length
+      if (page.length < SCAN.pageLength) return count
+      after = page.at(-1)
+    }
+  } catch (error) {
+    // Counting needs no right to list jobs.
+    const isDenied = error instanceof ClientError && error.code.endsWith('_AUTHORIZATION_FAILED')
+    if (options.signal?.aborted === true || !(stop.signal.aborted || isDenied)) throw error
+    return count
+  } finally {
+    for (const cancel of cancels) cancel()
   }
 }
 

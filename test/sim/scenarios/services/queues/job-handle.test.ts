@@ -65,6 +65,14 @@ describe('the calls on the whole queue', () => {
     expect(await run(jobs.get('long', { priority: 'high' }))).not.toHaveProperty('value')
   })
 
+  it.each([8, 9])('count the delayed jobs of a long unread backlog at level %i', async (level) => {
+    const { world, run, jobs } = await start({ partitions: 1 }, { level })
+    const notBefore = world.nowMs() + DAY_MS
+    await run(jobs.add('now'))
+    await run(Promise.all(Array.from({ length: 1500 }, () => jobs.add('x'.repeat(2000), { notBefore }))))
+    expect(await run(jobs.counts())).toEqual({ ...NONE, waiting: 1, delayed: 1500 })
+  })
+
   it("pause, apply a job's own attempts, redrive and discard", async () => {
     const { world, run, jobs, work } = await start()
     await run(jobs.pause())
