@@ -35,6 +35,18 @@ shards_of() {
   for job in "$@"; do seq -f "$job-%g" "${SHARD_COUNTS[$job]}"; done
 }
 
+# find_obstacle <shard>: prints why this machine cannot run it.
+find_obstacle() {
+  if [[ ! $1 =~ ^(kubernetes|systems)- ]]; then return; fi
+  if [ "$(id -u)" -ne 0 ]; then
+    echo 'it needs root'
+  elif ! command -v apt-get >/dev/null; then
+    echo "it needs Debian's packages"
+  elif [[ $1 = kubernetes-* && ! -d /sys/fs/cgroup/memory ]]; then
+    echo 'it needs cgroup v1'
+  fi
+}
+
 job_extended() { vitest_step extended 5400 'the slow tests that a commit leaves out' "${SLOW[@]}" "${EXTENDED[@]}"; }
 
 job_compat() {

@@ -2,7 +2,7 @@
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { PACKAGE_VERSION } from '../../../src/base/build-info.ts'
 import { LATEST_VERSION_LEVEL } from '../../../src/metadata/features.ts'
-import { LAST_RELEASE, RELEASES } from '../../support/previous-release.ts'
+import { LAST_RELEASE, RELEASE_LEVELS, RELEASES } from '../../support/previous-release.ts'
 import { Ledger } from './ledger.ts'
 import { CHART, Release, SECURED, SMALL } from './release.ts'
 import { useRelease } from './steps.ts'
@@ -82,12 +82,7 @@ describeOn('kubernetes', 'The API server', () => {
     [RELEASES[2], 'its values', LARGE],
     [RELEASES[2], '--reuse-values', LARGE],
     [RELEASES[3], 'its values', { processes: 2, resources: { limits: { memory: '8Gi' } } }],
-    [RELEASES[3], '--reuse-values', { heapMiB: 2048 }],
-    [RELEASES[4], '--reuse-values', { heapMiB: 2048 }],
-    [RELEASES[5], '--reuse-values', { heapMiB: 2048 }],
-    [RELEASES[6], '--reuse-values', { heapMiB: 2048 }],
-    [RELEASES[7], '--reuse-values', { heapMiB: 2048 }],
-    [RELEASES[8], '--reuse-values', { heapMiB: 2048 }],
+    ...RELEASE_LEVELS.slice(2).map((level) => [RELEASES[level], '--reuse-values', { heapMiB: 2048 }]),
   ])('admits the pods of chart %s after an upgrade with %s', async (commit, how, given) => {
     const release = await Release.prepare(`earlier-${serial++}`)
     onTestFinished(() => release.remove())

@@ -1,0 +1,272 @@
+/**
+ * Makes a release on the current branch (CONTRIBUTING.md#releases). It pushes and publishes nothing. Each step first checks whether it
+ * is done, so the same command continues after an interruption or a fix.
+ *
+ *   npm run release -- VERSION [--allow-not-run] [--only SHARD]...
+ */
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+
+/** @typedef {{ state: 'passed' | 'failed' | 'not run', commit: string, seed: string, summary: string }} Result */
+/** @typedef {Record<string, Result | undefined>} Results */
+
+const QUICK_TEST_JOBS = ['package', 'nodes', 'systems']
+/**
+ * The jobs besides `commit` that a changed file can affect. The first matching pattern counts, and any other file affects all jobs.
+ *
+ * @type {[RegExp, string[]][]}
+ */
+const AFFECTED_JOBS = [
+  [
+    /^(CHANGELOG\.md|CONTRIBUTING\.md|SECURITY\.md|\.github\/|docs\/(api|development)\/|scripts\/release\.js)/,
+    [],
+  ],
+  [/^docs\/reference\/(performance|other-workloads)\.md$/, []],
+  // Tests follow the manual's commands and recipes.
+  [/\.md$/, [...QUICK_TEST_JOBS, 'extended', 'compat', 'kubernetes']],
+  [/^test\/compat\/kafka-suite\//, ['kafka']],
+  [/^test\/compat\/.*\.test\.ts$/, ['compat']],
+  [/^test\/e2e\/kubernetes\//, ['kubernetes']],
+  [/^test\/e2e\/regressions\//, ['regressions']],
+  [/^test\/systems\//, ['systems']],
+  [/\.long\.test\.ts$/, ['package']],
+  [/\.slow\.test\.ts$/, ['extended', 'chaos', 'package', 'nodes']],
+  [/\.test\.ts$/, QUICK_TEST_JOBS],
+  [/^(bench|src\/console|deploy\/helm)\//, [...QUICK_TEST_JOBS, 'extended', 'kubernetes']],
+]
+const GATE = { releases: 'test/support/previous-release.ts', lists: 'test/package/release-gate.ts' }
+
+class Refusal extends Error {}
+
+/** @param {string} command @param {string[]} args */
+const output = (command, ...args) =>
+  execFileSync(command, args, { encoding: 'utf8', maxBuffer: Infinity }).trim()
+/** @param {string[]} args */
+const git = (...args) => output('git', ...args)
+/** @param {string} text */
+const linesOf = (text) => text.split('\n').filter((line) => line !== '')
+/** @param {string} file */
+const read = (file) => readFileSync(file, 'utf8')
+
+/** Fails instead of leaving a file unchanged. @param {string} file @param {RegExp} pattern @param {string} replacement */
+function replaceIn(file, pattern, replacement) {
+  if (!pattern.test(read(file)))
+    throw new Refusal(`${file} does not match ${pattern}. Adapt scripts/release.js`)
+  writeFileSync(file, read(file).replace(pattern, replacement))
+}
+
+/** Commits what `change` does, or undoes it after a failure. The tree was clean before. @param {string} message @param {() => void} change */
+function commit(message, change) {
+  try {
+    change()
+    git('add', '--all')
+    if (git('status', '--porcelain') !== '') git('commit', '--quiet', '--message', message)
+  } catch (error) {
+    git('add', '--all')
+    git('reset', '--quiet', '--hard')
+    throw error
+  }
+}
+
+/** @param {string} version */
+function setVersion(version) {
+  const [, old = ''] = /"version": "(.*)"/.exec(read('package.json')) ?? []
+  const order = version.localeCompare(old, 'en', { numeric: true })
+  if (order < 0) throw new Refusal(`package.json already has version ${old}`)
+  commit(order === 0 ? `Generate the pages of ${version}` : `Set the version to ${version}`, () => {
+    replaceIn('package.json', /("version": ")[^"]*/, `$1${version}`)
+    replaceIn('package-lock.json', /("name": "millrace",\s+"version": ")[^"]*/g, `$1${version}`)
+    replaceIn('src/base/build-info.ts', /(PACKAGE_VERSION = ')[^']*/, `$1${version}`)
+    replaceIn('deploy/helm/millrace/Chart.yaml', /^((?:version|appVersion): ).*/gm, `$1${version}`)
+    // The names of the tarballs and the image. Any other mention of the old version is about that release.
+    const name = new RegExp(`(millrace(?:-client)?[-:])${old.replaceAll('.', '\\.')}(?!\\d)`, 'g')
+    for (const file of linesOf(git('ls-files', '*.md', 'deploy', ':!CHANGELOG.md')))
+      if (read(file).search(name) >= 0) writeFileSync(file, read(file).replace(name, `$1${version}`))
+    execFileSync('npm', ['run', '--silent', 'generate'], { stdio: 'inherit' })
+  })
+}
+
+/** Whether a result still holds for the head. @param {string} shard @param {Result | undefined} result */
+function hasPassed(shard, result) {
+  if (result?.state !== 'passed') return false
+  const job = shard.replace(/-\d+$/, '')
+  try {
+    return !linesOf(git('diff', '--name-only', '--no-renames', result.commit, 'HEAD', '--')).some(
+      (file) =>
+        job === 'commit' ||
+        (AFFECTED_JOBS.find(([pattern]) => pattern.test(file))?.[1].includes(job) ?? true),
+    )
+  } catch {
+    // The commit no longer exists.
+    return false
+  }
+}
+
+/**
+ * @param {string} shard @param {string} seed @param {string} scratch - Holds the clone. @param {string} log
+ * @returns {Promise<Pick<Result, 'state' | 'summary'>>}
+ */
+async function runShard(shard, seed, scratch, log) {
+  const obstacle = output('bash', '.ci/run', 'obstacle', shard)
+  if (obstacle !== '') return { state: 'not run', summary: obstacle }
+  const env = { COMPAT_CACHE: join(scratch, 'compat'), ...process.env, SEED: seed }
+  const child = spawn('bash', ['.ci/run', shard], {
+    cwd: join(scratch, 'millrace'),
+    env,
+    detached: true,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
+  let isInterrupted = /** @type {boolean} */ (false)
+  const interrupt = () => {
+    isInterrupted = true
+    process.kill(-(child.pid ?? NaN), 'SIGTERM')
+  }
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP']
+  for (const signal of signals) process.once(signal, interrupt)
+  writeFileSync(log, '')
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (bytes) => appendFileSync(log, bytes))
+  // A process that a test has left behind would keep the pipes open.
+  child.once('exit', () => setTimeout(() => [child.stdout.destroy(), child.stderr.destroy()], 1000).unref())
+  await once(child, 'close')
+  for (const signal of signals) process.off(signal, interrupt)
+  if (isInterrupted) throw new Refusal(`${shard} was interrupted. The same command continues with it`)
+  const summary = read(log)
+    .match(/^\d+ passed, \d+ failed, \d+ skipped$/gm)
+    ?.at(-1)
+  const state = child.exitCode === 0 && summary !== undefined ? 'passed' : 'failed'
+  return { state, summary: summary ?? 'it ended without a summary' }
+}
+
+/** Runs the shards that have no valid result, and records each at once. @param {string} version @param {string[]} shards */
+async function runShards(version, shards) {
+  const directory = resolve(git('rev-parse', '--git-common-dir'), 'releases', version)
+  const file = join(directory, 'results.json')
+  /** @type {Results} */
+  const results = existsSync(file) ? JSON.parse(read(file)) : {}
+  const head = git('rev-parse', 'HEAD')
+  const scratch = mkdtempSync(join(tmpdir(), 'millrace-release-'))
+  mkdirSync(directory, { recursive: true })
+  try {
+    // The test node of Kubernetes reads the clone as another user.
+    output('chmod', '755', scratch)
+    git('clone', '--quiet', '--no-checkout', '.', join(scratch, 'millrace'))
+    git('-C', join(scratch, 'millrace'), 'checkout', '--quiet', '--detach', head)
+    const newSeed = process.env['SEED'] ?? String(parseInt(git('rev-parse', 'HEAD:src').slice(0, 7), 16))
+    for (const shard of shards.filter((each) => !hasPassed(each, results[each]))) {
+      // A fix changes the hash of src/, and must be tested with the seed that found the fault.
+      const seed = results[shard]?.state === 'failed' ? results[shard].seed : newSeed
+      const log = join(directory, `${shard}.log`)
+      console.log(`Running ${shard} with SEED=${seed}; its output is in ${log}`)
+      const result = { ...(await runShard(shard, seed, scratch, log)), commit: head, seed }
+      results[shard] = result
+      writeFileSync(`${file}.new`, JSON.stringify(results, null, 2))
+      renameSync(`${file}.new`, file)
+      console.log(lineOf(shard, result))
+    }
+  } finally {
+    rmSync(scratch, { recursive: true, force: true })
+  }
+  if (git('rev-parse', 'HEAD') !== head || git('status', '--porcelain') !== '')
+    throw new Refusal('the checkout has changed during the run. Commit the changes, and repeat the command')
+  return results
+}
+
+/** @param {string} shard @param {Result} result */
+function lineOf(shard, { state, commit: hash, seed, summary }) {
+  const details = state === 'not run' ? `not run: ${summary}` : `SEED=${seed}  ${summary}`
+  return `  ${shard.padEnd(14)}${hash.slice(0, 8)}  ${details}`
+}
+
+/** @param {string} version @param {boolean} allowsNotRun @param {string[]} only */
+async function testAndCommit(version, allowsNotRun, only) {
+  const shards = linesOf(output('bash', '.ci/run', 'list', 'release'))
+  const unknown = only.find((shard) => !shards.includes(shard))
+  if (unknown !== undefined) throw new Refusal(`${unknown} is not in the release set: ${shards.join(', ')}`)
+  const heading = `## ${version} (unreleased)\n`
+  if (!read('CHANGELOG.md').includes(heading))
+    throw new Refusal(`CHANGELOG.md lacks the heading "${heading.trim()}"`)
+  setVersion(version)
+  const results = await runShards(version, only.length > 0 ? only : shards)
+  const notRun = shards.filter((shard) => results[shard]?.state === 'not run')
+  const open = shards.filter((shard) => !notRun.includes(shard) && !hasPassed(shard, results[shard]))
+  if (open.length > 0)
+    throw new Refusal(
+      `these shards have not passed: ${open.join(', ')}. Fix any failure, and repeat the command`,
+    )
+  if (notRun.length > 0 && !allowsNotRun)
+    throw new Refusal(
+      `this machine cannot run ${notRun.join(', ')}. Use another machine, or pass --allow-not-run`,
+    )
+  const lines = shards.map((shard) => lineOf(shard, /** @type {Result} */ (results[shard])))
+  commit(
+    `Release ${version}\n\nThe results of the release set, each with its commit:\n\n${lines.join('\n')}`,
+    () => writeFileSync('CHANGELOG.md', read('CHANGELOG.md').replace(heading, `## ${version}\n`)),
+  )
+}
+
+/** @param {string} version @param {string} hash - The release's commit. */
+function addToGate(version, hash) {
+  const levels =
+    /VersionLevel = \{(.*?)^\}/ms.exec(git('show', `${hash}:src/metadata/features.ts`))?.[1] ?? ''
+  const level = [...levels.matchAll(/^ {2}[A-Z_]+: (\d+),/gm)].at(-1)?.[1]
+  if (level === undefined)
+    throw new Refusal('src/metadata/features.ts has no feature level. Adapt scripts/release.js')
+  if (read(GATE.releases).includes(`'${hash.slice(0, 8)}'`)) return
+  const reason = `Later commits are compared with it and upgraded from it. Feature level ${level}\nis closed.`
+  commit(`Add ${version} to the release gate\n\n${reason}`, () => {
+    // A release without a new level replaces the last one of that level.
+    const end = new RegExp(`(RELEASES = \\{[^}]*?\\n)(?:  ${level}: .*\\n)?\\}`)
+    replaceIn(GATE.releases, end, `$1  ${level}: '${hash.slice(0, 8)}',\n}`)
+    replaceIn(GATE.lists, /^(const MOVED\b[^=\n]*= )(\{\}|\{$.*?^\})/ms, '$1{}')
+    replaceIn(GATE.lists, /^(const EXCEPTIONS\b[^=\n]*= )(\[\]|\[$.*?^\])/ms, '$1[]')
+  })
+}
+
+async function main() {
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { 'allow-not-run': { type: 'boolean' }, only: { type: 'string', multiple: true } },
+  })
+  const [version = ''] = positionals
+  if (positionals.length !== 1 || !/^\d+\.\d+\.\d+$/.test(version))
+    throw new Refusal('expected one version, as in: npm run release -- 1.2.3')
+  process.chdir(git('rev-parse', '--show-toplevel'))
+  if (git('status', '--porcelain') !== '')
+    throw new Refusal('the checkout has uncommitted changes. Commit or remove them')
+  const tag = `v${version}`
+  const findRelease = () =>
+    linesOf(git('log', '--format=%H %s'))
+      .find((line) => line.endsWith(` Release ${version}`))
+      ?.split(' ')[0]
+  const tagged = git('tag', '--list', tag) === '' ? undefined : git('rev-parse', `${tag}^{commit}`)
+  if (tagged !== undefined && tagged !== findRelease())
+    throw new Refusal(`the tag ${tag} is on another commit`)
+  if (findRelease() === undefined)
+    await testAndCommit(version, values['allow-not-run'] === true, values.only ?? [])
+  const hash = findRelease() ?? ''
+  if (tagged === undefined) git('tag', '--annotate', '--message', `Millrace ${version}`, tag, hash)
+  addToGate(version, hash)
+  console.log(
+    `Released ${version} as ${hash.slice(0, 8)}, with the tag ${tag}. Nothing is pushed or published.`,
+  )
+}
+
+try {
+  await main()
+} catch (error) {
+  console.error(error instanceof Refusal ? `Cannot release: ${error.message}` : error)
+  process.exitCode = 1
+}

@@ -1,0 +1,167 @@
+/** `npm run release`, in a repository with this project's versioned files and with stand-in shards. */
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { appendFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { expect, it } from 'vitest'
+import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
+import { REPOSITORY } from '../support/repository.ts'
+import { temporaryDirectory } from '../support/temp-directory.ts'
+
+const SCRIPT = join(REPOSITORY, 'scripts/release.js')
+const VERSION = '99.0.0'
+const OLD_VERSION = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8')).version
+const COPIED = [
+  'README.md',
+  'package.json',
+  'package-lock.json',
+  'deploy/docker/Dockerfile',
+  'deploy/helm/millrace/Chart.yaml',
+  'src/base/build-info.ts',
+  'src/metadata/features.ts',
+  'test/package/release-gate.ts',
+  'test/support/previous-release.ts',
+]
+/** A file in $CONTROL makes a shard fail, hang or meet an obstacle. */
+const SHARDS = `
+case $1 in
+  list) printf '%s\\n' commit sweeps-10 systems-1; exit ;;
+  obstacle) cat "$CONTROL/$2.obstacle" 2>/dev/null; exit 0 ;;
+esac
+echo "$1 $SEED $PWD" >>"$CONTROL/runs"
+if [ -e "$CONTROL/$1.hangs" ]; then sleep 600; fi
+if [ -e "$CONTROL/$1.fails" ]; then echo '1 passed, 1 failed, 0 skipped'; exit 1; fi
+echo '2 passed, 0 failed, 0 skipped'
+`
+
+function start() {
+  const [cwd, control] = [temporaryDirectory('release'), temporaryDirectory('release-control')]
+  const env = { ...process.env, CONTROL: control, SEED: undefined }
+  const git = (...args) => execFileSync('git', args, { cwd, encoding: 'utf8' }).trim()
+  const read = (file) => readFileSync(join(cwd, file), 'utf8')
+  const change = (file, text = '// changed\n') => {
+    mkdirSync(dirname(join(cwd, file)), { recursive: true })
+    appendFileSync(join(cwd, file), text)
+    git('add', '--all')
+    git('commit', '--quiet', '--message', `Change ${file}`)
+  }
+  git('init', '--quiet')
+  git('config', 'user.name', 'Maintainer')
+  git('config', 'user.email', 'maintainer@example.com')
+  for (const file of COPIED) cpSync(join(REPOSITORY, file), join(cwd, file))
+  change('.ci/run', SHARDS)
+  change(
+    'scripts/generate.js',
+    `(await import('node:fs')).writeFileSync('generated.md', process.env.npm_package_version)`,
+  )
+  change('CHANGELOG.md', `# Changelog\n\n## ${VERSION} (unreleased)\n\n## ${OLD_VERSION}\n`)
+  writeFileSync(join(control, 'runs'), '')
+  const runs = () =>
+    readFileSync(join(control, 'runs'), 'utf8')
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => line.split(' '))
+  const release = (...flags) => {
+    writeFileSync(join(control, 'runs'), '')
+    const { status, stderr } = spawnSync(process.execPath, [SCRIPT, VERSION, ...flags], {
+      cwd,
+      env,
+      encoding: 'utf8',
+    })
+    return { status, stderr, ran: runs().map(([shard]) => shard) }
+  }
+  const set = (name, text = '') => writeFileSync(join(control, name), text)
+  return { cwd, env, git, read, change, runs, release, set, unset: (name) => rmSync(join(control, name)) }
+}
+
+it('sets the version, tests a fresh clone, and writes the commit, the tag and the entry in the gate', () => {
+  const { cwd, git, read, runs, release } = start()
+  expect(release()).toEqual({ status: 0, stderr: '', ran: ['commit', 'sweeps-10', 'systems-1'] })
+  const [, seed, clone] = runs()[0]
+  expect([clone === cwd, existsSync(clone)]).toEqual([false, false])
+  expect(git('log', '-3', '--format=%s').split('\n')).toEqual([
+    `Add ${VERSION} to the release gate`,
+    `Release ${VERSION}`,
+    `Set the version to ${VERSION}`,
+  ])
+  for (const file of [...COPIED.slice(0, 6), 'generated.md']) expect(read(file), file).toContain(VERSION)
+  for (const file of ['README.md', 'deploy/docker/Dockerfile'])
+    expect(read(file)).not.toMatch(new RegExp(`millrace[-:]${OLD_VERSION}`))
+  expect(read('package-lock.json').split(VERSION)).toHaveLength(3)
+  expect(read('CHANGELOG.md')).toContain(`## ${VERSION}\n\n## ${OLD_VERSION}\n`)
+  const [released, tested] = ['HEAD~', 'HEAD~2'].map((name) => git('rev-parse', name))
+  expect(git('rev-parse', `v${VERSION}^{commit}`)).toBe(released)
+  expect(git('show', '--format=%b', released)).toContain(
+    `sweeps-10     ${tested.slice(0, 8)}  SEED=${seed}  2 passed`,
+  )
+  expect(read('test/support/previous-release.ts')).toContain(
+    `',\n  ${LATEST_VERSION_LEVEL}: '${released.slice(0, 8)}',\n}`,
+  )
+  expect(read('test/package/release-gate.ts')).toMatch(
+    /^const MOVED.* = \{\}\n\n.*\nconst EXCEPTIONS.* = \[\]\n\n/m,
+  )
+  const head = git('rev-parse', 'HEAD')
+  expect([release(), git('rev-parse', 'HEAD')]).toEqual([{ status: 0, stderr: '', ran: [] }, head])
+})
+
+it('repeats a failed shard with its seed, and other shards only if a change can affect them', () => {
+  const { git, change, runs, release, set, unset } = start()
+  set('sweeps-10.fails')
+  expect(release()).toMatchObject({ status: 1, stderr: expect.stringContaining('not passed: sweeps-10.') })
+  const [, seed] = runs()[1]
+  expect(release().ran).toEqual(['sweeps-10'])
+  change('CHANGELOG.md')
+  expect(release().ran).toEqual(['commit', 'sweeps-10'])
+  change('test/systems/wine.sh')
+  expect(release('--only', 'systems-1')).toMatchObject({ status: 1, ran: ['systems-1'] })
+  expect(git('tag')).toBe('')
+  change('src/base/build-info.ts')
+  unset('sweeps-10.fails')
+  expect(release().status).toBe(0)
+  expect(runs().map(([shard, used]) => [shard, used === seed])).toEqual([
+    ['commit', false],
+    ['sweeps-10', true],
+    ['systems-1', false],
+  ])
+})
+
+it('continues after an interruption', async () => {
+  const { cwd, env, git, runs, release, set, unset } = start()
+  set('sweeps-10.hangs')
+  const child = spawn(process.execPath, [SCRIPT, VERSION], { cwd, env, stdio: 'ignore' })
+  await expect.poll(() => runs().length, { timeout: 60_000 }).toBe(2)
+  child.kill('SIGINT')
+  expect(await once(child, 'exit')).toEqual([1, null])
+  unset('sweeps-10.hangs')
+  expect(release()).toMatchObject({ status: 0, ran: ['sweeps-10', 'systems-1'] })
+  git('reset', '--quiet', '--hard', 'HEAD~')
+  git('tag', '--delete', `v${VERSION}`)
+  expect(release()).toMatchObject({ status: 0, ran: [] })
+  expect(git('log', '-1', '--format=%s', `v${VERSION}`)).toBe(`Release ${VERSION}`)
+  expect(git('log', '-1', '--format=%s')).toContain('release gate')
+})
+
+it('records a shard that the machine cannot run, and then needs a flag', () => {
+  const { git, release, set } = start()
+  set('systems-1.obstacle', 'it needs root')
+  expect(release()).toMatchObject({ status: 1, stderr: expect.stringContaining('--allow-not-run') })
+  expect(release('--allow-not-run')).toMatchObject({ status: 0, ran: [] })
+  expect(git('log', '-1', '--format=%b', `v${VERSION}`)).toMatch(/systems-1 .* not run: it needs root/)
+})
+
+it('changes nothing in a checkout with uncommitted work, or after a failed step', () => {
+  const { cwd, git, read, change, release } = start()
+  writeFileSync(join(cwd, 'README.md'), 'draft')
+  expect(release()).toMatchObject({ status: 1, stderr: expect.stringContaining('uncommitted'), ran: [] })
+  expect(read('README.md')).toBe('draft')
+  change('scripts/generate.js', '; process.exit(1)')
+  expect(release()).toMatchObject({ status: 1, ran: [] })
+  expect([git('status', '--porcelain'), read('package.json').includes(VERSION)]).toEqual(['', false])
+})
+
+it('finds the obstacles of the real shards', () => {
+  const obstacleOf = (shard) =>
+    execFileSync('bash', ['.ci/run', 'obstacle', shard], { cwd: REPOSITORY, encoding: 'utf8' })
+  expect(obstacleOf('sweeps-10')).toBe('')
+  expect(obstacleOf('systems-1').includes('root')).toBe(process.getuid() !== 0)
+})
