@@ -60,9 +60,11 @@ jobs:
         env:
           NAME: ${{ matrix.shard }}
 
+  # These have never run, so a failure is reported without failing the workflow. Remove `continue-on-error` once they pass.
   systems:
     name: Quick tests on ${{ matrix.system }}
     needs: plan
+    continue-on-error: true
     runs-on: ${{ matrix.system }}
     timeout-minutes: 60
     strategy:
