@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { checkArchitecture, formatFindings } from './support/architecture.ts'
 import { LAYERS, PACKAGE_DOORS } from './support/layers.ts'
-import { findMissingReferences, findRetiredNames } from './support/vocabulary.ts'
+import { findMissingJobs, findMissingReferences, findRetiredNames } from './support/vocabulary.ts'
 
 const root = join(import.meta.dirname, '..')
 const pathsIn = (...folders) =>
@@ -40,6 +40,17 @@ describe('the source tree', () => {
   it('refers only to pages and source files that exist', () => {
     const paths = [...readdirSync(root), ...files.keys(), ...pathsIn('docs', 'scripts', 'examples')]
     expect(findMissingReferences(filesIn(/^(src|cli|bench)\//), paths)).toEqual([])
+  })
+
+  it('names only jobs of .ci/run that exist', () => {
+    const counts = /SHARD_COUNTS=\((.*)\)/.exec(readFileSync(join(root, '.ci/jobs.sh'), 'utf8'))![1]
+    // The count of `nodes` is the length of a list.
+    const shards = [...counts.matchAll(/\[([a-z]+)\]=(\d*)/g)].flatMap(([, job, count]) =>
+      Array.from({ length: Number(count || 3) }, (_, index) => `${job}-${index + 1}`),
+    )
+    const paths = ['CONTRIBUTING.md', ...pathsIn('docs/development').filter((path) => path.endsWith('.md'))]
+    const pages = new Map(paths.map((path) => [path, readFileSync(join(root, path), 'utf8')]))
+    expect(findMissingJobs(pages, ['commit', ...shards])).toEqual([])
   })
 
   it('installs only the runtime dependencies that have a door', () => {
@@ -259,12 +270,23 @@ describe('the checks themselves', () => {
     ["const hint = 'See gone.md#top'", 'gone.md'],
     [' * As in write/segment.ts.', 'write/segment.ts'],
     ['// See docs/development/faults.md, faults.md, log/segment.ts and ./segment.ts.', null],
+    ['const a = 1 // see ../gone/segment.ts', 'src/gone/segment.ts'],
     ['// See https://example.com/README.md.', null],
   ])('check the references of %j', (code, missing) => {
     const paths = ['docs/development/faults.md', 'src/log/segment.ts']
     expect(findMissingReferences(new Map([['src/log/a.ts', code]]), paths)).toEqual(
       missing === null ? [] : [`src/log/a.ts:1 refers to ${missing}, which does not exist`],
     )
+  })
+
+  it.each([
+    'only the job `gone` needs it',
+    '`bash .ci/run chaos gone`',
+    '| Job     | Runs |\n| `chaos` | It |\n| `gone` | It |\n\n| `other` | table |',
+  ])('find the missing job in %j', (text) => {
+    expect(findMissingJobs(new Map([['a.md', text]]), ['chaos-1'])).toEqual([
+      'a.md refers to the job gone, which does not exist',
+    ])
   })
 
   it('find files outside every layer', () => {

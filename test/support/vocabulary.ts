@@ -81,12 +81,36 @@ export function findMissingReferences(
   )
   return [...files].flatMap(([path, text]) =>
     text.split('\n').flatMap((line, index) => {
-      const isComment = /^\s*(\/\/|\/?\*)/.test(line)
+      const commentStart = /^\s*\/?\*|(^|\s)\/\/ /.exec(line)?.index ?? Infinity
       return [...line.matchAll(/(?<![\w./*:-])[\w./-]*\w\.(md|tsx?)\b/g)]
-        .filter(([, extension]) => isComment || extension === 'md')
+        .filter((match) => match.index > commentStart || match[1] === 'md')
         .map(([name]) => (name.startsWith('.') ? posix.join(posix.dirname(path), name) : name))
         .filter((name) => !endings.has(name))
         .map((name) => `${path}:${index + 1} refers to ${name}, which does not exist`)
     }),
   )
+}
+
+/** Finds the jobs and shards of `.ci/run` that a page names, and that are not among `shards`. */
+export function findMissingJobs(pages: ReadonlyMap<string, string>, shards: readonly string[]): string[] {
+  const known = new Set([
+    'all',
+    'list',
+    'obstacle',
+    'release',
+    ...shards.flatMap((shard) => [shard, shard.replace(/-\d+$/, '')]),
+  ])
+  return [...pages].flatMap(([path, text]) => {
+    const table = /^\| Job +\|.*?\n\n/ms.exec(text)?.[0] ?? ''
+    return [
+      ...[...text.matchAll(/\b[Tt]he (?:job|shard) `([\w-]+)`/g), ...table.matchAll(/^\| `([\w-]+)`/gm)].map(
+        ([, name]) => name,
+      ),
+      ...[...text.matchAll(/`(?:bash )?\.ci\/run ([a-z][a-z\d -]*)`/g)].flatMap(([, names]) =>
+        names.split(' '),
+      ),
+    ]
+      .filter((name) => !known.has(name))
+      .map((name) => `${path} refers to the job ${name}, which does not exist`)
+  })
 }

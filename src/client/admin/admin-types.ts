@@ -6,7 +6,10 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 
 /** Options of every admin call. */
 export interface AdminOptions {
-  /** The call's timeout, in ms. Default: the client's `requestTimeoutMs`. */
+  /**
+   * The call's timeout, in ms. Default: the client's `requestTimeoutMs`. It is 120 s for `listRestorePoints`, `pinRestorePoint`,
+   * `unpinRestorePoint`, `claimBucket`, `releaseBucketHistory` and `restoreFromBucket`.
+   */
   readonly timeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
