@@ -146,7 +146,7 @@ async function getNamedJob(
   client: Client,
   queue: QueueDescription,
   name: string,
-): Promise<JobStatus<unknown>> {
+): Promise<JobStatus> {
   const { groupId, settings, deadLetters } = queue
   const [job, ...others] = await findNamedJobs(client, queue, name, {})
   if (others.length > 0)

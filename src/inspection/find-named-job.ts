@@ -20,10 +20,9 @@ export async function findNamedJobs(
   queue: QueueDescription,
   name: string,
   options: ReadOptions,
-): Promise<JobStatus<unknown>[]> {
+): Promise<JobStatus[]> {
   const found = await Promise.all(callsOf(client, queue, name, 'find', options).map((call) => getJob(call)))
-  const rankOf = ({ state }: JobStatus<unknown>): number =>
-    Number(!['waiting', 'delayed', 'running'].includes(state))
+  const rankOf = ({ state }: JobStatus): number => Number(!['waiting', 'delayed', 'running'].includes(state))
   return found
     .filter((job) => job !== null)
     .sort((a, b) => rankOf(a) - rankOf(b) || b.timestamp - a.timestamp)

@@ -3,6 +3,7 @@
  *
  * Invariant: a tally's `selection` covers exactly the dead letters that it counted, and none that arrive later.
  */
+import { minOf } from '../base/arrays.ts'
 import type { Client, DeadLetter, DeadLetterOptions } from '../client.ts'
 import { Admin } from '../client/admin/admin.ts'
 import { pendingRanges } from '../client/admin/dead-letter-ranges.ts'
@@ -115,7 +116,7 @@ export async function* searchNewestDeadLetters(
   for (const { partition, startOffset, endOffset } of ranges) {
     const others = rows
     const own: DeadLetter[] = []
-    let end = Math.min(endOffset, ...before.flatMap((one) => (one.partition === partition ? one.offset : [])))
+    let end = minOf([endOffset, ...before.flatMap((one) => (one.partition === partition ? one.offset : []))])
     for (let count = STEP_LETTERS.first; end > startOffset && own.length <= limit;) {
       const [after, upTo] = [
         { partition, offset: Math.max(startOffset, end - count) - 1 },

@@ -13,7 +13,7 @@ import { onGroup, onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
 import { DataTable, useIsPhone, type Column } from '../ui/data-table.tsx'
-import { counted, formatCount, formatDuration } from '../ui/format.ts'
+import { counted, formatCount, formatDuration, formatTime } from '../ui/format.ts'
 import { Empty, ErrorAlert, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
 import { CancelForm, CancelManyForm, RescheduleForm, RunNowForm } from './job-forms.tsx'
@@ -27,6 +27,17 @@ const POLL_MS = 5000
 export const STATE_LABELS = { waiting: 'Waiting', delayed: 'Delayed', running: 'Running', failed: 'Failed' }
 
 const ROW_LABELS = { ...STATE_LABELS, completed: 'Completed', cancelled: 'Cancelled', unknown: 'Ended' }
+
+const DUE_COLUMN: Column<Row> = {
+  title: 'Due',
+  width: '96px',
+  cell: ({ dueMs }) =>
+    dueMs !== null && (
+      <span className="name" title={formatTime(dueMs).slice(0, 19)}>
+        in {formatDuration(Math.max(0, dueMs - Date.now()))}
+      </span>
+    ),
+}
 
 /** Names and values come first. Columns that are empty on this page are left out, so that the actions stay in view. */
 function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boolean): Column<Row>[] {
@@ -80,9 +91,7 @@ function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boole
       (settings.priorities?.length ?? 0) > 1 ? priorityOf(queue, job.topic) : null,
     ),
     { title: 'Attempts', width: '76px', cell: ({ deliveryCount }) => deliveryCount },
-    ...optional('Due', '90px', ({ dueMs }) =>
-      dueMs === null ? null : `in ${formatDuration(Math.max(0, dueMs - Date.now()))}`,
-    ),
+    ...(rows.some(({ dueMs }) => dueMs !== null) ? [DUE_COLUMN] : []),
     ...optional('ID', 'minmax(70px, 0.7fr)', ({ id }) => id),
     ...optional('Last error', 'minmax(100px, 1.3fr)', ({ error }) => error),
     actions,

@@ -4,6 +4,7 @@
  * @see docs/development/share-design.md
  */
 import { FIND_DELAYED } from './unread-delays.ts'
+import { SAMPLE_TIMEOUT_MS } from '../../broker/http/scrape-sampler.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
@@ -59,6 +60,7 @@ export const queueService: ServiceDefinition<
     const places = (): SharePosition[] =>
       [...groups.reportedPositions()].filter((position) => 'state' in position)
     let ages = new Map<StoredState, number>()
+    let sampledMs = -Infinity
     return {
       parts: {
         shares,
@@ -72,9 +74,12 @@ export const queueService: ServiceDefinition<
       async sample() {
         const states = shares.hasActivity ? places().map(({ state }) => state) : []
         ages = await findReadyAges({ clock: env.clock, image: node.image, shares }, states)
+        sampledMs = env.clock.monotonicMs()
       },
       metrics(findEnd) {
         const reported = places()
+        // Omit the ages of an earlier scrape.
+        if (env.clock.monotonicMs() - sampledMs > 2 * SAMPLE_TIMEOUT_MS) ages.clear()
         return [
           ...shareFamilies(reported, findEnd, env.clock.wallTimeMs()),
           ...activityFamilies(shares.hasActivity ? reported : [], shares, ages),

@@ -38,6 +38,8 @@ it('docs/reference/metrics.md gives the type, labels and meaning of every metric
   const producer = cluster.client('writer').producer({ transactionalId: 'open' })
   const transaction = await cluster.run(producer.beginTransaction())
   await cluster.run(transaction.send({ topic: 'orders', value: 'a' }))
+  // A scrape finds the age of the oldest ready job.
+  await cluster.run(cluster.host(1).broker.scrapeMetrics())
   const served = cluster.host(1).broker.metrics()
   expect(served).toContain(`\nmillrace_feature_level{feature="millrace.version"} ${LATEST_VERSION_LEVEL}\n`)
 

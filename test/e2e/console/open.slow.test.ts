@@ -411,7 +411,7 @@ skipUnless(program)('the console on an open cluster', () => {
     const moving = await openAction(page, 'Reschedule job reminders:0:3')
     await moving.getByLabel('Due at').fill('2999-01-01T12:00')
     await submit(moving, 'Reschedule the job')
-    await page.getByText('2999-01-01 12:00:00').waitFor()
+    await page.getByTitle('2999-01-01 12:00:00').waitFor()
     await screenshot(page, 'queue-controls')
     await submit(await openAction(page, 'Run job reminders:0:3 now'), 'Run the job now')
     await eventually(async () => (await jobs()).map(([, state]) => state)).toEqual(['Waiting', 'Waiting'])

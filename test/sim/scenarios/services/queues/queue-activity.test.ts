@@ -3,6 +3,15 @@ import { expect, it } from 'vitest'
 import { findQueueNotes } from '../../../../../src/health/queue-findings.ts'
 import { RetryError } from '../../../../../src/index.ts'
 import { QueueWorld } from '../../../support/queue-world.ts'
+import {
+  ACCEPT,
+  describeOffsets,
+  produce,
+  RawMember,
+  REJECT,
+  RELEASE,
+  startShareCluster,
+} from '../../../support/raw-share.ts'
 
 const ageOf = async (world) => Math.round((await world.describe()).activity.oldestReadyAgeMs / 10_000) * 10
 const notesOf = async (world) => findQueueNotes([await world.describe()]).map(({ message }) => message)
@@ -120,4 +129,37 @@ it('notes ready jobs behind hung workers, unless the queue is paused', async () 
   expect(await notesOf(world)).toEqual(['Queue q has 290 ready jobs, but none has ended for 5 minutes'])
   await world.run(world.admin.pauseQueue('q'))
   expect(await notesOf(world)).toEqual(['Queue q is paused, with 298 jobs unfinished'])
+})
+
+it('reports the age of each priority of a queue that no worker has ever read', async () => {
+  const world = await QueueWorld.start({
+    brokers: 3,
+    queue: { partitions: 3, priorities: ['urgent', 'normal'] },
+  })
+  expect((await world.describe()).activity.oldestReadyAgeMs).toBe(0)
+  await world.send([{ value: 'a', partition: 2 }])
+  await world.pass(20_000)
+  await world.send([{ value: 'b', topic: 'q-priority-urgent', partition: 1 }])
+  await world.pass(30_000)
+  expect(await ageOf(world)).toBe(50)
+  const text = await world.run(
+    world.cluster.host((await world.describe()).coordinator).broker.scrapeMetrics(),
+  )
+  expect(text).toMatch(/_age_seconds\{consumergroup="q",topic="q"\} 5\d\b/)
+  expect(text).toMatch(/_age_seconds\{consumergroup="q",topic="q-priority-urgent"\} 3\d\b/)
+})
+
+it("counts the attempts of a consumer that uses only Kafka's fields, including a lock that expires", async () => {
+  const cluster = await startShareCluster()
+  await produce(cluster, 5)
+  const member = await RawMember.join(cluster, 'a')
+  await member.fetch()
+  await member.acknowledge([
+    [0, 1, ACCEPT],
+    [2, 2, RELEASE],
+    [3, 3, REJECT],
+  ])
+  expect((await describeOffsets(cluster)).activity).toMatchObject({ completed: 2, failed: 2, runCount: 4 })
+  await cluster.pass(31_000)
+  expect((await describeOffsets(cluster)).activity).toMatchObject({ completed: 2, failed: 3, runCount: 5 })
 })
