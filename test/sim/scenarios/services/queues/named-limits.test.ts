@@ -118,7 +118,7 @@ it('a full outcome index drops the oldest records of its largest topic', async (
   const index = new OutcomeIndex(clock, random, 100 * 32)
   const foundIn = async (partition, count) => {
     const query = (at) => ({ key: `${at}`, isProgress: false, endOffset: Infinity, sinceMs: 0 })
-    const found = await world.run(Promise.all(range(count).map((at) => index.find(partition, query(at)))))
+    const found = await world.run(Promise.all(range(count).map((at) => index.find(partition, query(at))())))
     return found.flatMap((record) => record?.offset ?? [])
   }
   for (const partition of [small, large]) expect(await world.run(index.update(partition))).toBe(true)
