@@ -4,44 +4,49 @@
 //   node examples/job-queue.mjs
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Client, DEDUPLICATION_ID_HEADER, json, RejectError, silentLogger } from 'millrace'
+import { Client, DEDUPLICATION_ID_HEADER, RejectError, silentLogger } from 'millrace'
 import { startBrokers } from './local-brokers.mjs'
 
 const ACCOUNTS = ['ada', 'bob', 'eve', 'kim']
 const STEPS_PER_KILL = 10
-const topic = 'billing'
 
 const brokers = await startBrokers(3)
-// Two instances of an application. Each sends every job, runs a worker and runs the schedule.
+// Two instances of an application. Each adds every job, runs a worker and runs the schedule.
 const apps = [1, 2].map(() => new Client({ bootstrap: brokers.bootstrap, logger: silentLogger }))
 const admin = apps[0].admin()
-const producers = apps.map((app) => app.producer({ value: json() }))
+const settings = {
+  partitions: 3,
+  orderByKey: true,
+  retryBackoffMs: 100,
+  lockDurationMs: 15_000,
+  topicConfigs: { 'retention.ms': 1000 },
+}
+const queues = apps.map((app) => app.jobs('billing', settings))
+const [billing] = queues
 
 const charges = new Map(ACCOUNTS.map((account) => [account, []]))
 const reminders = new Map()
 const ticks = new Map()
 
 // A kill can lose an acknowledgement, so a job can run again. This handler recognizes that by the offset.
-async function handle({ key, value, offset, headers, deliveryCount }) {
+async function handle({ name, key, value, offset, headers, deliveryCount }) {
   if (value.kind === 'charge') {
     if (value.step % 7 === 3 && deliveryCount === 1) throw new Error('the bank is busy')
     await sleep(20)
-    const done = charges.get(String(key))
+    const done = charges.get(key)
     if (done.at(-1)?.offset !== offset) done.push({ offset, step: value.step })
-  } else if (value.kind === 'reminder') reminders.set(value.name, Date.now())
+  } else if (value.kind === 'reminder') reminders.set(name, Date.now())
   else if (value.kind === 'report') {
     const id = String(headers.find((header) => header.key === DEDUPLICATION_ID_HEADER).value)
     ticks.set(offset, Date.parse(id.split('@')[1]))
   } else throw new RejectError(`unknown kind ${value.kind}`)
 }
 
-function sendCharges(producer, firstStep) {
+function addCharges(queue, firstStep) {
   const steps = Array.from({ length: STEPS_PER_KILL }, (_, index) => firstStep + index)
   return Promise.all(
     steps.flatMap((step) =>
-      ACCOUNTS.map((key) =>
-        producer.send({ topic, key, value: { kind: 'charge', step } }, { id: `${key}-${step}` }),
-      ),
+      ACCOUNTS.map((key) => queue.add({ kind: 'charge', step }, { key, id: `${key}-${step}` })),
     ),
   )
 }
@@ -51,36 +56,26 @@ async function until(what, isDone) {
     if (Date.now() > deadline) throw new Error(`Timed out waiting until ${what}`)
 }
 
-const describeQueue = async () => (await admin.describeQueues(['billing']))[0]
-
 try {
-  await admin.createQueue('billing', {
-    partitions: 3,
-    orderByKey: true,
-    retryBackoffMs: 100,
-    lockDurationMs: 15_000,
-    topicConfigs: { 'retention.ms': 1000 },
-  })
   const notBefore = Date.now() + 10_000
-  const remind = (name) => producers[0].send({ topic, value: { kind: 'reminder', name } }, { notBefore })
-  await remind('kept')
-  await admin.cancelJob('billing', await remind('cancelled'))
-  await producers[0].send({ topic, value: { kind: 'fax' } })
-  const states = (await admin.listJobs('billing')).map(({ state }) => state)
+  for (const name of ['kept', 'cancelled']) await billing.add({ kind: 'reminder' }, { name, notBefore })
+  await billing.cancel('cancelled')
+  await billing.add({ kind: 'fax' })
+  const states = (await billing.list()).map(({ state }) => state)
   console.log(`Before the first worker: ${states.sort().join(', ')}`)
 
-  const report = { topic, value: JSON.stringify({ kind: 'report' }) }
+  const everySecond = { cron: '* * * * * *', timeZone: 'Europe/Berlin' }
   const schedules = await Promise.all(
-    apps.map((app) => app.schedule('report', { cron: '* * * * * *', timeZone: 'Europe/Berlin' }, report)),
+    queues.map((queue) => queue.schedule('report', everySecond, { kind: 'report' })),
   )
-  const workers = apps.map((app) => app.queue({ group: 'billing', topics: [topic], value: json() }))
-  const running = Promise.all(workers.map((worker) => worker.run(handle)))
+  const stop = new AbortController()
+  const running = Promise.all(queues.map((queue) => queue.run(handle, { signal: stop.signal })))
 
   for (const id of [1, 2, 3]) {
     const firstStep = (id - 1) * STEPS_PER_KILL
-    await sendCharges(producers[0], firstStep)
+    await addCharges(queues[0], firstStep)
     await brokers.kill(id)
-    const again = await sendCharges(producers[1], firstStep)
+    const again = await addCharges(queues[1], firstStep)
     const count = again.filter(({ duplicate }) => duplicate).length
     console.log(`Killed broker ${id}; ${count} of ${again.length} repeated sends were duplicates`)
     await brokers.start(id)
@@ -93,8 +88,9 @@ try {
   }
 
   await Promise.all(schedules.map((schedule) => schedule.close()))
-  await until('the queue is empty', async () => (await admin.listJobs('billing')).length === 0)
-  await Promise.all([running, ...workers.map((worker) => worker.close())])
+  await until('the queue is empty', async () => (await billing.list()).length === 0)
+  stop.abort()
+  await running
 
   for (const done of charges.values())
     assert.deepEqual(
@@ -111,7 +107,7 @@ try {
     times.map((_, index) => times[0] + 1000 * index),
   )
   console.log(`The schedule sent ${times.length} ticks, each once`)
-  const { cancelled, dropped, expired } = await describeQueue()
+  const [{ cancelled, dropped, expired }] = await admin.describeQueues(['billing'])
   const [letter] = await admin.listDeadLetters('billing')
   console.log(`Cancelled ${cancelled}, dropped ${dropped}, expired ${expired}; dead letter: ${letter.value}`)
 } finally {

@@ -173,7 +173,7 @@ it('examples/work-queue.mjs retries one job and dead-letters another', async () 
   expect(out.toString().trim().split('\n').sort()).toEqual([
     'Attempt 1 for busy@example.com: mailbox busy',
     ...[1, 2, 3].map((attempt) => `Attempt ${attempt} for nobody@example.invalid: no such domain`),
-    'Dead letter after 3 deliveries: {"to":"nobody@example.invalid"}',
+    'Gave up on nobody@example.invalid: failed',
     ...['busy', 'sales', 'support'].map((name) => `Sent to ${name}@example.com`),
   ])
 })

@@ -4,6 +4,7 @@ import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { chromium as playwright } from 'playwright-core'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { Client, silentLogger } from '../../src/index.ts'
 import { recipeOf } from '../compat/support/recipe.ts'
 import { LineProcess, run } from '../support/child-process.ts'
 import { reservePorts } from '../support/free-ports.ts'
@@ -122,6 +123,20 @@ it('shows a job that waits, its progress and its result, also after a reload', L
 it("shows the handler's error", LONG, async () => {
   startWorker()
   await expectStatus(await createReport('Long', 101), /^Failed: .*at most 100 pages/)
+})
+
+it('ignores the result of an older job of its name', LONG, async () => {
+  startWorker()
+  const page = await createReport('Old', 20)
+  await waitForProgress(page)
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password }
+  const client = new Client({ bootstrap: env.BOOTSTRAP, sasl, logger: silentLogger })
+  onTestFinished(() => client.close())
+  const reports = client.jobs('reports')
+  const [{ name }] = await reports.list({ states: ['running'] })
+  await reports.add({ title: 'New', pages: 1 }, { name, ifExists: 'replace' })
+  await page.reload()
+  await expectStatus(page, 'Completed: New has 1 pages')
 })
 
 it('shows the result of a job whose worker crashed', LONG, async () => {

@@ -3,7 +3,9 @@ import { Status } from './status.tsx'
 
 export default async function ReportPage({ params }: PageProps<'/reports/[id]'>) {
   const { id } = await params
-  const { path } = (await getOwnJob(id)).outcomeStream
+  const { offset, outcomeStream } = await getOwnJob(id)
   const { GATEWAY_URL = 'http://localhost:9092' } = process.env
-  return <Status streamUrl={GATEWAY_URL + path} tokenUrl={`/reports/${id}/token`} />
+  return (
+    <Status streamUrl={GATEWAY_URL + outcomeStream.path} offset={offset} tokenUrl={`/reports/${id}/token`} />
+  )
 }

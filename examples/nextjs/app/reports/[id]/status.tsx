@@ -5,12 +5,20 @@ import type { Report } from '../../../lib/reports.ts'
 
 type Outcome = JobOutcome<Report, number> | { state: 'waiting' }
 
-export function Status({ streamUrl, tokenUrl }: { streamUrl: string; tokenUrl: string }) {
+interface Props {
+  readonly streamUrl: string
+  readonly tokenUrl: string
+  /** The offset of the job to follow. */
+  readonly offset: number
+}
+
+export function Status({ streamUrl, tokenUrl, offset }: Props) {
   const [outcome, setOutcome] = useState<Outcome>({ state: 'waiting' })
   const [problem, setProblem] = useState<string | null>(null)
 
   useEffect(() => {
     const stop = new AbortController()
+    let followed = offset
     follow(streamUrl, {
       signal: stop.signal,
       async token() {
@@ -19,7 +27,10 @@ export function Status({ streamUrl, tokenUrl }: { streamUrl: string; tokenUrl: s
         throw Object.assign(new Error(`HTTP ${response.status}`), { retriable: response.status >= 500 })
       },
       onRecord({ value }) {
-        const next: Outcome = JSON.parse(value!)
+        const next: JobOutcome<Report, number> = JSON.parse(value!)
+        // The jobs of one name share a stream, and a replaced job that was running still reports.
+        if ((next.offset ?? followed) < followed) return
+        followed = next.offset ?? followed
         setOutcome(next)
         // A failure is not final, because an operator can redrive the dead letter.
         if (next.state === 'completed') stop.abort()
@@ -29,7 +40,7 @@ export function Status({ streamUrl, tokenUrl }: { streamUrl: string; tokenUrl: s
       onReady: () => setProblem(null),
     }).catch((error: Error) => setProblem(`Cannot follow the report: ${error.message}`))
     return () => stop.abort()
-  }, [streamUrl, tokenUrl])
+  }, [streamUrl, tokenUrl, offset])
 
   return (
     <>
