@@ -47,6 +47,10 @@ install_postgres() {
   command -v pgrep >/dev/null || debian procps || missing pgrep 'apt-get could not install procps'
 }
 
+install_redis() {
+  command -v redis-server >/dev/null || debian redis-server || missing Redis 'apt-get could not install redis-server'
+}
+
 install_pgbouncer() {
   [ -x /usr/sbin/pgbouncer ] || debian pgbouncer || missing PgBouncer 'apt-get could not install it'
 }
@@ -102,7 +106,7 @@ install_go() {
 # Into test/compat/node_modules, where the tests resolve it.
 install_node() {
   quietly 180 node npm ci --prefix . --ignore-scripts ||
-    missing '@platformatic/kafka, NestJS and pg' "npm could not install them: $cache/node.log"
+    missing '@platformatic/kafka, NestJS, BullMQ and pg' "npm could not install them: $cache/node.log"
 }
 
 # download_jars <directory> <pom> <log>: into libs/, unless they are those of this pom already.
@@ -146,7 +150,7 @@ case ${2:-} in
 esac
 
 # One after the other: apt-get takes a lock.
-{ install_debian; [ -n "${2:-}" ] || install_postgres; } &
+{ install_debian; [ -n "${2:-}" ] || { install_postgres; install_redis; }; } &
 install_python &
 if [ -z "${2:-}" ]; then
   install_node &
