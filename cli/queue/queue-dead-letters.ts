@@ -152,6 +152,7 @@ function toJson(letter: DeadLetter): object {
     partition,
     ...toRecordObject(letter),
     origin,
+    stack: letter.stack ?? null,
     deliveryCount,
     reason,
     error,

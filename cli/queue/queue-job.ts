@@ -1,10 +1,11 @@
 /** `millrace queue job`: one job in full, and why it has not finished. */
 import { Command } from 'commander'
 import { millraceCommand } from '../../src/base/shell-command.ts'
-import type { Client, JobStatus, QueueDescription, QueueOffset } from '../../src/index.ts'
+import type { Client, DeadLetter, JobStatus, QueueDescription, QueueOffset } from '../../src/index.ts'
 import { findNamedJobs } from '../../src/inspection/find-named-job.ts'
 import { inspectJob, type JobDetails } from '../../src/inspection/inspect-job.ts'
 import { placeText } from '../../src/inspection/job-text.ts'
+import { findDeadLetter, letterId } from '../../src/inspection/search-dead-letters.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
@@ -19,8 +20,12 @@ import {
   printFields,
   type Column,
 } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
 import { JOB_HELP, LIST_ADVICE, parseJob } from './queue-jobs.ts'
 import { getQueue, parseSearch } from './queue-view.ts'
+
+/** How long the command looks for the dead letter of a job, in ms. */
+const LETTER_SEARCH_MS = 10_000
 
 type Row = JobDetails & { readonly place: QueueOffset }
 
@@ -67,7 +72,7 @@ export function jobCommand(context: Context): Command {
     .summary('show one job in full, and what it waits for')
     .description(
       'Show the whole value of a job, its deliveries, last error and progress, and either its worker or what it waits for. ' +
-        'A job that was completed, cancelled, replaced or dead-lettered has the state "ended".',
+        'A job that was completed, cancelled, replaced or dead-lettered has the state "ended". Its dead letter adds the error and the stack trace.',
     )
     .argument('<group>', 'queue name')
     .argument('[job]', JOB_HELP, parseJob)
@@ -109,6 +114,8 @@ export function jobCommand(context: Context): Command {
           ...details.job,
           headers: [],
         }
+        const letter = await findLetter(client, row)
+        const stack = letter?.stack ?? null
         const format = outputFormat(options.output, out)
         if (format === 'json' || format === 'ndjson') {
           const fields = Object.fromEntries(FIELDS.map(({ name, value }) => [name, value(row)]))
@@ -120,6 +127,8 @@ export function jobCommand(context: Context): Command {
             waitsFor,
             progress,
             result: resultOf(row) ?? null,
+            deadLetter: letter && { id: letterId(letter), error: letter.error ?? letter.reason },
+            stack,
           }
           await out.line(format === 'json' ? formatJson(json) : jsonLine(json))
         } else {
@@ -129,16 +138,47 @@ export function jobCommand(context: Context): Command {
             { name: 'key', title: 'KEY', value: () => key },
             { name: 'value', title: 'VALUE', value: () => value },
           ]
-          const shown = format === 'plain' ? columns : columns.filter((one) => one.value(row) !== null)
+          const shown =
+            format === 'plain'
+              ? [...columns, { name: 'stack', title: 'STACK', value: () => stack }]
+              : columns.filter((one) => one.value(row) !== null)
           await printFields(out, format, shown, row)
+          if (format === 'table' && letter !== null) {
+            const title = `Dead letter ${letterId(letter)}: ${letter.error ?? letter.reason ?? 'Unknown'}`
+            for (const line of ['', title, ...(stack?.split('\n') ?? [])]) await out.line(printable(line))
+            return
+          }
         }
-        if (details.job === null && details.outcome === null && (queue.deadLetters ?? 0) > 0)
+        if (
+          details.job === null &&
+          details.outcome === null &&
+          (queue.deadLetters ?? 0) > 0 &&
+          stack === null
+        )
           await err.note(
             `To see whether it failed, run \`${millraceCommand('queue dead-letters', groupId, `--search ${placeText(place)}`)}\``,
           )
       })
     },
   )
+}
+
+async function findLetter(
+  client: Client,
+  { queue, job, outcome, record, place }: Row,
+): Promise<DeadLetter | null> {
+  const {
+    groupId,
+    settings: { deadLetterTopic: topic },
+  } = queue
+  if (job !== null || (outcome?.state ?? 'failed') !== 'failed' || !topic || queue.deadLetters === 0)
+    return null
+  const signal = AbortSignal.timeout(LETTER_SEARCH_MS)
+  // A missing, forbidden or slow dead-letter topic must not hide the rest of the job.
+  const letter = await findDeadLetter(client, { groupId, topic }, place, { signal }).catch(() => null)
+  // In a recreated topic, an old dead letter may name the position of another job.
+  const isOther = letter?.value && record?.value && Buffer.compare(letter.value, record.value) !== 0
+  return isOther === true ? null : letter
 }
 
 async function getNamedJob(

@@ -4,7 +4,7 @@
  * Invariant: a tally's `selection` covers exactly the dead letters that it counted, and none that arrive later.
  */
 import { minOf } from '../base/arrays.ts'
-import type { Client, DeadLetter, DeadLetterOptions } from '../client.ts'
+import type { Client, DeadLetter, DeadLetterOptions, QueueOffset } from '../client.ts'
 import { Admin } from '../client/admin/admin.ts'
 import { pendingRanges } from '../client/admin/dead-letter-ranges.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
@@ -30,6 +30,8 @@ export interface LetterSearch extends LetterFilter, ReadOptions {
   readonly show?: ((error: string) => string) | undefined
   readonly only?: readonly LetterPlace[] | undefined
   readonly after?: LetterPlace | undefined
+  /** Matches only the dead letters of the job at this position. */
+  readonly origin?: QueueOffset | undefined
   /** The maximum number of matches. */
   readonly limit: number
 }
@@ -139,6 +141,19 @@ export async function* searchNewestDeadLetters(
   yield found()
 }
 
+/** Finds the dead letter of a job, searching from the newest. Null if it has none, or that was redriven or discarded. */
+export async function findDeadLetter(
+  client: Client,
+  queue: { readonly groupId: string; readonly topic: string },
+  origin: QueueOffset,
+  options: ReadOptions,
+): Promise<DeadLetter | null> {
+  const search = { ...options, text: '', origin, limit: 1 }
+  for await (const { rows } of searchNewestDeadLetters(client, queue, search, []))
+    if (rows.length > 0) return rows[0]!
+  return null
+}
+
 /** Keeps the order within each list, even if a clock went back, so that paging skips nothing. */
 function mergeNewest(a: readonly DeadLetter[], b: readonly DeadLetter[], countMax: number): DeadLetter[] {
   const merged: DeadLetter[] = []
@@ -216,7 +231,8 @@ function nextStepCount(letters: readonly DeadLetter[]): number {
 }
 
 async function matches(client: Client, letter: DeadLetter, search: LetterSearch): Promise<boolean> {
-  const { text, error, name, show } = search
+  const { text, error, name, origin, show } = search
+  if (origin !== undefined && placeText(letter.origin) !== placeText(origin)) return false
   if (name !== undefined && letter.name !== name) return false
   if (error !== undefined && errorOf(letter) !== error && show?.(errorOf(letter)) !== error) return false
   if (text === '' || text === letterId(letter) || text === placeText(letter.origin)) return true

@@ -23,6 +23,8 @@ export const CHECKSUM_HEADER = `${DEAD_LETTER_HEADER_PREFIX}checksum`
  * of that name.
  */
 export const NAME_HEADER = `${DEAD_LETTER_HEADER_PREFIX}name`
+/** The header with the stack trace of the last attempt. A redrive by any release drops it, because of its prefix. */
+export const STACK_HEADER = `${DEAD_LETTER_HEADER_PREFIX}stack`
 /**
  * The values of the checksum header that are not checksums. `copy`: a redrive (a resend to the queue) sends the dead letter
  * itself, without reading the original record. `unknown`: the original cannot be identified.

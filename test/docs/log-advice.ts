@@ -96,7 +96,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.handler_abandoned':
     'The record is delivered again, so the abandoned handler can [overlap with its retry](../applications/consumer-groups.md#timeouts) and with later records.',
   'client.handler_failed':
-    'Your handler threw `error`. The record is retried up to its delivery limit, unless the error is a `RejectError`. Correct the handler or the record. Pass `onError` to report these failures yourself.',
+    'Your handler threw `error`. The default logger adds each distinct `stack` once a minute. The record is retried up to its delivery limit, unless the error is a `RejectError`. Correct the handler or the record. Pass `onError` to report these failures yourself.',
   'client.handler_hung':
     "The job's retry cannot start on this worker. Pass the handler's signal to everything that it awaits. See [queues](../applications/queues.md).",
   'client.handler_overlap':

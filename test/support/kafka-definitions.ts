@@ -132,6 +132,11 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.attemptUse': 'As in ShareFetchRequest',
   'ShareFetchRequest.urgencyMax': 'The least urgent priority that may be acquired',
   'ShareFetchResponse.delayTimeMs': 'The time by which the broker delays records',
+  'ShareFetchRequest.topics.partitions.acknowledgementBatches.stackId': 'Which batches share a stack trace',
+  'ShareFetchRequest.topics.partitions.acknowledgementBatches.stack':
+    "The stack trace of the handler's error",
+  'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.stackId': 'As in ShareFetchRequest',
+  'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.stack': 'As in ShareFetchRequest',
   'ShareFetchResponse.features': 'What the broker can do for a worker',
   'ShareFetchResponse.priorities': 'A setting that a running worker follows',
   'ShareFetchResponse.retryBackoffMs': 'As priorities',

@@ -202,10 +202,14 @@ export class PartitionRegistry {
 
   /** The `max.compaction.lag.ms` that an operator has configured for a topic, ignoring the key store's built-in default. @internal */
   erasureLagMs(topic: string): number {
-    if (topic !== KEYS_TOPIC) return this.topicConfig(topic).maxCompactionLagMs
+    return (topic === KEYS_TOPIC ? this.configuredFor(topic) : this.topicConfig(topic)).maxCompactionLagMs
+  }
+
+  /** A topic's own configs over this broker's defaults. The topic need not be served here. @internal */
+  configuredFor(topic: string): TopicConfig {
     const entries = configsOf(this.#image, { type: TOPIC_RESOURCE, name: topic })
     const defaults = brokerLayers(this.#image, this.#options.nodeId, this.#options.staticEntries)
-    return resolveTopicConfig([{ source: 'dynamic topic', entries }, ...defaults]).maxCompactionLagMs
+    return resolveTopicConfig([{ source: 'dynamic topic', entries }, ...defaults])
   }
 
   /** Whether this broker should serve a partition and cannot: its log failed, or could not be opened (yet). */

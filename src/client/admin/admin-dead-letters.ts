@@ -350,7 +350,7 @@ function deadLetterOf(record: ConsumerRecord, groupId: string): Letter | null {
   const number = (name: string): number => (/^\d{1,15}$/.test(text(name) ?? '') ? Number(text(name)) : -1)
   const [topic, partition, offset] = [text('topic'), number('partition'), number('offset')]
   if (text('group') !== groupId || topic === null || partition < 0 || offset < 0) return null
-  const [error, name] = [text('detail'), text('name')]
+  const [error, name, stack] = [text('detail'), text('name'), text('stack')]
   return {
     ...record,
     headers: record.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)),
@@ -360,6 +360,7 @@ function deadLetterOf(record: ConsumerRecord, groupId: string): Letter | null {
     checksum: text('checksum'),
     ...(error === null ? {} : { error }),
     ...(name === null ? {} : { name }),
+    ...(stack === null ? {} : { stack }),
   }
 }
 

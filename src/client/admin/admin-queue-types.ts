@@ -163,6 +163,8 @@ export interface DeadLetter extends ConsumerRecord {
   readonly reason: string | null
   /** What went wrong in the last delivery, such as the handler's error; at most 1,024 characters. Absent if it is unknown. */
   readonly error?: string
+  /** The stack trace of that error and its causes, without their messages; at most 4,096 characters. Absent if it is unknown. */
+  readonly stack?: string
 }
 
 /** Options of the calls on dead letters. */

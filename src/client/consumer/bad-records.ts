@@ -62,7 +62,11 @@ export class BadRecords {
 
   async #copy(bad: BadRecord, deadLetterTopic: string): Promise<void> {
     this.#copies.set(bad, 'pending')
-    const failure = await this.#writer.copy(bad.record, bad.error.message, deadLetterTopic)
+    const failure = await this.#writer.copy(
+      bad.record,
+      { reason: bad.error.message, stack: '' },
+      deadLetterTopic,
+    )
     this.#copies.set(bad, failure ?? 'written')
     if (failure === null) this.#warnOnce(bad)
     this.#onSettled()

@@ -49,7 +49,7 @@ import { TimeSlice } from '../time-slice.ts'
 import { deserializeRecord } from './async-deserializers.ts'
 import { BatchLimit } from './batch-limit.ts'
 import { BadRecords } from './bad-records.ts'
-import { DeadLetterWriter } from './dead-letter-writer.ts'
+import { DeadLetterWriter, type CopyCause } from './dead-letter-writer.ts'
 
 /** Options of a consumer's loops and lookups. */
 export interface ReadOptions {
@@ -133,7 +133,7 @@ export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 're
   copy(
     current: DecodedRecords<K, V>,
     offset: number,
-    reason: string,
+    cause: CopyCause,
     topic: string,
   ): Promise<ClientError | null>
 }
@@ -427,12 +427,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         this.#progressed()
       },
       backOff: (partition, delayMs) => this.#backOff(partition, delayMs),
-      copy: ({ chunk }, offset, reason, topic) =>
-        this.#deadLetters.copy(
-          chunk.rawRecords(this.#codecs, offset, offset + 1).get(offset)!,
-          reason,
-          topic,
-        ),
+      copy: ({ chunk }, offset, cause, topic) =>
+        this.#deadLetters.copy(chunk.rawRecords(this.#codecs, offset, offset + 1).get(offset)!, cause, topic),
     }
   }
 

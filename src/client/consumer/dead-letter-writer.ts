@@ -13,7 +13,16 @@ import type { ConsumerRecord } from './consumer-options.ts'
  */
 const MESSAGE_LENGTH_MAX = 500
 
+const STACK_HEADER = 'millrace.error.stack'
+
 type Compression = 'none' | 'gzip'
+
+/** Why a record becomes a dead letter. */
+export interface CopyCause {
+  readonly reason: string
+  /** The stack trace of the handler's error. Empty if there is none. */
+  readonly stack: string
+}
 
 export class DeadLetterWriter {
   readonly #cluster: Cluster
@@ -29,17 +38,29 @@ export class DeadLetterWriter {
    * Copies a record to the dead-letter topic. Resolves with null once the copy is acknowledged, or with the error if it
    * failed.
    */
-  async copy(record: ConsumerRecord, reason: string, deadLetterTopic: string): Promise<ClientError | null> {
+  async copy(
+    record: ConsumerRecord,
+    { reason, stack }: CopyCause,
+    deadLetterTopic: string,
+  ): Promise<ClientError | null> {
     const { topic, partition, offset, key, value } = record
     try {
       // The copy gets a new timestamp. With the original one, retention could delete the copy at once.
-      const copy = { topic: deadLetterTopic, key, value, headers: headersOf(record, reason) }
+      const send = async (compression: Compression, kept = stack): Promise<void> => {
+        const copy = { topic: deadLetterTopic, key, value, headers: headersOf(record, reason, kept) }
+        try {
+          await this.#producer(compression).send(copy)
+        } catch (error) {
+          if (kept === '' || !isTooLarge(error)) throw error
+          await send(compression, '')
+        }
+      }
       try {
-        await this.#producer('none').send(copy)
+        await send('none')
       } catch (error) {
         // Retry an oversized copy with gzip. The original may have fit into its topic only because it was compressed.
         if (!isTooLarge(error)) throw error
-        await this.#producer('gzip').send(copy)
+        await send('gzip')
       }
       this.#cluster.monitor.counters.consumer.deadLetterRecords++
       if (!this.#checkedTopics.has(deadLetterTopic)) {
@@ -70,15 +91,16 @@ export class DeadLetterWriter {
   }
 }
 
-function headersOf(record: ConsumerRecord, reason: string): HeadersInput {
+function headersOf(record: ConsumerRecord, reason: string, stack: string): HeadersInput {
   return [
     ...record.headers
-      .filter(({ key }) => !isOffsetCondition(key))
+      .filter(({ key }) => !isOffsetCondition(key) && key !== STACK_HEADER)
       .map(({ key, value }) => [key, value] as const),
     ['millrace.error.topic', record.topic],
     ['millrace.error.partition', String(record.partition)],
     ['millrace.error.offset', String(record.offset)],
     ['millrace.error.timestamp', String(record.timestamp)],
     ['millrace.error.message', reason.slice(0, MESSAGE_LENGTH_MAX)],
+    ...(stack === '' ? [] : [[STACK_HEADER, stack] as const]),
   ]
 }

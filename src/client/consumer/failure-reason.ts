@@ -1,4 +1,5 @@
 /** Converts any value that a handler has thrown into text or into an `Error`. */
+import { withoutFrames } from '../../base/stack-text.ts'
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
 
 /** How many levels of causes and aggregated errors are followed. The limit is needed because they may form a cycle. */
@@ -21,7 +22,7 @@ export function reasonOf(thrown: unknown): string {
 }
 
 export function errorOf(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(reasonOf(thrown), { cause: thrown })
+  return thrown instanceof Error ? thrown : withoutFrames(new Error(reasonOf(thrown), { cause: thrown }))
 }
 
 function textOf(thrown: unknown, depth: number): string {

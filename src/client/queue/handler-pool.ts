@@ -17,7 +17,10 @@
  *   acknowledgements, timers or signals.
  */
 import { Deque } from '../../base/deque.ts'
+import { stackOf, withoutFrames } from '../../base/stack-text.ts'
+import { decodeUtf8 } from '../../bytes/utf8.ts'
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
+import { jobNameOf } from '../../records/job-names.ts'
 import { ClientError, locationOf, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { settledBy } from '../abortable-waits.ts'
@@ -372,7 +375,10 @@ export class HandlerPool<K, V> {
       }
       // Report the error only while the record's lock is held. After a timeout or a lost lock, the handler has most
       // likely just thrown its signal's abort reason, and that reason was already reported.
-      if (lease.isHeld) this.#report(thrown, record)
+      if (lease.isHeld) {
+        this.#report(thrown, record)
+        lease.stack = stackOf(thrown)
+      }
       if (thrown instanceof RejectError) lease.finish('reject', reasonOf(thrown))
       else this.#retry(lease, reasonOf(thrown), retry?.afterMs)
     }
@@ -421,7 +427,7 @@ export class HandlerPool<K, V> {
     this.#checkStuck()
     if (!lease.isHeld) return
     const message = `Cannot process ${describe(record)}: the handler exceeded handlerTimeoutMs`
-    const error = new ClientError('CLIENT_TIMED_OUT', message, locationOf(record))
+    const error = withoutFrames(new ClientError('CLIENT_TIMED_OUT', message, locationOf(record)))
     this.#report(error, record)
     this.#retry(lease, error.message)
     lease.abort(error)
@@ -567,7 +573,9 @@ export class HandlerPool<K, V> {
       this.#call(() => onError(errorOf(thrown), record))
       return
     }
-    const fields = { group, topic, partition, offset, deliveryCount }
+    const name = jobNameOf(record.headers)
+    const named = name && { jobName: decodeUtf8(name, 0, name.length) }
+    const fields = { group, ...named, topic, partition, offset, deliveryCount }
     // Log through `#call`, which catches errors, because reading the value that the handler threw can itself throw.
     this.#call(() =>
       this.#cluster.ports.logger.warn('Cannot process a record of a queue', {

@@ -39,7 +39,12 @@ export interface AcknowledgementBatch {
   readonly isUnstarted?: boolean
   readonly retryAfterMs?: number
   readonly attemptUse?: number
+  readonly stackId?: number
+  readonly stack?: string
 }
+
+/** The most distinct stack traces that one request carries for a partition. Further records go without one. */
+const STACKS_MAX = 256
 
 const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
   gap: 'accepted',
@@ -202,18 +207,24 @@ export class LeaseTable {
 }
 
 /**
- * Converts leases into the acknowledgement batches of a request. Adjacent offsets with the same type, reason and delay share a
- * batch.
+ * Converts leases into the acknowledgement batches of a request. Adjacent offsets with the same type, reason, stack trace and
+ * delay share a batch. Each stack trace is sent once.
  */
 export function acknowledgementBatches(due: Acknowledgements | undefined): AcknowledgementBatch[] {
   const batches: AcknowledgementBatch[] = []
+  const stackIds = new Map<string, number>()
   for (const { lease, type } of due?.entries ?? []) {
     const { firstOffset, lastOffset, reason, isUnstarted, retryAfterMs } = lease
+    const stack = type === 'renew' ? '' : lease.stack
+    const isNewStack = stack !== '' && !stackIds.has(stack) && stackIds.size < STACKS_MAX
+    if (isNewStack) stackIds.set(stack, stackIds.size + 1)
+    const stackId = stack === '' ? undefined : stackIds.get(stack)
     const attemptUse = ATTEMPT_USES[lease.attemptUse]
     const last = batches.at(-1)
     const isSame =
       last?.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type] &&
       (last.reason ?? '') === reason &&
+      last.stackId === stackId &&
       (last.attemptUse ?? ATTEMPT_USES.counted) === attemptUse &&
       (last.retryAfterMs ?? null) === retryAfterMs
     if (isSame && (last.isUnstarted ?? false) === isUnstarted && last.lastOffset === firstOffset - 1)
@@ -227,6 +238,8 @@ export function acknowledgementBatches(due: Acknowledgements | undefined): Ackno
         ...(isUnstarted ? { isUnstarted } : {}),
         ...(retryAfterMs === null ? {} : { retryAfterMs }),
         ...(attemptUse === ATTEMPT_USES.counted ? {} : { attemptUse }),
+        ...(stackId === undefined ? {} : { stackId }),
+        ...(isNewStack ? { stack } : {}),
       })
   }
   return batches

@@ -41,6 +41,8 @@ export class RecordLease {
    * record is not at fault, as when the worker is paused.
    */
   reason = ''
+  /** The stack trace of the handler's error, for the dead letter. Empty if there is none. */
+  stack = ''
   /**
    * Whether the record is released because this worker cannot start its handler. Such a release counts towards the
    * record's delivery limit only if it has a `reason` and the queue has a dead-letter topic.

@@ -260,6 +260,13 @@ function failureOf(letter: DeadLetter): ReactNode {
           }}
         />
       </Panel>
+      {letter.stack !== undefined && (
+        <Box mt="md">
+          <Panel title="Stack trace">
+            <pre className="stack-trace mono">{visible(letter.stack, true)}</pre>
+          </Panel>
+        </Box>
+      )}
     </Box>
   )
 }

@@ -7,6 +7,7 @@
  * Nothing in a line can end it or move a terminal's cursor: control characters, line separators and marks that
  * reverse text are written as escapes, whatever a peer sent (faults.md X27).
  */
+import { stackOf } from '../../base/stack-text.ts'
 import { LogLevels, type AdjustableLogger } from '../log-levels.ts'
 import type { LogFields } from '../logger.ts'
 
@@ -20,6 +21,14 @@ const RESERVED_KEYS: ReadonlySet<string> = new Set(['time', 'level', 'message'])
 
 const LEVELS = { debug: 'DEBUG', info: 'INFO', warn: 'WARN', error: 'ERROR', silent: 'OFF' } as const
 
+/** The stack trace of a handler's failure is logged once in this time for each group, in ms. */
+const STACK_INTERVAL_MS = 60_000
+const REMEMBERED_STACKS_MAX = 256
+/** How many causes of an error are logged. The limit is needed because they may form a cycle. */
+const CAUSES_MAX = 16
+
+let libraryDirectory: string | undefined
+
 /** @param write - Gets each line without its line end. */
 export function lineLogger(
   level: LogLevel,
@@ -28,13 +37,46 @@ export function lineLogger(
 ): AdjustableLogger {
   const levels = new LogLevels(LEVELS[level])
   const toLine = format === 'json' ? jsonLine : textLine
+  const loggedStacks = new Map<string, number>()
   const at =
     (own: LineLevel) =>
     (message: string, fields: LogFields = {}) => {
       if (!levels.isEnabled(LEVELS[own], fields['event'])) return
-      write(toLine(new Date().toISOString(), own, message, fields))
+      const stack = fields['event'] === 'client.handler_failed' ? takeStack(loggedStacks, fields) : ''
+      write(toLine(new Date().toISOString(), own, message, stack === '' ? fields : { ...fields, stack }))
     }
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), levels }
+}
+
+/**
+ * Returns the stack trace of a handler's failure, or '' if it was logged recently.
+ *
+ * @param logged - When each stack trace was last logged, oldest first.
+ */
+function takeStack(logged: Map<string, number>, { group, error }: LogFields): string {
+  const stack = stackOf(error)
+  const [key, nowMs] = [`${String(group)}\n${applicationFrames(stack)}`, Date.now()]
+  if (stack === '' || Math.abs(nowMs - (logged.get(key) ?? -Infinity)) < STACK_INTERVAL_MS) return ''
+  logged.delete(key)
+  logged.set(key, nowMs)
+  if (logged.size > REMEMBERED_STACKS_MAX) logged.delete(logged.keys().next().value!)
+  return stack
+}
+
+/**
+ * Drops the frames of Node and of this library's directory, which differ with the event that started the handler. Each error's
+ * first frame stays, because a bundle puts the application into the same directory.
+ */
+function applicationFrames(stack: string): string {
+  libraryDirectory ??= /at (?:\S+ \()?(.*[/\\])/.exec(stackOf(new Error()))?.[1] ?? 'node:'
+  return stack
+    .split('\n')
+    .filter(
+      (line, index, lines) =>
+        !lines[index - 1]?.startsWith(' ') ||
+        !(line.includes(libraryDirectory!) || /[( ]node:|<anonymous>\)$/.test(line)),
+    )
+    .join('\n')
 }
 
 function textLine(time: string, level: LineLevel, message: string, fields: LogFields): string {
@@ -54,14 +96,17 @@ function jsonLine(time: string, level: LineLevel, message: string, fields: LogFi
   return escape(JSON.stringify(entry))
 }
 
-function fieldJson(value: LogFields[string], withStack: boolean): unknown {
+function fieldJson(value: LogFields[string], withStack: boolean, depth = 0): unknown {
   if (typeof value === 'number' && !Number.isFinite(value)) return String(value)
   if (!(value instanceof Error)) return value
   return {
     code: 'code' in value && typeof value.code === 'string' ? value.code : undefined,
     message: value.message,
     stack: withStack ? value.stack : undefined,
-    cause: value.cause instanceof Error ? fieldJson(value.cause, false) : undefined,
+    cause:
+      value.cause instanceof Error && depth < CAUSES_MAX
+        ? fieldJson(value.cause, false, depth + 1)
+        : undefined,
   }
 }
 
@@ -75,10 +120,12 @@ function fieldText(value: Exclude<LogFields[string], undefined>, withStack: bool
  * Formats an error with its causes. The message names what was attempted, and the cause is the system's
  * error.
  */
-function errorText(error: Error, withStack: boolean): string {
+function errorText(error: Error, withStack: boolean, depth = 0): string {
   const code = 'code' in error && typeof error.code === 'string' ? `${error.code}: ` : ''
   const own = code + error.message + (withStack && error.stack !== undefined ? `\n${error.stack}` : '')
-  return error.cause instanceof Error ? `${own}, because ${errorText(error.cause, false)}` : own
+  return error.cause instanceof Error && depth < CAUSES_MAX
+    ? `${own}, because ${errorText(error.cause, false, depth + 1)}`
+    : own
 }
 
 function quote(text: string): string {

@@ -45,6 +45,8 @@ export const acknowledgementBatches = array(
     isUnstarted: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // Millrace extension: released before processing began, so it does not count as a delivery
     retryAfterMs: int64({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }), // Millrace extension: replaces the backoff of a release
     attemptUse: int8({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: 0 }), // Millrace extension: see `ATTEMPT_USES`
+    stackId: int16({ tag: OWN_TAG_FIRST + 4, ignorable: true, fallback: 0 }), // Millrace extension: equal in a partition's batches with one stack trace; 0 for none
+    stack: string({ tag: OWN_TAG_FIRST + 5, ignorable: true }), // Millrace extension: that stack trace, only in the first of those batches
   }),
 )
 

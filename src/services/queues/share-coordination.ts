@@ -23,6 +23,7 @@ import { storageErrorOf } from '../../broker/storage-error.ts'
 import type { DeadLetterPorts } from './partition/dead-letters.ts'
 import { isTransient } from './partition/state-writer.ts'
 import { ShareLinks } from './share-links.ts'
+import { BROKER_STACK_BYTES_MAX } from './partition/failure-stacks.ts'
 import { SharePartition, visibleEndOffset } from './partition/share-partition.ts'
 import { ShareSessions } from './share-sessions.ts'
 import { DUE_TIMES_BYTES_MAX } from './delivery/due-times.ts'
@@ -70,6 +71,7 @@ export class ShareCoordination {
     times: { freeBytes: DUE_TIMES_BYTES_MAX },
     names: { freeBytes: 0 },
     retries: { freeCount: BROKER_RETRIES_MAX },
+    stacks: { freeBytes: BROKER_STACK_BYTES_MAX },
   }
   readonly #ports: DeadLetterPorts
   readonly #parts: ShareCoordinationParts
@@ -270,6 +272,7 @@ export class ShareCoordination {
       cancellations: stored.cancellations,
       watches: this.watches,
       budgets: this.#budgets,
+      batchBytesMax: (topic) => this.#parts.partitions.configuredFor(topic).maxMessageBytes,
       honorsNames: () =>
         isVersionFinalized(this.#parts.image(), VersionLevel.NAMED_JOBS) &&
         this.#parts.partitions.topicConfig(partition.topic).retentionShareGroups.includes(groupId),

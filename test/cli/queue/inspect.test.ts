@@ -314,6 +314,23 @@ it('finds, cancels and redrives jobs by their exact names, at any priority', asy
   expect((await millrace('queue job named')).err).toContain('expected either its position or --name')
 })
 
+it("shows the stack trace in a job's dead letter as text", async () => {
+  await broker.client.admin().createQueue('traced', { partitions: 1, deliveryLimit: 1 })
+  await send('traced', [{ value: 'a' }, { value: 'b' }])
+  hold('traced', ['traced'], ({ offset }) => {
+    throw Object.assign(new TypeError('no address'), { stack: `    at label${offset} (\u001b[2J.js:1:1)` })
+  })
+  await until('both have failed', async () => (await countLetters('traced')) === 2)
+  expect(await json('queue job traced traced:0:0')).toMatchObject({
+    deadLetter: { id: '0:0', error: 'TypeError: no address' },
+    stack: 'TypeError\n    at label0 (\u001b[2J.js:1:1)',
+  })
+  expect((await millrace('queue job traced traced:0:1 -o table')).out).toContain(
+    'Dead letter 0:1: TypeError: no address\nTypeError\n    at label1 (\\u001b[2J.js:1:1)',
+  )
+  expect((await millrace('queue job traced traced:0:1 -o plain')).out).toMatch(/^stack\t.*label1/m)
+})
+
 it('pages through the dead letters of several partitions from the newest, past those of another queue', async () => {
   const topic = 'newest-letters'
   await broker.client.admin().createTopics([{ name: topic, partitions: 2 }])

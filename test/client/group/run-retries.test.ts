@@ -52,6 +52,28 @@ it('retries with a doubling backoff while other partitions go on, then stores a 
   })
 })
 
+it("adds the handler's stack trace to a dead letter if it fits, and never keeps an earlier one", async () => {
+  await using scene = await startScene({ t: 1 })
+  const { world, admin, driver } = scene
+  await world.run(admin.createTopics([{ name: 'dead', configs: { 'max.message.bytes': '5000' } }]))
+  const headers = { 'millrace.error.stack': 'forged' }
+  const values = ['bug', 'text', 'x'.repeat(4700), 'x'.repeat(20_000), 'slow']
+  await world.run(driver.producer().sendAll(values.map((value) => ({ topic: 't', value, headers }))))
+  function formatLabel({ value }, { signal }) {
+    if (value === 'slow') return untilAborted(signal)
+    throw value === 'text' ? value : new TypeError('no address')
+  }
+  void scene
+    .member({ handlerTimeoutMs: 3_000 })
+    .run(formatLabel, { deadLetterTopic: 'dead', deliveryLimit: 1 })
+  await world.run(scene.sleep(30_000))
+  const stacks = (await scene.read('dead')).map(({ headers }) =>
+    headers.filter(({ key }) => key === 'millrace.error.stack').map(({ value }) => String(value)),
+  )
+  const own = [expect.stringMatching(/^TypeError\n +at .*formatLabel/)]
+  expect(stacks).toEqual([own, [], [], own, []])
+})
+
 it('gives each attempt a fresh value, and copies the original bytes of rejected and unreadable records', async () => {
   await using scene = await startScene({ t: 1, dead: 1 })
   const producer = scene.driver.producer({ compression: 'gzip' })

@@ -105,6 +105,8 @@ export interface RecordFailure {
   readonly count: number
   /** The last error, as text for the dead letter. */
   readonly reason: string
+  /** Its stack trace. Empty if there is none, or the record gets another attempt. */
+  readonly stack: string
   /**
    * Whether the record gets no further attempt: it has reached `deliveryLimit`, or its handler threw a `RejectError`,
    * which can happen on the first attempt.

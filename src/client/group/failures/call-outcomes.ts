@@ -6,6 +6,7 @@
  * - An abort uses no attempt, unless the call has exceeded `handlerTimeoutMs`.
  * - Only a record that has failed alone becomes a dead letter, and never sooner than if its batch had been retried whole.
  */
+import { withoutFrames } from '../../../base/stack-text.ts'
 import { ClientError } from '../../client-error.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
 import { RejectError } from '../../consumer/reject-error.ts'
@@ -162,7 +163,7 @@ export class CallOutcomes<K, V> {
 
 export function timeoutError({ topic, partition, offset }: ConsumerRecord<unknown, unknown>): ClientError {
   const message = `Cannot process the record at offset ${offset} of ${topic}-${partition}: the handler exceeded handlerTimeoutMs`
-  return new ClientError('CLIENT_TIMED_OUT', message, { topic, partition, offset })
+  return withoutFrames(new ClientError('CLIENT_TIMED_OUT', message, { topic, partition, offset }))
 }
 
 interface ThrownObject {

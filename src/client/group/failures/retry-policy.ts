@@ -11,10 +11,12 @@
  *
  * Invariant: a partition advances past a failed record only after its dead letter is acknowledged.
  */
+import { stackOf } from '../../../base/stack-text.ts'
 import { settledBy } from '../../abortable-waits.ts'
 import { toError, type ClientError } from '../../client-error.ts'
 import type { Cluster } from '../../cluster/cluster.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
+import type { CopyCause } from '../../consumer/dead-letter-writer.ts'
 import { errorOf, reasonOf } from '../../consumer/failure-reason.ts'
 import { RejectError } from '../../consumer/reject-error.ts'
 import type { RecordFailure } from '../commits/progress.ts'
@@ -90,7 +92,8 @@ export class RetryPolicy<K, V> {
     const limit = this.#limitFor(record)
     const isFinal = count >= limit || (thrown instanceof RejectError && (hasTopic || limit !== Infinity))
     const reason = reasonOf(thrown)
-    attempts.failure = { offset, timestamp, count, reason, isFinal, copy: null, copyFailureCount: 0 }
+    const stack = isFinal ? stackOf(thrown) : ''
+    attempts.failure = { offset, timestamp, count, reason, stack, isFinal, copy: null, copyFailureCount: 0 }
     this.#report(errorOf(thrown), record, count)
     if (!isFinal) return { kind: 'wait', delayMs: this.#delayMs(count) }
     if (hasTopic) return { kind: 'copy' }
@@ -114,11 +117,11 @@ export class RetryPolicy<K, V> {
   async copy(
     failure: RecordFailure,
     record: ConsumerRecord<K, V>,
-    write: (reason: string, topic: string) => Promise<ClientError | null>,
+    write: (cause: CopyCause, topic: string) => Promise<ClientError | null>,
   ): Promise<NextStep> {
     if (failure.copy === null) {
       failure.copy = 'pending'
-      const writing = write(failure.reason, this.#topicFor(record)!).then((error) => {
+      const writing = write(failure, this.#topicFor(record)!).then((error) => {
         failure.copy = error ?? 'written'
       })
       const { clock } = this.#ports

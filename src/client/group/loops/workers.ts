@@ -218,8 +218,8 @@ export class Workers<K, V> {
     const { owned } = inFlight
     const step =
       first.kind === 'copy'
-        ? await retries!.copy(owned.failure!, record, (reason, topic) =>
-            source.copy(current, record.offset, reason, topic),
+        ? await retries!.copy(owned.failure!, record, (cause, topic) =>
+            source.copy(current, record.offset, cause, topic),
           )
         : first
     if (step.kind === 'pass') return true

@@ -19,6 +19,8 @@ export interface AcknowledgementBatch {
   readonly isUnstarted?: boolean
   readonly retryAfterMs?: number
   readonly attemptUse?: number
+  readonly stackId?: number
+  readonly stack?: string
 }
 
 export interface Acknowledgement extends OffsetSpan {

@@ -11,12 +11,14 @@ import {
   DEAD_LETTER_HEADER_PREFIX as HEADER_PREFIX,
   NAME_HEADER,
   NO_CHECKSUM,
+  STACK_HEADER,
 } from '../../../records/dead-letter-marks.ts'
 import { jobNameOf } from '../../../records/job-names.ts'
 import { RecordError } from '../../../records/record-error.ts'
 import { decodeRecords, type RecordView } from '../../../records/record-reader.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import { batchesOf, loadCodecs } from './acquisition.ts'
+import type { FailureStacks } from './failure-stacks.ts'
 
 /** The target size of a dead-letter batch: a quarter of the default `max.message.bytes`. A single record may exceed it. */
 const BATCH_BYTES = 262_144
@@ -29,6 +31,9 @@ export interface DeadLetterSource {
   readonly copiesRecords: boolean
   /** The wall-clock timestamp for the copies. With the original timestamp, retention might delete a copy at once. */
   readonly nowMs: number
+  readonly stacks: FailureStacks
+  /** The size limit of the dead-letter topic. A stack trace is left out of a copy that would exceed it. */
+  readonly batchBytesMax: number
 }
 
 export interface DeadLetterBatch {
@@ -55,9 +60,17 @@ export async function buildDeadLetters(
   const spans: OffsetSpan[] = []
   let originals: Originals = { endOffset: 0, records: new Map() }
   let last: Original | undefined
+  let lastWithoutStack: RecordInput | undefined
+  const bytesMax = Math.min(BATCH_BYTES, source.batchBytesMax)
   const seal = async (): Promise<DeadLetterBatch> => {
     const codec = last === undefined || last.codec === null ? null : await loadCodec(last.codec)
-    return { batch: builder.seal({ codec }), spans, originalBytes: last?.batchBytes ?? Infinity }
+    let batch = builder.seal({ codec })
+    if (spans.length === 1 && batch.length > source.batchBytesMax && lastWithoutStack !== undefined) {
+      const smaller = new BatchBuilder()
+      smaller.append(lastWithoutStack)
+      batch = smaller.seal({ codec })
+    }
+    return { batch, spans, originalBytes: last?.batchBytes ?? Infinity }
   }
   for (const range of failed) {
     for (let offset = range.startOffset; offset < range.endOffset; offset++) {
@@ -70,10 +83,13 @@ export async function buildDeadLetters(
           return { endOffset: offset + 1, records: new Map() }
         })
       const original = originals.records.get(offset)
-      const letter = letterOf(source, range, offset, original?.record)
-      const isFull = spans.length > 0 && builder.sizeBytes + builder.sizeOf(letter) > BATCH_BYTES
+      const plain = letterOf(source, range, offset, original?.record)
+      const stack = source.stacks.find(offset)
+      const letter = stack === undefined ? plain : withStack(plain, stack)
+      const isFull = spans.length > 0 && builder.sizeBytes + builder.sizeOf(letter) > bytesMax
       if (isFull) return seal()
       if (source.copiesRecords) last = original
+      lastWithoutStack = letter === plain ? undefined : plain
       builder.append(letter)
       spans.push({ startOffset: offset, endOffset: offset + 1 })
     }
@@ -128,6 +144,13 @@ export function failureMessage(state: number): string {
   return state === RecordState.REJECTED
     ? 'Offset rejected by client.'
     : 'Offset delivery count exceeded the threshold.'
+}
+
+function withStack(letter: RecordInput, stack: string): RecordInput {
+  return {
+    ...letter,
+    headers: [...(letter.headers ?? []), { key: STACK_HEADER, value: encoder.encode(stack) }],
+  }
 }
 
 function letterOf(

@@ -30,6 +30,7 @@ import { isSamePrincipal } from '../../../security/principal.ts'
 import type { Authorizer, Requester } from '../../../broker/authorization/authorizer.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
 import { buildDeadLetters, failureMessage } from './dead-letter-batch.ts'
+import type { FailureStacks } from './failure-stacks.ts'
 import { mayWriteOutcomes, type EndedJob } from './outcome-writer.ts'
 
 const RETRY_BACKOFF = { initialMs: 100, maxMs: 5000 }
@@ -64,6 +65,8 @@ export interface DeadLetterOwner {
   readonly groupId: string
   readonly partition: Partition
   readonly window: DeliveryWindow
+  readonly stacks: FailureStacks
+  readonly batchBytesMax: (topic: string) => number
   readonly config: () => ShareConfig
   readonly commit: () => Promise<ErrorName>
   /** Writes the outcomes of failed jobs to the queue's outcome topic. @returns NONE, or an error after which a retry may succeed. */
@@ -166,6 +169,7 @@ export class DeadLetters {
     const pauseMs = this.#failureCount === 0 ? 0 : backoffMs(RETRY_BACKOFF, this.#failureCount, random)
     this.#cancelRetry = clock.after(pauseMs, () => {
       this.#isBusy = false
+      this.#owner.stacks.prune()
       this.start()
     })
   }
@@ -245,6 +249,8 @@ export class DeadLetters {
       codecs,
       copiesRecords: config().copiesDeadLetters,
       nowMs: clock.wallTimeMs(),
+      stacks: this.#owner.stacks,
+      batchBytesMax: this.#owner.batchBytesMax(topic),
     }
     const built = await buildDeadLetters(source, failed, countMax).catch((error: unknown) =>
       error instanceof RecordError ? ('CORRUPT_MESSAGE' as const) : storageErrorOf(logger, error),

@@ -48,6 +48,7 @@ import { Attempts } from './attempts.ts'
 import { BatchCache, type BatchBudget } from './batch-cache.ts'
 import { Cancellations } from './cancellations.ts'
 import { DeliveryGate } from './delivery-gate.ts'
+import { FailureStacks } from './failure-stacks.ts'
 import { IndexedBatch } from './indexed-batch.ts'
 import { JobChanges } from './job-changes.ts'
 import { findJobs, type FoundJob, type JobQueries } from './job-lookup.ts'
@@ -108,7 +109,10 @@ export interface SharePartitionOptions {
     readonly times: SpanPorts['budget']
     readonly names: NameBudget
     readonly retries: { freeCount: number }
+    readonly stacks: { freeBytes: number }
   }
+  /** A topic's `max.message.bytes`, or the brokers' default. */
+  readonly batchBytesMax: (topic: string) => number
   /** Whether the names of jobs apply to this queue and topic. */
   readonly honorsNames: () => boolean
   readonly onClosed: () => void
@@ -121,6 +125,7 @@ export class SharePartition {
   readonly #window: DeliveryWindow
   readonly #writer: StateWriter
   readonly #deadLetters: DeadLetters
+  readonly #stacks: FailureStacks
   readonly #cancellations: Cancellations
   readonly #delayReader: DelayReader
   readonly #gate: DeliveryGate
@@ -215,8 +220,11 @@ export class SharePartition {
       onChange: () => this.#changed(),
     })
     const outcomes = { ...owner, read: this.#readUnstable }
+    this.#stacks = new FailureStacks(window, options.budgets.stacks)
     const failures = {
       ...owner,
+      stacks: this.#stacks,
+      batchBytesMax: options.batchBytesMax,
       writeOutcomes: (jobs: Iterable<EndedJob>) => writeOutcomes(ports, outcomes, jobs),
     }
     this.#cancellations = new Cancellations(
@@ -389,6 +397,7 @@ export class SharePartition {
       this.#returners = [...this.#returners.filter((id) => id !== memberId), memberId].slice(-RETURNERS_MAX)
     const hadRecords = this.mayHaveRecords
     const failure = this.#window.acknowledge(memberId, batches)
+    if (failure === null && !this.#isClosed) this.#stacks.add(batches)
     if (this.mayHaveRecords !== hadRecords) this.#wake()
     this.#followUp()
     return failure
@@ -528,6 +537,7 @@ export class SharePartition {
     this.#gate.close()
     this.#writer.close()
     this.#deadLetters.close()
+    this.#stacks.clear()
     this.#cancellations.close()
     this.#options.watches.abandon(this)
     this.#delayReader.close()

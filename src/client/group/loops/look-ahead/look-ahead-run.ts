@@ -225,8 +225,8 @@ export class LookAheadRun<K, V> {
         worker.timeoutAtMs = worker.dueMs = Infinity
       }
       if (step.kind === 'copy')
-        step = await retries!.copy(first.failure!, recordOf(first), (reason, topic) =>
-          source.copy(first.part.decoded, first.offset, reason, topic),
+        step = await retries!.copy(first.failure!, recordOf(first), (cause, topic) =>
+          source.copy(first.part.decoded, first.offset, cause, topic),
         )
       this.#apply(worker, step)
       // End this worker if it must yield to the event loop. `#startWorkers` starts another one afterwards.
