@@ -263,7 +263,9 @@ function failureOf(letter: DeadLetter): ReactNode {
       {letter.stack !== undefined && (
         <Box mt="md">
           <Panel title="Stack trace">
-            <pre className="stack-trace mono">{visible(letter.stack, true)}</pre>
+            <pre className="stack-trace mono" tabIndex={0}>
+              {visible(letter.stack, true)}
+            </pre>
           </Panel>
         </Box>
       )}
