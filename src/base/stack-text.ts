@@ -27,7 +27,10 @@ export function stackOf(thrown: unknown): string {
     for (const error of errors) {
       if (typeof error !== 'object' || error === null) continue
       const { name, cause, errors: aggregated } = error as Partial<AggregateError>
-      for (const next of [cause, ...(Array.isArray(aggregated) ? aggregated.slice(0, ERRORS_MAX) : [])])
+      for (const next of [
+        cause,
+        ...(Array.isArray(aggregated) ? (aggregated as unknown[]).slice(0, ERRORS_MAX) : []),
+      ])
         if (errors.size < ERRORS_MAX && next !== undefined) errors.add(next)
       const frames = frameless.has(error) ? [] : framesOf(error)
       const title = (traces.length > 0 ? 'Caused by: ' : '') + (typeof name === 'string' ? name : 'Error')
