@@ -81,9 +81,23 @@ export function keyConflict({ indexes, isCertain }: KeyConflicts, retryOffset: n
  *
  * @returns Null if the conflict is final, or else the retriable error to report instead.
  */
-export async function confirmConflict(
+export function confirmConflict(
   clock: Clock,
   partition: Partition,
+  deadlineMs: number,
+): Promise<ErrorName | null> {
+  return confirmRead(clock, partition, partition.log.logEndOffset, deadlineMs)
+}
+
+/**
+ * Waits until the records below `endOffset` are committed, and this broker is confirmed as the leader.
+ *
+ * @returns Null if so, or else a retriable error.
+ */
+export async function confirmRead(
+  clock: Clock,
+  partition: Partition,
+  endOffset: number,
   deadlineMs: number,
 ): Promise<ErrorName | null> {
   const log = new ReplicaLog(partition, () => 0)
@@ -91,15 +105,14 @@ export async function confirmConflict(
   log.watch(() =>
     log.isLed && !partition.isEpochSpent ? barrier.release() : barrier.close('NOT_COORDINATOR'),
   )
-  const { logEndOffset } = log
   let hasFailed = false
-  // Fail if the records below the log end are rolled back, because other records could then take their offsets.
-  partition.whenAcked(logEndOffset, -1, deadlineMs, (failure) => {
+  // Fail if the records below `endOffset` are rolled back, because other records could then take their offsets.
+  partition.whenAcked(endOffset, -1, deadlineMs, (failure) => {
     hasFailed = failure !== null
     if (hasFailed) barrier.close('NOT_COORDINATOR')
   })
   try {
-    if (!(hasFailed as boolean)) await barrier.pass(logEndOffset)
+    if (!(hasFailed as boolean)) await barrier.pass(endOffset)
   } catch (error) {
     if (!(error instanceof CoordinatorFailure)) throw error
     hasFailed = true

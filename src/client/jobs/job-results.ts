@@ -268,7 +268,7 @@ export class JobResults {
     unfinishedOffset: number,
   ): Promise<StoredOutcome | null> {
     const sinceMs = job.name === null ? 0 : job.timestamp - CLOCK_SKEW_MS
-    const query = { key: outcomeKey(job), sinceMs, includesProgress: false }
+    const query = { key: outcomeKey(job), sinceMs, includesProgress: false, jobOffset: job.offset }
     let next: StoredOutcome | null = null
     for (let endOffset = -1; ;) {
       const found = await findOutcome(this.#lookup(attempted), this.#layout.groupId, { ...query, endOffset })

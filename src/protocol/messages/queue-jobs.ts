@@ -138,6 +138,7 @@ export const FindOutcomeRequest = message('FindOutcomeRequest', VERSION_0, {
   sinceMs: int64(), // only records from this timestamp on
   endOffset: int64(), // only an outcome below this offset; -1 for any
   includesProgress: bool(), // also prefers the newest job's records to the newest records
+  jobOffset: int64({ tag: OWN_TAG_FIRST, fallback: NO_JOB }), // an outcome of this job is returned without a check of the leadership
 })
 
 export const FindOutcomeResponse = message('FindOutcomeResponse', VERSION_0, {

@@ -443,6 +443,19 @@ export class SharePartition {
     )
   }
 
+  /**
+   * Waits until the records of the jobs that `findJobs` has just reported are committed. A failover could otherwise give their
+   * offsets to other jobs. @returns False if that fails or takes long.
+   */
+  confirmJobs(jobs: readonly FoundJob[]): Promise<boolean> {
+    const { partition } = this.#options
+    const endOffset = jobs.reduce((end, { offset }) => Math.max(end, offset + 1), 0)
+    const deadlineMs = this.#ports.clock.monotonicMs() + ADMIN_WAIT_MS / 2
+    return new Promise((resolve) =>
+      partition.whenAcked(endOffset, -1, deadlineMs, (failure) => resolve(failure === null)),
+    )
+  }
+
   /** Whether the end of a job that `findJobs` has just reported will still reach a watch. */
   canWatch(offset: number): boolean {
     return (

@@ -3,10 +3,12 @@ import { READ_ONLY, type ApiDeclaration } from '../../../broker/handlers/api-dec
 import { BY_STATE } from '../../../broker/handlers/api-limits.ts'
 import { toLeader } from '../../../broker/handlers/routes.ts'
 import { TOPIC_DENIED } from '../../../broker/handlers/rule.ts'
+import { confirmRead } from '../../../broker/produce/conditional-append.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
+import { NO_JOB } from '../../../protocol/messages/queue-jobs.ts'
 import { outcomeTopic } from '../../../base/queue-topics.ts'
 import { isOlderJob, OUTCOME_PARTITION, parseOutcome } from '../../../records/job-outcomes.ts'
 import type { RecordView } from '../../../records/record-reader.ts'
@@ -42,8 +44,8 @@ async function handleFindOutcome(
   services: QueueServices,
   request: RequestOf<'FindOutcome'>,
 ): Promise<Response> {
-  const { outcomes, partitions, logger } = services
-  const { groupId, key, sinceMs, includesProgress } = request
+  const { clock, outcomes, partitions, logger } = services
+  const { groupId, key, sinceMs, includesProgress, jobOffset } = request
   const image = services.image()
   if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS))
     return failure('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.NAMED_JOBS))
@@ -55,6 +57,7 @@ async function handleFindOutcome(
     if (!(await outcomes.update(partition)))
       return failure('OFFSET_NOT_AVAILABLE', 'the leader is still reading the outcome topic')
     const endOffset = request.endOffset < 0 ? Infinity : request.endOffset
+    const isWhole = endOffset <= partition.highWatermark
     // Find the candidates for the outcome and for the progress in this event-loop turn, while the index is known to be complete.
     const nextOutcome = outcomes.find(partition, { key, sinceMs, endOffset, isProgress: false })
     const { outcome, progress } = includesProgress
@@ -63,6 +66,11 @@ async function handleFindOutcome(
           outcomes.find(partition, { key, sinceMs, endOffset: Infinity, isProgress: true }),
         )
       : { outcome: await nextOutcome(), progress: null }
+    // A replaced leader lacks its successor's outcomes, so it would show an older job or none. A job's own outcome is true anywhere.
+    const isOwn = jobOffset !== NO_JOB && parseOutcome(outcome?.value ?? null)?.offset === jobOffset
+    const deadlineMs = clock.monotonicMs() + COORDINATOR_WAIT_MS
+    if (!isOwn && !isWhole && (await confirmRead(clock, partition, 0, deadlineMs)) !== null)
+      return failure('NOT_LEADER_OR_FOLLOWER', 'the replicas of the outcome topic do not confirm its leader')
     return {
       errorCode: errorCode('NONE'),
       outcomeOffset: outcome?.offset ?? -1,

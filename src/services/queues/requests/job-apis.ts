@@ -165,6 +165,7 @@ async function findAndConfirm(
   if (jobs === null || nameCount === null) return responseOf(RETRY)
   const isWatch = watchId !== ZERO_UUID
   const found = isWatch ? jobs.map(watch) : jobs
+  if (!(await source.confirmJobs(found))) return responseOf(RETRY)
   const isUnfinished = ({ offset, state }: FoundJob, index: number): boolean =>
     offset === queries[index]!.offset && state !== JOB_STATES.failed
   // The caller only keeps waiting, so do not delay the requests behind this one.

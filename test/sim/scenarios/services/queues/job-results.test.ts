@@ -129,6 +129,56 @@ describe('a cancellation', () => {
   })
 })
 
+describe('during a failover', () => {
+  /** Gives the topic a replica on each broker, and a leader that is neither the coordinator nor the leader of the other topic. */
+  async function replicate(topic) {
+    const world = await QueueWorld.start({
+      brokers: 3,
+      settings: { 'offsets.topic.replication.factor': '1' },
+    })
+    const { cluster } = world
+    const coordinator = cluster.leader(OFFSETS_TOPIC)
+    const [leader, follower] = cluster.hosts.filter((host) => host !== coordinator)
+    for (const name of ['r', 'r-outcomes']) {
+      const replicas = name === topic ? [leader, follower, coordinator] : [coordinator]
+      const configs = { 'min.insync.replicas': name === topic ? '2' : '1' }
+      await cluster.createTopic(name, { assignments: [replicas.map(({ id }) => id)], configs })
+    }
+    await world.run(world.admin.createQueue('r', { outcomes: true }))
+    const [writer, reader] = ['writer', 'reader'].map((name) => cluster.client(name).jobs('r'))
+    await world.run(writer.add('old', NAMED))
+    await world.run(writer.cancel('n'))
+    await world.run(reader.get('n'))
+    return { world, cluster, leader, follower, coordinator, writer, reader }
+  }
+
+  it('J11: a job is not found while another job could still get its offset', async () => {
+    const { world, cluster, leader, follower, writer, reader } = await replicate('r')
+    cluster.simulation.network.clog(leader.name, follower.name, 600)
+    const adding = writer.add('new', NAMED)
+    await world.pass(100)
+    const found = vi.fn()
+    void reader.get('n').then(found)
+    await world.pass(300)
+    expect(found).not.toHaveBeenCalled()
+    const { offset } = await world.run(adding)
+    await world.pass(300)
+    expect(found.mock.calls).toMatchObject([[{ state: 'waiting', offset }]])
+  })
+
+  it('J11: a replaced leader of the outcome topic does not show an older job', async () => {
+    const { world, cluster, leader, follower, coordinator, writer, reader } = await replicate('r-outcomes')
+    const { offset } = await world.run(writer.add('new', NAMED))
+    cluster.simulation.network.partition([leader.name], [follower.name, coordinator.name])
+    await world.run(() => cluster.leader('r-outcomes') !== leader)
+    await world.run(writer.cancel('n'))
+    expect(await world.run(reader.get('n', { timeoutMs: 30_000 }))).toMatchObject({
+      state: 'cancelled',
+      offset,
+    })
+  })
+})
+
 describe('the jobs of one name', () => {
   it("J11: show the newest job after a stalled worker's progress and result", async () => {
     const { world, run, jobs, work, add, store } = await start()
