@@ -4,7 +4,7 @@
 JOBS=(extended compat kafka outbox chaos mutants sweeps regressions package kubernetes nodes systems long soak)
 # The supported versions of Node beside that of the image: one shard of `nodes` each.
 OTHER_NODES=(oldest 22 24)
-declare -A SHARD_COUNTS=([extended]=1 [compat]=4 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=15 [regressions]=1 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
+declare -A SHARD_COUNTS=([extended]=1 [compat]=4 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=16 [regressions]=1 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
 # What a release must pass on one commit (CONTRIBUTING.md). `sweeps-10` has 500 seeds, none of which `commit` runs.
 RELEASE=(commit extended compat-1 compat-2 compat-4 kafka-1 chaos-1 sweeps-10 regressions package kubernetes-2 nodes-1 systems)
 
@@ -115,6 +115,10 @@ job_sweeps() {
       ;;
     14) test_step sweeps-14 5400 "calm simulation: 300 seeds from $SEED" npm run --silent sim -- --calm --from "$SEED" --seeds 300 ;;
     15) SEEDS=300 vitest_step sweeps-15 5400 'faults that mislead a client' "${SLOW[@]}" test/sim/scenarios/client/client-faults.slow.test.ts ;;
+    16)
+      SEEDS=300 ROUNDS=20 vitest_step sweeps-16 5400 'histories of named jobs' "${SLOW[@]}" \
+        test/sim/scenarios/services/queues/named-faults.slow.test.ts test/e2e/job-history.slow.test.ts
+      ;;
     *)
       local from=$((SEED + ($1 - 9) * 500))
       test_step "sweeps-$1" 5400 "simulation: 500 seeds from $from" npm run --silent sim -- --from "$from" --seeds 500

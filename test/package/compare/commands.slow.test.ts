@@ -19,7 +19,8 @@ import {
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { DAMAGED, DEGRADED, FILES, MIRRORED, RUNNING, STOPPED, UNREACHABLE } from './command-scripts.ts'
 import { COMMAND_CORRECTIONS } from './corrections.ts'
-import { CANDIDATE, expectOnlyCorrections } from './differences.ts'
+import { CANDIDATE } from '../../support/candidate.ts'
+import { expectOnlyCorrections } from './differences.ts'
 
 const DRIVER = join(import.meta.dirname, '../fixtures/run-commands.mjs')
 const SETTINGS = {

@@ -1,11 +1,8 @@
 /** Judges the differences between a release and this checkout (docs/development/test-suites.md#release-gate). */
 import { readFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { expect } from 'vitest'
 import { REPOSITORY } from '../../support/repository.ts'
-
-/** The build under test. `CANDIDATE` names another built checkout. */
-export const CANDIDATE = resolve(process.env.CANDIDATE ?? REPOSITORY, 'dist')
 
 export interface Correction {
   /** The releases that differ, by feature level. */

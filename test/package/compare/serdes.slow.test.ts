@@ -12,7 +12,8 @@ import { buildPreviousRelease, RELEASE_LEVELS } from '../../support/previous-rel
 import { seedFromEnv } from '../../support/seed.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { NUMBERING_CORRECTIONS, SERDE_CORRECTIONS } from './corrections.ts'
-import { CANDIDATE, expectOnlyCorrections } from './differences.ts'
+import { CANDIDATE } from '../../support/candidate.ts'
+import { expectOnlyCorrections } from './differences.ts'
 import { inputsOf, SCHEMAS } from './serde-inputs.ts'
 
 const INPUTS = inputsOf(seedFromEnv('serdes of releases'))

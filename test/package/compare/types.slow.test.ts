@@ -8,7 +8,8 @@ import { REPOSITORY } from '../../support/repository.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { entryPointsOf } from '../entry-points.ts'
 import { TYPE_CORRECTIONS } from './corrections.ts'
-import { CANDIDATE, expectOnlyCorrections } from './differences.ts'
+import { CANDIDATE } from '../../support/candidate.ts'
+import { expectOnlyCorrections } from './differences.ts'
 import { deriveProgram, MODULE } from './type-programs.ts'
 
 const OPTIONS = {

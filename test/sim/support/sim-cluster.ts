@@ -23,7 +23,7 @@ export const SESSION_MS = 1500
 /** A minute of a busy cluster has a tenth of this: more is somebody who asks again without a pause. */
 const EVENTS_MAX = 3_000_000
 
-const SETTINGS: Settings = {
+export const SETTINGS: Settings = {
   'broker.session.timeout.ms': String(SESSION_MS),
   'broker.heartbeat.interval.ms': '333',
   'replica.lag.time.max.ms': '1000',

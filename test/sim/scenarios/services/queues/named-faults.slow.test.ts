@@ -1,14 +1,14 @@
-/** Named jobs, their results and retries under random faults. `SEED` sets the first seed, and `SEEDS` their number. */
+/** Named jobs, their results and retries under random faults. `SEED` sets the first seed, `SEEDS` their number, and `CANDIDATE` another build. */
 import { expect, it } from 'vitest'
 import { seedFromEnv } from '../../../../support/seed.ts'
 import { runNamedJobs } from '../../../support/named-run.ts'
 
 const firstSeed = seedFromEnv('named job faults')
-const seeds = Array.from({ length: Number(process.env['SEEDS'] ?? 4) }, (_, index) => firstSeed + index)
+const seeds = Array.from({ length: Number(process.env['SEEDS'] ?? 6) }, (_, index) => firstSeed + index)
 
 it.each(seeds)('named jobs keep their invariants under faults, seed %i', async (seed) => {
   const { violations, history } = await runNamedJobs(seed)
   expect(violations.slice(0, 3).join('\n')).toBe('')
-  for (const name of ['jobs', 'deliveries', 'locks', 'results'])
+  for (const name of ['jobs', 'deliveries', 'cancels', 'gets', 'results'])
     expect(history[name].length, name).toBeGreaterThan(0)
 })
