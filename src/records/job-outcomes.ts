@@ -78,7 +78,10 @@ export function outcomeRecord(
  * Whether the first job of a name was certainly added before the second. The offsets and the append times must agree, because
  * offsets begin again in a recreated topic, and a new leader's clock may be behind.
  */
-export function isOlderJob(a: StoredOutcome, b: StoredOutcome): boolean {
+export function isOlderJob(
+  a: Pick<StoredOutcome, 'partition' | 'offset' | 'timestamp'>,
+  b: StoredOutcome,
+): boolean {
   return a.partition === b.partition
     ? a.offset < b.offset && a.timestamp <= b.timestamp
     : a.timestamp < b.timestamp

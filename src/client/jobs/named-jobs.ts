@@ -1,6 +1,6 @@
 /** Describes or cancels the job that has a name. Control plane. */
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
-import { outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
+import { isOlderJob, outcomeKey, type StoredOutcome } from '../../records/job-outcomes.ts'
 import { cancelJob } from '../admin/admin-jobs.ts'
 import type { JobState } from '../admin/admin-queue-types.ts'
 import { brokerError } from '../client-error.ts'
@@ -50,7 +50,10 @@ async function readStatus<R>(call: NamedCall): Promise<JobStatus<R> | null> {
       outcomeStream: outcomeStreamOf(layout.groupId, identity),
     }
   }
-  if (job.offset !== NO_JOB) {
+  // A job that waits to be dead-lettered has freed its name, and a new leader does not know the jobs that have ended since.
+  const isOutdated =
+    job.state === JOB_STATES.failed && outcome !== null && isOlderJob({ ...job, partition }, outcome)
+  if (job.offset !== NO_JOB && !isOutdated) {
     const state = (Object.keys(JOB_STATES) as JobState[]).find((each) => JOB_STATES[each] === job.state)!
     return statusOf(job, {
       state,

@@ -90,7 +90,7 @@ export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
   ...queuePartition,
   queries: array(struct({ name: bytes(), offset: int64() })), // a query with an empty name finds the job by offset
   countsNames: bool({ tag: OWN_TAG_FIRST }), // asks for `nameCount`
-  awaitsOutcomes: bool({ tag: OWN_TAG_FIRST + 1 }), // if a query finds no job, respond once the outcomes of cancelled jobs are written
+  awaitsOutcomes: bool({ tag: OWN_TAG_FIRST + 1 }), // if a query finds no job or a failed one, respond once the outcomes of cancelled jobs are written
   watchId: uuid({ tag: OWN_TAG_FIRST + 2 }), // adds the jobs that are found to this watch of AwaitJobs
   watchLabel: int32({ tag: OWN_TAG_FIRST + 3 }), // stands for this queue and partition in the notices
 })

@@ -174,7 +174,9 @@ async function findAndConfirm(
     const error = await source.commit()
     if (error !== 'NONE') return responseOf({ error, message: null })
   }
-  const needsOutcomes = request.awaitsOutcomes && found.some(({ offset }) => offset === NO_JOB)
+  const needsOutcomes =
+    request.awaitsOutcomes &&
+    found.some(({ offset, state }) => offset === NO_JOB || state === JOB_STATES.failed)
   if (needsOutcomes && !(await source.reportCancellations())) {
     const message = 'Cannot find the jobs: the outcomes of cancelled jobs are not written yet'
     return responseOf({ error: 'OFFSET_NOT_AVAILABLE', message })

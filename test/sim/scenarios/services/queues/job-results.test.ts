@@ -166,6 +166,29 @@ describe('during a failover', () => {
     expect(found.mock.calls).toMatchObject([[{ state: 'waiting', offset }]])
   })
 
+  it('J11: a job that waits to be dead-lettered does not hide a newer job at a new leader', async () => {
+    const world = await QueueWorld.start({
+      brokers: 3,
+      settings: { 'offsets.topic.replication.factor': '1' },
+    })
+    const { cluster, run } = world
+    const [leader, other] = cluster.hosts.filter((host) => host !== cluster.leader(OFFSETS_TOPIC))
+    const configs = { 'min.insync.replicas': '1' }
+    for (const [name, { id }] of Object.entries({ r: leader, 'r-outcomes': leader, 'r-dead-letters': other }))
+      await cluster.createTopic(name, { assignments: [[id]], configs })
+    const jobs = cluster.client('caller').jobs('r', { outcomes: true })
+    const handler = ({ value }) => (value === 'bad' ? Promise.reject(new RejectError('no')) : value)
+    await run(jobs.get('n'))
+    cluster.kill(other, 'crash')
+    void jobs.run(handler, { onError: () => undefined })
+    await run(jobs.add('bad', NAMED))
+    await world.pass(5000)
+    expect(await run(jobs.get('n'))).toMatchObject({ state: 'failed' })
+    await run((await run(jobs.add('good', NAMED))).result())
+    await cluster.restart(leader, 'crash')
+    expect(await run(jobs.get('n', { timeoutMs: 30_000 }))).toMatchObject({ result: 'good' })
+  })
+
   it('J11: a replaced leader of the outcome topic does not show an older job', async () => {
     const { world, cluster, leader, follower, coordinator, writer, reader } = await replicate('r-outcomes')
     const { offset } = await world.run(writer.add('new', NAMED))
