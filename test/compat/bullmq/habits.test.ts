@@ -117,7 +117,8 @@ describe('Outline', () => {
     {},
     async (queue) => {
       for (const priority of ['low', 'background', 'high', 'normal']) await queue.add(priority, { priority })
-      const runs = record(queue)
+      // Millrace's order is exact for a slot that was busy for 200 ms.
+      const runs = record(queue, () => sleep(250))
       await untilCounts(queue, {})
       return runs
     },
