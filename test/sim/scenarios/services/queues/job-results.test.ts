@@ -294,3 +294,26 @@ describe('a waiting result()', () => {
     expect(seen.end).toBe('done')
   })
 })
+
+it('lookups and cancellations work while the topics are below min.insync.replicas', async () => {
+  const world = await QueueWorld.start({ brokers: 5, settings: { 'offsets.topic.replication.factor': '1' } })
+  const { cluster, run } = world
+  const coordinator = cluster.leader(OFFSETS_TOPIC)
+  const followers = cluster.hosts.filter((host) => host !== coordinator).slice(-2)
+  const placement = {
+    assignments: [[coordinator, ...followers].map(({ id }) => id)],
+    configs: { 'min.insync.replicas': '2' },
+  }
+  for (const topic of ['r', 'r-outcomes']) await cluster.createTopic(topic, placement)
+  await run(world.admin.createQueue('r', { outcomes: true }))
+  const jobs = world.client.jobs('r')
+  void jobs.run(({ value }) => value)
+  const done = await run(jobs.add('done', { name: 'done' }))
+  await run(done.result())
+  await run(jobs.add('later', { name: 'later', notBefore: world.nowMs() + DAY_MS }))
+  for (const follower of followers) cluster.kill(follower, 'crash')
+  await world.pass(30_000)
+  const statuses = await run(Promise.all(['done', 'later', 'none'].map((name) => jobs.get(name))))
+  expect(statuses.map((status) => status?.state)).toEqual(['completed', 'delayed', undefined])
+  expect([await run(done.result()), await run(jobs.cancel('later'))]).toEqual(['done', true])
+})
