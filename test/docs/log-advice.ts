@@ -142,6 +142,8 @@ export const ADVICE: Readonly<Record<string, string>> = {
     "The job counts as failed, and is delivered again up to its delivery limit. Correct the sender or the worker's deserializer.",
   'client.record_skipped':
     "The consumer has passed over a record, as [`onDeserializeError`](../applications/client.md#records-that-fail-to-deserialize) tells it to. Correct the producer or the deserializer. The client's `deserializeError` event reports each such record.",
+  'client.grace_exceeded':
+    'A handler returned after a stop had aborted its signal, so its records run again. If it had finished them, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) or shorten the call.',
   'client.records_repeated':
     'A stop, a failure or a rebalance has left `count` finished records to run again. If a stop was too short, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) to 11 s.',
   'client.records_unsent':

@@ -411,7 +411,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       handlerTimeoutMs: this.#config.handlerTimeoutMs,
       retries,
       handover,
-      outcomes: new CallOutcomes(retries, handover, (record) => (this.#failedRecord = record)),
+      outcomes: new CallOutcomes(
+        retries,
+        handover,
+        { logger: cluster.ports.logger, group: this.group },
+        (record) => (this.#failedRecord = record),
+      ),
       onReleased: (inFlight) => this.#workEnded(inFlight.workId),
       onTimedOut: (workId, owned) => {
         if (this.#overdue.size > 0) this.#overdue.set(workId, 'record')

@@ -64,8 +64,8 @@ export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
    * async stack traces, `close()` waits 1,000 ms instead. Both defaults of `close()` are capped at half of the client's
    * `closeTimeoutMs`.
    *
-   * With `orderByKey` and in `runBatches`, the handlers' signals abort only 1,000 ms before that wait ends, and at the latest 10,000 ms
-   * after the stop.
+   * With `orderByKey` and in `runBatches`, the handlers' signals abort only 1,000 ms before that wait ends, or halfway through a
+   * wait of under 2,000 ms, and at the latest 10,000 ms after the stop.
    */
   readonly drainTimeoutMs?: number | undefined
   /**

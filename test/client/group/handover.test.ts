@@ -23,7 +23,7 @@ describe.each([
     ['its signal', {}, 10_000],
     ['its signal', { drainTimeoutMs: 60_000 }, 10_000],
     ['its signal', { drainTimeoutMs: 3_000 }, 2_000],
-    ['its signal', { drainTimeoutMs: 500 }, 0],
+    ['its signal', { drainTimeoutMs: 500 }, 250],
     ['close', {}, 4_000],
     ['close', { drainTimeoutMs: 8_000 }, 7_000],
     ['both', {}, 5_000],
@@ -45,6 +45,23 @@ describe.each([
       await scene.world.run(member.close())
       expect(Math.abs(times[1] - times[0] - graceMs)).toBeLessThan(50)
       expect([await scene.committed(), scene.events('client.drain_timeout')]).toEqual([0, []])
+      expect(scene.events('client.grace_exceeded')).toHaveLength(1)
+    },
+  )
+
+  it.each([0, 1_000])(
+    'commits a call that ends with the stop, with drainTimeoutMs %i',
+    async (drainTimeoutMs) => {
+      await using scene = await startScene({ t: 1 })
+      await scene.send(['a'])
+      const stop = new AbortController()
+      const handler = async (_, { signal }) => {
+        await scene.sleep(10)
+        signal.throwIfAborted()
+        stop.abort()
+      }
+      await scene.world.run(run(scene.member(), handler, { signal: stop.signal, drainTimeoutMs }))
+      expect([await scene.committed(), scene.events('client.grace_exceeded')]).toEqual([1, []])
     },
   )
 
@@ -91,6 +108,32 @@ describe('orderByKey', () => {
     await scene.world.run(() => stop.signal.aborted)
     await expect(scene.world.run(running, { limitMs: 1_000 })).rejects.toThrow('declined')
   })
+
+  it.each([
+    ['returns', () => undefined, 0],
+    [
+      'returns through async wrappers',
+      async () => {
+        for (const index of range(50)) await index
+      },
+      0,
+    ],
+    ['fails without retry options', () => Promise.reject(new Error('the pool is closed')), 1],
+  ])(
+    'leaves a record unfinished if its call begins in the grace and %s at once',
+    async (_, skip, logCount) => {
+      await using scene = await startScene({ t: 1 })
+      await scene.sendKeys([...repeat('hot', 20), 'cold'])
+      const stop = new AbortController()
+      const handler = ({ offset }) => {
+        if (stop.signal.aborted) return skip()
+        return scene.sleep(offset === 20 ? 250 : 100).then(() => offset === 20 && stop.abort())
+      }
+      await scene.world.run(scene.member().run(handler, { orderByKey: true, signal: stop.signal }))
+      expect([await scene.committed(), repeatCounts(scene)]).toEqual([3, [1]])
+      expect(scene.events('client.handler_failed')).toHaveLength(logCount)
+    },
+  )
 
   it.each(['its signal', 'close'])(
     'fills gaps, with retries and dead letters, at a stop by %s',

@@ -3,16 +3,18 @@
  *
  * Invariants:
  * - A call finishes its records only if it returned while the member owned their partitions, and had no reason to return early.
+ * - A call that began after a stop, and did not wait for anything, finishes no record.
  * - An abort uses no attempt, unless the call has exceeded `handlerTimeoutMs`.
  * - Only a record that has failed alone becomes a dead letter, and never sooner than if its batch had been retried whole.
  */
 import { withoutFrames } from '../../../base/stack-text.ts'
 import { ClientError } from '../../client-error.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
+import { errorOf } from '../../consumer/failure-reason.ts'
 import { RejectError } from '../../consumer/reject-error.ts'
 import type { Handover } from '../handover/handover.ts'
 import type { PartitionSignal } from '../handover/partition-signal.ts'
-import type { Attempts, NextStep, RetryPolicy } from './retry-policy.ts'
+import { logFailure, type Attempts, type GroupLog, type NextStep, type RetryPolicy } from './retry-policy.ts'
 
 /** How many levels of an error's causes are examined. The limit is needed because the causes may form a cycle. */
 const CAUSES_MAX = 8
@@ -25,6 +27,8 @@ const MIXED_FAILURES_MAX = 2
 const GRACE_CREDITS_MAX = 3
 /** How long a record without a credit waits for one, in ms. */
 const GRACE_RETRY_MS = 250
+/** A call that ends within this many microtasks has waited for no I/O or timer. The number allows for async wrappers around a handler. */
+const PROMPT_MICROTASKS = 256
 
 /**
  * - `again`: deliver the records again, without a backoff.
@@ -51,6 +55,8 @@ export interface UnfinishedCall<K, V> {
   readonly isOverdue: boolean
   /** Whether the application has called `seek` for all of its records. */
   readonly hasMoved: boolean
+  /** Whether the call began during the grace of a stop. */
+  readonly isInGrace?: boolean
 }
 
 /** The handler's second argument in a loop with a grace. It notes whether the handler takes the signal, and so may return early. */
@@ -88,10 +94,26 @@ export function hasFinished(lost: AbortSignal, watched: WatchedContext | null): 
   return !lost.aborted && !(watched?.isTaken === true && watched.source.hasAborted && watched.signal.aborted)
 }
 
+/**
+ * Awaits a call that began during a grace, and returns whether it waited for I/O or a timer. If not, the handler may have skipped its
+ * record because of the application's own stop signal or flag.
+ */
+export async function hasWaited(handled: unknown): Promise<boolean> {
+  let count = 0
+  const countMicrotask = (): void => {
+    if (++count < PROMPT_MICROTASKS) void Promise.resolve().then(countMicrotask)
+  }
+  countMicrotask()
+  await handled
+  return count === PROMPT_MICROTASKS
+}
+
 export class CallOutcomes<K, V> {
   readonly #retries: RetryPolicy<K, V> | null
   readonly #handover: Handover
   readonly #onRunFailed: (record: ConsumerRecord<K, V>) => void
+  readonly #log: GroupLog
+  #hasWarnedOfGrace = false
   #graceCredits = 0
   /** The records whose last attempt has failed once during the grace, without a credit. */
   readonly #excused = new WeakSet<Attempts>()
@@ -100,10 +122,12 @@ export class CallOutcomes<K, V> {
   constructor(
     retries: RetryPolicy<K, V> | null,
     handover: Handover,
+    log: GroupLog,
     onRunFailed: (record: ConsumerRecord<K, V>) => void,
   ) {
     this.#retries = retries
     this.#handover = handover
+    this.#log = log
     this.#onRunFailed = onRunFailed
   }
 
@@ -118,7 +142,12 @@ export class CallOutcomes<K, V> {
       return this.afterAbort(call)
     const retries = this.#retries
     const { attempts, record } = call
-    if (retries === null) return this.#countFailure(call, thrown)
+    if (retries === null) {
+      if (call.isInGrace !== true) return this.#countFailure(call, thrown)
+      // The application may have closed what the handler needs, so the stop still succeeds.
+      logFailure(this.#log, errorOf(thrown), record, 1)
+      return AGAIN
+    }
     if (signal.aborted || call.hasMoved) {
       if (!call.isOverdue) retries.reportOnly(attempts, record, thrown)
       return this.afterAbort(call)
@@ -133,6 +162,23 @@ export class CallOutcomes<K, V> {
     }
     if (needsCredit) this.#graceCredits--
     return this.#countFailure(call, thrown)
+  }
+
+  /** For a call that has returned after its signal aborted, or after its timeout. Its handler cannot tell that the work is repeated. */
+  afterLateReturn(call: UnfinishedCall<K, V>): Step {
+    if (this.#handover.isAborted && this.#handover.failure === null && !this.#hasWarnedOfGrace) {
+      const { logger, group } = this.#log
+      const { topic, partition, offset } = call.record
+      this.#hasWarnedOfGrace = true
+      logger.warn('Cannot finish a call within the grace of a stop; its records will be delivered again', {
+        event: 'client.grace_exceeded',
+        group,
+        topic,
+        partition,
+        offset,
+      })
+    }
+    return this.afterAbort(call)
   }
 
   /**

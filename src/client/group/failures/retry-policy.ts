@@ -163,9 +163,7 @@ export class RetryPolicy<K, V> {
     const { logger } = this.#ports
     const group = this.#group
     if (onError === undefined) {
-      const { topic, partition, offset } = record
-      const fields = { group, topic, partition, offset, deliveryCount, error }
-      logger.warn('Cannot process a record of a group', { event: 'client.handler_failed', ...fields })
+      logFailure({ logger, group }, error, record, deliveryCount)
       return
     }
     // Call `onError` in a microtask, so that the application's code does not run while the partition's retry state is
@@ -180,6 +178,21 @@ export class RetryPolicy<K, V> {
         }),
       )
   }
+}
+
+export interface GroupLog {
+  readonly logger: Cluster['ports']['logger']
+  readonly group: string
+}
+
+export function logFailure(
+  { logger, group }: GroupLog,
+  error: Error,
+  { topic, partition, offset }: ConsumerRecord<unknown, unknown>,
+  deliveryCount: number,
+): void {
+  const fields = { group, topic, partition, offset, deliveryCount, error }
+  logger.warn('Cannot process a record of a group', { event: 'client.handler_failed', ...fields })
 }
 
 /**

@@ -20,7 +20,7 @@ import type { RunningHandlers } from './running-handlers.ts'
 
 /** The longest time for which gaps are filled, in ms. In a revocation of the classic protocol, the whole group waits meanwhile. */
 const FILL_MS_MAX = 10_000
-/** A stop's grace ends this long before the wait for handlers does, in ms, so that aborted handlers have time to return. */
+/** A stop's grace ends this long before the wait for handlers does, in ms, so that aborted handlers have time to return. A short wait is halved instead. */
 const ABORT_MARGIN_MS = 1_000
 
 /** How long a revocation fills gaps, in ms. The coordinator allows `handlerTimeoutMs` for the whole revocation. */
@@ -128,8 +128,8 @@ export class Handover {
 
   /** Begins a requested stop, or shortens its grace. @param waitMs - How long the stop waits for running calls. */
   #stopWithin(waitMs: number, reason: unknown): void {
-    const graceMs = Math.min(FILL_MS_MAX, waitMs - ABORT_MARGIN_MS)
-    if (this.#backlog === null || graceMs <= 0 || this.isAborted || this.#ports.hasFailed()) {
+    const graceMs = Math.min(FILL_MS_MAX, Math.max(waitMs - ABORT_MARGIN_MS, waitMs / 2))
+    if (this.#backlog === null || this.isAborted || this.#ports.hasFailed()) {
       this.#abortAll(reason)
       return
     }

@@ -147,8 +147,8 @@ class Member {
         signal: this.#stop.signal,
         handlerGraceMs: GRACE_MS,
         ...(round % 3 === 1 ? {} : retries),
-        // A grace of 5 ms, which most calls outlast.
-        ...(round % 3 === 2 && { drainTimeoutMs: 1_005 }),
+        // A grace of 10 ms, which most calls outlast.
+        ...(round % 3 === 2 && { drainTimeoutMs: 20 }),
       }
       const running =
         this.mode === 'orderByKey'

@@ -14,6 +14,7 @@ import type { TopicPartitionState } from '../../commits/progress.ts'
 import {
   AGAIN,
   hasFinished,
+  hasWaited,
   PASS,
   timeoutError,
   WatchedContext,
@@ -76,6 +77,8 @@ interface CallWorker<K, V> extends Worker {
   /** When the running call times out, on the monotonic clock; Infinity while none runs. */
   timeoutAtMs: number
   isOverdue: boolean
+  /** Whether the last call began during the grace of a stop. */
+  isInGrace: boolean
   /** The ID with which the running call's timeout made the member leave its group; 0 if it did not. */
   overdueId: number
 }
@@ -161,6 +164,7 @@ export class LookAheadRun<K, V> {
       timeoutAtMs: Infinity,
       dueMs: Infinity,
       isOverdue: false,
+      isInGrace: false,
       overdueId: 0,
       isAbandoned: false,
       abandonedMax: ABANDONED_ROUNDS_MAX * this.#ports.config.concurrency,
@@ -205,19 +209,21 @@ export class LookAheadRun<K, V> {
         watched.isTaken = false
         worker.timeoutAtMs = slice.checkedAtMs + handlerTimeoutMs
         worker.dueMs = worker.timeoutAtMs + config.handlerGraceMs
-        const { isStopping } = handover
-        if (!(isStopping && this.#ports.closeSignal.aborted)) this.#timeoutAlarm.set(worker.timeoutAtMs)
+        if (!(handover.isStopping && this.#ports.closeSignal.aborted))
+          this.#timeoutAlarm.set(worker.timeoutAtMs)
         try {
           if (first.deliveryCount > 0 && !(await this.#decodeAgain(entries))) step = AGAIN
           else {
             for (const entry of entries) entry.deliveryCount++
+            worker.isInGrace = handover.isStopping
             const handled = this.#scheduler.start(call, watched.context)
-            if (handled !== undefined) await (handled as Promise<unknown>)
+            if (worker.isInGrace) step = (await hasWaited(handled)) ? PASS : AGAIN
+            else if (handled !== undefined) await (handled as Promise<unknown>)
           }
           if (worker.isAbandoned) return
           if (worker.isOverdue || !hasFinished(lost, watched))
-            step = outcomes.afterAbort(unfinishedCallOf(worker))
-          else if (isStopping && step === PASS) outcomes.succeededInGrace()
+            step = outcomes.afterLateReturn(unfinishedCallOf(worker))
+          else if (worker.isInGrace && step === PASS) outcomes.succeededInGrace()
         } catch (thrown) {
           if (worker.isAbandoned) return
           step = outcomes.afterThrow(unfinishedCallOf(worker), signal, thrown)
@@ -264,7 +270,7 @@ export class LookAheadRun<K, V> {
       for (const entry of entries) {
         // Even without a backoff, other records get their turn before a retry.
         entry.dueMs = step.kind === 'wait' ? nowMs + Math.max(1, step.delayMs) : 0
-        // A call that a stop has aborted would only be aborted again.
+        // A call that a stop has left unfinished would only end in the same way again.
         if (step.kind === 'again' && handover.isStopping && !worker.isOverdue) entry.window.close()
       }
       for (const entry of entries) entry.window.release(entry)
@@ -319,14 +325,14 @@ function recordOf<K, V>({ record, window, offset, timestamp }: Entry<K, V>): Con
   return asDelivered(record, window.owned, offset, timestamp)
 }
 
-function unfinishedCallOf<K, V>({ call, isOverdue }: CallWorker<K, V>): UnfinishedCall<K, V> {
+function unfinishedCallOf<K, V>({ call, isOverdue, isInGrace }: CallWorker<K, V>): UnfinishedCall<K, V> {
   const { entries, failureCount, cut } = call
   const first = entries[0]!
   const isMixed = entries.some(({ window }) => window !== first.window)
   const isBatch = entries.length > 1 || cut === 'partition'
   const batch = isBatch ? { failureCount, isHalf: cut === 'half', isMixed } : null
   const hasMoved = entries.every(({ window }) => window.isStale)
-  return { record: recordOf(first), attempts: first, batch, isOverdue, hasMoved }
+  return { record: recordOf(first), attempts: first, batch, isOverdue, hasMoved, isInGrace }
 }
 
 function retriesOf<K, V>(call: Call<K, V>, { kind }: Step): Call<K, V>[] {
