@@ -130,10 +130,22 @@ describe('orderByKey', () => {
         return scene.sleep(offset === 20 ? 250 : 100).then(() => offset === 20 && stop.abort())
       }
       await scene.world.run(scene.member().run(handler, { orderByKey: true, signal: stop.signal }))
-      expect([await scene.committed(), repeatCounts(scene)]).toEqual([3, [1]])
+      expect([await scene.committed(), repeatCounts(scene)]).toEqual([3, [logCount === 0 ? 18 : 1]])
       expect(scene.events('client.handler_failed')).toHaveLength(logCount)
     },
   )
+
+  it('fills gaps for a handler that returns at once for most records', async () => {
+    await using scene = await startScene({ t: 1 })
+    await scene.sendKeys([...repeat('hot', 20), 'cold'])
+    const stop = new AbortController()
+    const handler = ({ offset }) => {
+      if (offset === 20) return scene.sleep(50).then(() => stop.abort())
+      return offset % 6 === 0 ? scene.sleep(100) : undefined
+    }
+    await scene.world.run(scene.member().run(handler, { orderByKey: true, signal: stop.signal }))
+    expect([await scene.committed(), repeatCounts(scene)]).toEqual([21, []])
+  })
 
   it.each(['its signal', 'close'])(
     'fills gaps, with retries and dead letters, at a stop by %s',

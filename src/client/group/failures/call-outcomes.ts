@@ -3,7 +3,6 @@
  *
  * Invariants:
  * - A call finishes its records only if it returned while the member owned their partitions, and had no reason to return early.
- * - A call that began after a stop, and did not wait for anything, finishes no record.
  * - An abort uses no attempt, unless the call has exceeded `handlerTimeoutMs`.
  * - Only a record that has failed alone becomes a dead letter, and never sooner than if its batch had been retried whole.
  */

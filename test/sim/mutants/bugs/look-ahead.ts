@@ -9,8 +9,8 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   {
     id: 'window-commits-past-a-gap',
     file: 'src/client/group/loops/look-ahead/partition-window.ts',
-    find: 'if (older === null && !this.isStale) {',
-    replace: 'if (!this.isStale) {',
+    find: 'if (older === null) this.#advance()',
+    replace: 'if (!this.isStale) noteFinished(this.owned, newer?.offset ?? this.partition.position)',
     what: 'a record that finishes moves the processed offset past older ones',
     breaks: ['G11'],
     scenarios: [],
@@ -19,7 +19,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   {
     id: 'window-commits-its-position',
     file: 'src/client/group/loops/look-ahead/partition-window.ts',
-    find: 'newer?.offset ?? this.#handover?.position',
+    find: 'this.#oldest?.offset ?? this.#handover?.position',
     replace: 'this.#handover?.position',
     what: 'the processed offset moves past the records that were only collected',
     breaks: ['G11'],
@@ -29,7 +29,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
   {
     id: 'window-forgets-to-rewind',
     file: 'src/client/group/loops/look-ahead/partition-window.ts',
-    find: 'oldest !== null && !this.isStale && ports.rewind(this.owned, oldest.offset)',
+    find: 'resumeOffset < Infinity && !this.isStale && ports.rewind(this.owned, resumeOffset)',
     replace: 'false',
     what: 'the next run continues after the unfinished records of a stopped one',
     breaks: ['G11', 'G12'],

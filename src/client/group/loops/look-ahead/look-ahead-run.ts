@@ -211,19 +211,23 @@ export class LookAheadRun<K, V> {
         worker.dueMs = worker.timeoutAtMs + config.handlerGraceMs
         if (!(handover.isStopping && this.#ports.closeSignal.aborted))
           this.#timeoutAlarm.set(worker.timeoutAtMs)
+        let didWait = true
         try {
           if (first.deliveryCount > 0 && !(await this.#decodeAgain(entries))) step = AGAIN
           else {
             for (const entry of entries) entry.deliveryCount++
             worker.isInGrace = handover.isStopping
             const handled = this.#scheduler.start(call, watched.context)
-            if (worker.isInGrace) step = (await hasWaited(handled)) ? PASS : AGAIN
+            if (worker.isInGrace) didWait = await hasWaited(handled)
             else if (handled !== undefined) await (handled as Promise<unknown>)
           }
           if (worker.isAbandoned) return
           if (worker.isOverdue || !hasFinished(lost, watched))
             step = outcomes.afterLateReturn(unfinishedCallOf(worker))
-          else if (worker.isInGrace && step === PASS) outcomes.succeededInGrace()
+          else if (worker.isInGrace && step === PASS) {
+            this.#lookAhead.noteGraceCall(entries, didWait)
+            if (didWait) outcomes.succeededInGrace()
+          }
         } catch (thrown) {
           if (worker.isAbandoned) return
           step = outcomes.afterThrow(unfinishedCallOf(worker), signal, thrown)

@@ -3,7 +3,8 @@
  * may finish in any order. A record that is unfinished while a later one has finished is a "gap".
  *
  * Invariants:
- * - The partition's processed offset is that of the oldest unfinished record, unless the application has committed more.
+ * - The partition's processed offset is that of the oldest unfinished record, unless the application has committed more. It does not
+ *   pass a record in doubt.
  * - After a seek, an offset reset or the loss of the partition, no record starts, and none changes the processed offset.
  * - In a handover, only gaps start, and only until its deadline. handover.ts says when there is one.
  * - A closed window holds its partition until its running records have ended, so that no later window overlaps them.
@@ -115,6 +116,8 @@ export class PartitionWindow<K, V> implements TakenRecords {
   #fillEndMs = Infinity
   /** Set while delivery from the partition is suspended because of its unfinished records. `isOver` tells when delivery may resume. */
   #hold: { readonly partition: AssignedPartition; readonly isOver: () => boolean } | null = null
+  /** The oldest record that the handler may have skipped because of the application's stop flag, or null. */
+  #doubted: Pick<Entry<K, V>, 'offset' | 'sequence'> | null = null
   #isEnded = false
 
   constructor(ports: WindowPorts<K, V>, owned: TopicPartitionState, partition: AssignedPartition) {
@@ -231,14 +234,22 @@ export class PartitionWindow<K, V> implements TakenRecords {
     else newer.older = older
     entry.older = entry.newer = null
     if (entry.offset > this.#highestFinishedOffset) this.#highestFinishedOffset = entry.offset
-    if (older === null && !this.isStale) {
-      const nextOffset = newer?.offset ?? this.#handover?.position ?? this.partition.position
-      noteFinished(this.owned, nextOffset)
-    }
+    if (older === null) this.#advance()
     this.#ports.total.count--
     if (--part.unfinishedCount === 0) this.#count(part, -1)
     if (this.#hold !== null) this.#checkHold()
     this.release(entry)
+  }
+
+  /** Keeps the processed offset from passing a record that is about to finish, until `trust` is called. */
+  doubt({ offset, sequence }: Entry<K, V>): void {
+    if (offset < (this.#doubted?.offset ?? Infinity)) this.#doubted = { offset, sequence }
+  }
+
+  trust(): void {
+    if (this.#doubted === null) return
+    this.#doubted = null
+    this.#advance()
   }
 
   /** Stops the delivery of `partition` until `isOver` holds, or the window has ended. */
@@ -310,9 +321,16 @@ export class PartitionWindow<K, V> implements TakenRecords {
 
   /** Counts the finished records above the oldest unfinished one, which a restart at the processed offset would repeat. */
   countRepeats(): number {
-    let count = this.isStale ? 0 : this.#span
+    let count = this.isStale
+      ? 0
+      : Math.max(this.#span, this.#takenCount - (this.#doubted?.sequence ?? Infinity))
     for (let entry = this.#oldest; entry !== null && count > 0; entry = entry.newer) count--
     return count
+  }
+
+  #advance(): void {
+    const nextOffset = this.#oldest?.offset ?? this.#handover?.position ?? this.partition.position
+    if (!this.isStale) noteFinished(this.owned, Math.min(nextOffset, this.#doubted?.offset ?? Infinity))
   }
 
   get #span(): number {
@@ -393,7 +411,8 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.#blocks.clear()
     this.#addBytes(-this.heldBytes)
     this.#checkHold()
-    const isRewound = oldest !== null && !this.isStale && ports.rewind(this.owned, oldest.offset)
+    const resumeOffset = Math.min(oldest?.offset ?? Infinity, this.#doubted?.offset ?? Infinity)
+    const isRewound = resumeOffset < Infinity && !this.isStale && ports.rewind(this.owned, resumeOffset)
     if (isRewound && this.failedOffset !== null) this.partition.deferral.begin(this.failedOffset)
     ports.progress.endDraining(this.owned)
     ports.onEnded(this, repeatCount)
