@@ -12,7 +12,9 @@ import { priorityOf, type ReadOptions } from './job-text.ts'
 import { readRecords } from './read-records.ts'
 
 /** A job as a list shows it, which may have ended. */
-export type JobRow = Omit<Job, 'state' | 'memberId' | 'valueBytes'> & Pick<JobStatus, 'state'>
+export type JobRow = Omit<Job, 'state' | 'memberId' | 'valueBytes'> &
+  Pick<JobStatus, 'state'> &
+  Partial<Pick<JobStatus, 'name'>>
 
 /** @returns One job for each priority that has the name: unfinished ones first, and then the newest. */
 export async function findNamedJobs(

@@ -3,11 +3,12 @@ import { Badge } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import type { QueueOffset } from '../../browser.ts'
+import { findNamedJobs } from '../../inspection/find-named-job.ts'
 import { inspectJob, type JobDetails } from '../../inspection/inspect-job.ts'
 import { placeText } from '../../inspection/job-text.ts'
 import { detached } from '../records/kept-records.ts'
 import { RecordDetails } from '../records/record-details.tsx'
-import { hrefOf } from '../route.ts'
+import { hrefOf, useParameter } from '../route.ts'
 import { READ, useSession } from '../session/session.ts'
 import { formatDuration, formatTime } from '../ui/format.ts'
 import { Loaded, Page, Panel } from '../ui/states.tsx'
@@ -24,6 +25,7 @@ export function JobPage({
   readonly place: QueueOffset
 }): ReactNode {
   const { admin, client, queries } = useSession()
+  const [name] = useParameter('name')
   const queryKey = ['job', groupId, placeText(place)]
   const query = useQuery({
     queryKey,
@@ -32,7 +34,10 @@ export function JobPage({
     queryFn: async ({ signal }): Promise<JobDetails> => {
       const [queue] = await admin.describeQueues([groupId], READ)
       const known = queries.getQueryData<JobDetails>(queryKey)?.record
-      const details = await inspectJob(client, queue!, place, { ...READ, signal }, known)
+      const options = { ...READ, signal }
+      const jobs = name === '' ? [] : await findNamedJobs(client, queue!, name, options)
+      const named = jobs.find((one) => placeText(one) === placeText(place))
+      const details = await inspectJob(client, queue!, place, options, known, named)
       return { ...details, record: known ?? (details.record && detached(details.record)) }
     },
   })

@@ -8,7 +8,7 @@ import { listNamedJobs, type JobRow as Row } from '../../inspection/find-named-j
 import { placeText, priorityOf } from '../../inspection/job-text.ts'
 import { searchJobs } from '../../inspection/search-jobs.ts'
 import { Preview } from '../records/record-details.tsx'
-import { hrefOf, navigate, useParameter } from '../route.ts'
+import { hrefOf, useParameter } from '../route.ts'
 import { onGroup, onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
@@ -39,11 +39,16 @@ const DUE_COLUMN: Column<Row> = {
     ),
 }
 
+/** The address includes the name of a job whose record may be deleted, because its outcome is found only by that name. */
+function pageOf(groupId: string, job: Row): string {
+  return hrefOf(['queues', groupId, placeText(job)], job.name && job.value === null ? { name: job.name } : {})
+}
+
 /** Names and values come first. Columns that are empty on this page are left out, so that the actions stay in view. */
 function columnsOf(queue: QueueDescription, rows: readonly Row[], isPhone: boolean): Column<Row>[] {
   const { groupId, settings } = queue
   const name = (job: Row): ReactNode => (
-    <a className="name" href={hrefOf(['queues', groupId, placeText(job)])}>
+    <a className="name" href={pageOf(groupId, job)}>
       {job.key === null || job.key.length === 0 ? placeText(job) : <Preview bytes={job.key} />}
     </a>
   )
@@ -185,7 +190,7 @@ export function JobsPanel({
             columns={columns}
             keyOf={placeText}
             maxHeight="400px"
-            onRowClick={(job) => navigate('queues', groupId, placeText(job))}
+            onRowClick={(job) => void (location.hash = pageOf(groupId, job))}
             empty={scanned.state === 'done' && !lookup.isFetching && empty}
           />
         )}

@@ -205,6 +205,10 @@ skipUnless(program)('jobs in the console', () => {
       )
       await screenshot(page, `jobs-completed-${name}`, { fullPage: true })
     }
+    await admin.deleteRecords([{ topic: 'orders-priority-urgent', partition: 0, before: 10 }])
+    await page.reload()
+    await page.getByRole('link', { name: 'order:7', exact: true }).click()
+    await eventually(() => facts(page)).toMatchObject({ State: 'It was completed.', Name: 'order:7' })
     await orders.close()
     await running
   })
