@@ -91,5 +91,9 @@ async function destroyQueues(
       await context.err.note(
         `Kept topic ${topic}, because ${printable(reason)}. To delete it, run \`${command}\``,
       )
+    if (keptTopics.length > 0)
+      await context.err.note(
+        'While those topics remain, a new queue of this name can run their finished jobs again, and list their handled dead letters',
+      )
   }
 }

@@ -211,5 +211,6 @@ it('warns that a deleted queue keeps its jobs, and deletes them with --with-data
   const { out, err } = await millrace('queue delete doomed --with-data')
   expect(out).toBe('Deleted queue doomed\nDeleted topic doomed\n')
   expect(err).toContain(`run \`millrace topic delete ${taken}\``)
+  expect(err).toContain('run their finished jobs again')
   expect((await millrace(`queue delete ${taken} --with-data`)).err).toContain('it does not exist')
 })
