@@ -53,6 +53,8 @@ interface Call {
 export async function destroyQueue(call: Call, assumedTopic = call.groupId): Promise<DestroyedQueue> {
   const { requests, client, groupId, options } = call
   const attempted = `Cannot delete queue '${groupId}'`
+  // An unmarked topic has the empty owner.
+  if (groupId === '') throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: its name is empty`)
   const isMillrace = (await findFeatureLevel(requests, options)) !== null
   if (isMillrace) await checkRights(call, attempted)
   const gaps: ListingGap[] = []
@@ -70,6 +72,11 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   const assumed = read.length === 0 && configs.length > 0 ? [{ topic: assumedTopic }] : []
   const named = queueTopics(groupId, settingsOf(configs), [...read, ...assumed])
   const used = [...named.map(({ name }) => name), ...read.map(({ topic }) => topic)]
+  if (isMillrace && (group !== undefined || configs.length > 0)) {
+    // Positions in a topic that the user may not describe are hidden.
+    const hidden = namesOf(named, 'main').length === 0 ? [assumedTopic] : []
+    await checkTopicRights(call, attempted, [...new Set([...used, ...hidden])])
+  }
 
   const deletedTopics: string[] = []
   const keptTopics: DestroyedQueue['keptTopics'][number][] = []
@@ -119,6 +126,24 @@ async function checkRights({ requests, groupId, options }: Call, attempted: stri
     throw new ClientError(
       'CLUSTER_AUTHORIZATION_FAILED',
       `${attempted}: this user cannot see whether other groups read its topics. Grant DESCRIBE on the cluster`,
+    )
+}
+
+/** Without this right, a topic seems missing or unmarked. It would outlive the group, and its finished jobs would run again. */
+async function checkTopicRights(
+  { requests, options }: Call,
+  attempted: string,
+  topics: readonly string[],
+): Promise<void> {
+  const rights = topics.map(
+    (resourceName) => ({ operation: 'DESCRIBE_CONFIGS', resourceType: 'TOPIC', resourceName }) as const,
+  )
+  const topic = topics[(await checkPermissions(requests, rights, options)).indexOf(false)]
+  if (topic !== undefined)
+    throw new ClientError(
+      'TOPIC_AUTHORIZATION_FAILED',
+      `${attempted}: this user cannot see which topics are its own. Grant DESCRIBE_CONFIGS on topic ${topic}`,
+      { topic },
     )
 }
 

@@ -340,7 +340,7 @@ export class Jobs<V = unknown, R = unknown> {
       checkOptions('the options of configure', options, CALL_OPTIONS)
       const own = copyOptions(options, CALL_OPTIONS)
       const attempted = `Cannot configure queue '${this.name}'`
-      const { layout } = await abortable(this.#prepare(false), attempted, own.signal)
+      const { layout } = await this.#prepareWithin(attempted, own, false)
       const { applySettings } = await loadModule(() => import('./queue-setup.ts'))
       await applySettings(
         { requests: this.#requests, groupId: this.name, given: this.#settings, options: own },
@@ -355,7 +355,7 @@ export class Jobs<V = unknown, R = unknown> {
    * The handle stays usable: its next call creates a new queue. Do not await `destroy` in a handler.
    *
    * @throws {ClientError} `NON_EMPTY_GROUP` if another worker runs, or an authorization error without the right to describe the
-   *   cluster and all groups. Nothing is deleted then.
+   *   cluster, all groups and the configs of the queue's topics. Nothing is deleted then.
    */
   destroy(options: AdminOptions = {}): Promise<DestroyedQueue> {
     return this.#call(async () => {
@@ -536,7 +536,7 @@ export class Jobs<V = unknown, R = unknown> {
     return this.#call(async () => {
       checkOptions(`the options to ${verb} a queue`, options, known)
       const own = copyOptions(options, known)
-      await abortable(this.#prepare(), `Cannot ${verb} queue '${this.name}'`, own.signal)
+      await this.#prepareWithin(`Cannot ${verb} queue '${this.name}'`, own)
       return use(own)
     })
   }
@@ -595,6 +595,20 @@ export class Jobs<V = unknown, R = unknown> {
     } finally {
       if (--this.#callCount === 0) activeParts.delete(this)
     }
+  }
+
+  /** Waits for the setup. Other calls share it, so it continues after this call's abort or timeout. */
+  async #prepareWithin(
+    attempted: string,
+    { signal, timeoutMs }: AdminOptions,
+    warns = true,
+  ): Promise<Prepared> {
+    const preparing = abortable(this.#prepare(warns), attempted, signal)
+    if (timeoutMs === undefined) return preparing
+    const prepared = await within(this.#host.cluster.ports.clock, timeoutMs, preparing)
+    if (prepared !== undefined) return prepared
+    const message = `${attempted}: it did not respond within ${timeoutMs} ms`
+    throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
   }
 
   /** Sets up the queue once. After a failure, the next call tries again. @param warns - As for `setUpQueue`. */

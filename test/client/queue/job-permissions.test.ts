@@ -56,6 +56,39 @@ it('destroys a queue only for a user who may delete it and sees all groups', asy
   })
 })
 
+it('deletes nothing of a queue while the user cannot read the marks of all its topics', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  const admin = owner.admin()
+  await admin.setUser('app', { password: 'a password' })
+  const allow = (resourceType, resourceName, operation) =>
+    admin.createAcls([{ principal: 'User:app', operation, resourceType, resourceName }])
+  await admin.createQueue('mail', { priorities: ['high', 'normal'] })
+  await allow('GROUP', '*', 'ALL')
+  await allow('CLUSTER', 'kafka-cluster', 'DESCRIBE')
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({ logger: silentLogger, sasl })
+  const destroy = () => client.jobs('mail').destroy()
+
+  await expect(destroy()).rejects.toThrow('Grant DESCRIBE_CONFIGS')
+  for (const topic of ['mail-priority-high', 'mail-dead-letters']) await allow('TOPIC', topic, 'ALL')
+  await expect(destroy()).rejects.toThrow('Grant DESCRIBE_CONFIGS on topic mail')
+  await allow('TOPIC', 'mail', 'DELETE')
+  await expect(destroy()).rejects.toThrow('Grant DESCRIBE_CONFIGS on topic mail')
+  expect((await admin.describeQueues(['mail']))[0].partitions).toHaveLength(2)
+  await allow('TOPIC', 'mail', 'DESCRIBE_CONFIGS')
+  await admin.createAcls([
+    {
+      principal: 'User:app',
+      operation: 'READ',
+      resourceType: 'TOPIC',
+      resourceName: '@keys/millrace/schedules/mail',
+      patternType: 'PREFIXED',
+    },
+  ])
+  expect((await destroy()).deletedTopics).toHaveLength(3)
+})
+
 it('keeps a worker running that may not use an added priority or the outcomes', async () => {
   await using broker = await startBroker({ secure: true })
   await using owner = broker.client({ logger: silentLogger })

@@ -142,6 +142,15 @@ describe('the calls on the whole queue', () => {
 })
 
 describe('the setup', () => {
+  it.each(['counts', 'configure'])('ends %s after its timeoutMs', async (method) => {
+    const { world, jobs, failureOf } = await start()
+    world.cluster.hosts[0].node.pause()
+    const startMs = world.nowMs()
+    expect(await failureOf(jobs[method]({ timeoutMs: 2000 }))).toMatchObject({ code: 'CLIENT_TIMED_OUT' })
+    expect(world.nowMs() - startMs).toBeLessThan(2100)
+    world.cluster.hosts[0].node.resume()
+  })
+
   it('counts towards lineTimeoutMs, and the job is not sent later', async () => {
     const { world, run, jobs, failureOf } = await start({ lineTimeoutMs: 2000 })
     const [{ node }] = world.cluster.hosts
@@ -269,6 +278,11 @@ describe('destroy', () => {
     const ran = work()
     await world.pass(3000)
     expect([ran.join(), (await settingsOf()).paused]).toEqual(['new', false])
+  })
+
+  it('rejects an empty name, which equals the mark of every unmarked topic', async () => {
+    const { open, failureOf } = await start()
+    expect(await failureOf(open({}, '').destroy())).toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
   })
 
   it('deletes nothing while another worker runs', async () => {
