@@ -252,7 +252,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   {
     id: 'outcome-from-replaced-leader',
     file: 'src/services/queues/requests/find-outcome.ts',
-    find: 'if (!isOwn && !isWhole && ',
+    find: 'if (needsCheck && ',
     replace: 'if (false && ',
     what: 'a replaced leader of the outcome topic answers lookups',
     breaks: ['J11'],
