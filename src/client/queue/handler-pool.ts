@@ -102,6 +102,7 @@ export class HandlerPool<K, V> {
   /** Called when a handler has freed its slot. */
   readonly #onHandled: (durationMs: number) => void
   readonly #onStuck: (error: Error) => void
+  readonly #isHeld: (lease: RecordLease) => boolean
   #cancelStuckCheck: (() => void) | null = null
   /**
    * Whether the pool is stuck: every slot is occupied by a timed-out handler, and has been for `handlerTimeoutMs`. A
@@ -115,6 +116,7 @@ export class HandlerPool<K, V> {
   /**
    * @param onProgress - Called when `demand` may have grown.
    * @param onStuck - Called when timed-out handlers block every slot, if `rejectWhenStuck` is set.
+   * @param isHeld - Whether a lease is still held. It checks the lock's expiry on the clock.
    */
   constructor(
     cluster: Cluster,
@@ -122,7 +124,9 @@ export class HandlerPool<K, V> {
     onProgress: () => void,
     onHandled: (durationMs: number) => void,
     onStuck: (error: Error) => void,
+    isHeld: (lease: RecordLease) => boolean,
   ) {
+    this.#isHeld = isHeld
     this.#onStuck = onStuck
     this.#onHandled = onHandled
     this.#cluster = cluster
@@ -359,7 +363,7 @@ export class HandlerPool<K, V> {
       await handler(
         record,
         hooks !== undefined
-          ? new Context(lease, cancelTimeout)
+          ? new Context(lease, cancelTimeout, this.#isHeld)
           : {
               get signal() {
                 return lease.signal
@@ -606,8 +610,14 @@ export class HandlerPool<K, V> {
 class Context implements HookedContext {
   readonly #lease: RecordLease
   readonly #cancelTimeout: (() => void) | null
+  readonly #isHeld: (lease: RecordLease) => boolean
 
-  constructor(lease: RecordLease, cancelTimeout: (() => void) | null) {
+  constructor(
+    lease: RecordLease,
+    cancelTimeout: (() => void) | null,
+    isHeld: (lease: RecordLease) => boolean,
+  ) {
+    this.#isHeld = isHeld
     this.#lease = lease
     this.#cancelTimeout = cancelTimeout
   }
@@ -617,7 +627,7 @@ class Context implements HookedContext {
   }
 
   isHeld(): boolean {
-    return this.#lease.isHeld
+    return this.#isHeld(this.#lease)
   }
 
   endTimeout(): void {

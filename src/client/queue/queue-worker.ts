@@ -108,6 +108,12 @@ export class QueueWorker<K, V> {
         this.#fail(error)
         this.#leases.drop(this.#pool.abandon(error))
       },
+      (lease) => {
+        // After a stall, a handler can continue before the expiry timer fires.
+        const nowMs = clock.monotonicMs()
+        if (lease.isHeld && lease.expiresAtMs <= nowMs) this.#leases.expire(nowMs)
+        return lease.isHeld
+      },
     )
     this.#earlyJobs = new EarlyJobs(cluster.ports, config.group)
     const { memberId } = this.#membership

@@ -215,6 +215,8 @@ export class ShareSession {
   #waitingOn: ReadyLink | null = null
   /** The acknowledgements in the last fetch. */
   #sent: Due = new Map()
+  /** Whether the last fetch that acquired records took longer than their locks last. */
+  #wasLate = false
   #isNudgeScheduled = false
   #isClosing = false
   #resume: (() => void) | null = null
@@ -479,11 +481,15 @@ export class ShareSession {
         result && { errorCode: result.acknowledgeErrorCode, errorMessage: result.acknowledgeErrorMessage }
       )
     })
+    // After a stall, the locks may have expired and the jobs been cancelled, so return the records unstarted. Do not if the last
+    // fetch was late too, because a slow link would then start nothing. Kafka would count the return as an attempt.
+    const isLate = cluster.ports.clock.monotonicMs() >= sentMs + response.acquisitionLockTimeoutMs
+    const isStale = isLate && !this.#wasLate && response.backlog >= 0
     for (const [key, partition] of assigned) {
       const result = results.get(key)
       const error =
         result === undefined || result.errorCode === 0
-          ? await this.#acquire(partition, result, times, response.delayTimeMs)
+          ? await this.#acquire(partition, result, times, response.delayTimeMs, isStale)
           : this.#partitionFailed(partition, result, response.nodeEndpoints)
       if (failure === null || (error !== null && isFatal(error))) failure = error
     }
@@ -491,6 +497,7 @@ export class ShareSession {
     for (const { acquiredRecords } of results.values())
       for (const { firstOffset, lastOffset } of acquiredRecords) acquiredCount += lastOffset - firstOffset + 1
     this.#isProductive = acquiredCount > 0
+    if (this.#isProductive) this.#wasLate = isLate
     this.#hasBacklog = this.#isProductive && acquiredCount >= maxRecords
     this.#hasProbes = response.backlog >= 0
     const has = (bit: number): boolean => this.#hasProbes && (response.backlog & bit) !== 0
@@ -526,12 +533,14 @@ export class ShareSession {
     result: FetchedPartition | undefined,
     times: LockTimes,
     brokerTimeMs: number,
+    isStale: boolean,
   ): Promise<ClientError | null> {
     if (result === undefined || result.acquiredRecords.length === 0) {
       this.#host.onFetched(partition, [], times, brokerTimeMs)
       return null
     }
     const { leases, error } = await readAcquired(partition, result, this.#host.codecs)
+    if (isStale) for (const lease of leases) lease.releaseUnstarted()
     this.#host.cluster.monitor.counters.consumer.bytes += result.records.length
     this.#host.onFetched(partition, leases, times, brokerTimeMs)
     return error

@@ -201,6 +201,47 @@ describe('a postponed job', () => {
   })
 })
 
+describe('a worker that stalls beyond its lock', () => {
+  it.each(['before', 'during'])('%s the handler does not undo a cancellation', async (when) => {
+    const { world, jobs, add, get } = await start({ queue: { outcomes: true } })
+    const worker = world.cluster.client('stalled').jobs('q')
+    const node = world.cluster.simulation.node('stalled')
+    const ran = []
+    void worker.run(async ({ value }) => {
+      ran.push(value)
+      if (value !== 'during') return value
+      node.pause()
+      await new Promise((resolve) => node.env.clock.after(1, resolve))
+      return value
+    })
+    await world.run((await add('first')).result())
+    await world.pass(200)
+    if (when === 'before') node.pause()
+    await add(when, { name: 'n' })
+    await world.pass(1000)
+    expect(await get('n')).toMatchObject({ state: 'running' })
+    await world.pass(30_000)
+    expect(await world.run(jobs.cancel('n'))).toBe(true)
+    node.resume()
+    expect(await world.run((await add('last')).result())).toBe('last')
+    expect(await get('n')).toMatchObject({ state: 'cancelled' })
+    expect(ran).not.toContain('before')
+  })
+
+  it('still starts its jobs if every fetch seems that slow', async () => {
+    const { world, work, add, busyFor } = await start({ queue: { lockDurationMs: 15_000 } })
+    const { request } = ReadyLink.prototype
+    vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+      if (api === 'ShareFetch') await busyFor(16_000)
+      return request.call(this, api, ...rest)
+    })
+    await add('job')
+    const { ran } = work()
+    await world.pass(120_000)
+    expect(ran).toContain('job')
+  })
+})
+
 describe('a running worker', () => {
   it('changes its concurrency beside running jobs, and returns the others without using their attempt', async () => {
     const { world, jobs, work, busyFor, letters } = await start({ queue: { deliveryLimit: 1 } })
