@@ -55,6 +55,11 @@ export interface AcquireRequest {
 
 /** A stored batch is sent if it is at most this many times as large as its locked records. */
 const STORED_SIZE_FACTOR = 1.25
+/**
+ * The most records that one fetch of Millrace's worker acquires for their last attempt, where Kafka's throttle would allow one. A
+ * crash or a lost response fails them all, even if they have not started.
+ */
+const LAST_ATTEMPTS_MAX = 16
 
 export class Acquisition {
   readonly ranges: RecordRange[] = []
@@ -66,6 +71,7 @@ export class Acquisition {
   readonly #allowsLocks: AllowsLocks
   readonly #attempts: Attempts
   #recordCount = 0
+  #lastAttemptCount = 0
   #bytes = 0
   /** The scan position: all lower offsets have been considered. */
   #offset = 0
@@ -207,14 +213,18 @@ export class Acquisition {
       this.#isThrottled = throttledCount !== Infinity
       if (this.#isThrottled && this.#recordCount > 0) break
       const wantedCount = isLimitExact ? recordsMax - this.#recordCount : Infinity
+      const isLast = this.#isLastAttempt(range)
+      const lastCount = isLast ? LAST_ATTEMPTS_MAX - this.#lastAttemptCount : Infinity
       const count = fit(
         startOffset,
-        Math.min(sizeOf(range), throttledCount, wantedCount, window.freeLockCount),
+        Math.min(sizeOf(range), throttledCount, lastCount, wantedCount, window.freeLockCount),
       )
       for (const locked of window.acquire(memberId, range, count)) {
         this.ranges.push(locked)
         this.#recordCount += sizeOf(locked)
+        if (isLast) this.#lastAttemptCount += sizeOf(locked)
       }
+      this.#isThrottled ||= this.#lastAttemptCount >= LAST_ATTEMPTS_MAX
       if (this.#isThrottled || count < sizeOf(range)) break
       offset = range.endOffset
     }
@@ -246,8 +256,13 @@ export class Acquisition {
     const { deliveryCountLimit } = this.#config
     if (!this.#request.throttlesRetries) return Infinity
     if (range.deliveryCount < throttleThreshold(deliveryCountLimit)) return Infinity
-    if (range.deliveryCount >= deliveryCountLimit - 1) return 1
-    return Math.max(1, Math.floor(sizeOf(range) / 2))
+    return this.#isLastAttempt(range) ? 1 : Math.max(1, Math.floor(sizeOf(range) / 2))
+  }
+
+  /** Whether the next delivery is the last. As in Kafka, a first or second delivery never counts, so that it is not throttled. */
+  #isLastAttempt({ deliveryCount }: RecordRange): boolean {
+    const limit = this.#config.deliveryCountLimit
+    return deliveryCount >= Math.max(throttleThreshold(limit), limit - 1)
   }
 }
 

@@ -1,9 +1,10 @@
 /** More jobs wait for a retry than a snapshot's ranges can hold. */
 import { PackedRetries } from '../../../../../src/bytes/packed-retries.ts'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { writeQueuePositions } from '../../../../../src/client/admin/admin-queues.ts'
 import { Admin } from '../../../../../src/client/admin/admin.ts'
 import { readGroupPositions } from '../../../../../src/client/backup/read-group-positions.ts'
+import { ReadyLink } from '../../../../../src/client/cluster/broker-link.ts'
 import { findQueueNotes } from '../../../../../src/health/queue-findings.ts'
 import { RetryError } from '../../../../../src/index.ts'
 import { inspectJob } from '../../../../../src/inspection/inspect-job.ts'
@@ -207,5 +208,29 @@ it('retries that are due for their last attempt need few fetches, and so do not 
   void next.run(() => void startedMs.push(world.nowMs()), { concurrency: 128 })
   await world.run(() => startedMs.length === 601)
   // The jobs of one fetch start at the same simulated time.
-  expect(new Set(startedMs).size).toBeLessThan(30)
+  expect(new Set(startedMs).size).toBeLessThan(45)
 }, 120_000)
+
+it('a lost response exhausts only a few of the jobs that are due for their last attempt', async () => {
+  const world = await QueueWorld.start({ queue: { deliveryLimit: 3 } })
+  await world.send(Array.from({ length: 400 }, (_, index) => (index % 2 === 0 ? 'down' : 'up')))
+  const queue = world.client.queue({ group: 'q', topics: ['q'] })
+  let failedCount = 0
+  const handler = ({ value, deliveryCount }) => {
+    if (value.length === 2) return
+    failedCount++
+    throw new RetryError('down', { afterMs: deliveryCount < 2 ? 0 : 60_000 })
+  }
+  void queue.run(handler, { concurrency: 128, onError: () => undefined })
+  await world.run(() => failedCount === 400)
+  await world.run(queue.close())
+  await world.pass(70_000)
+  const { request } = ReadyLink.prototype
+  const spy = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+    const response = await request.call(this, api, ...rest)
+    if (api !== 'ShareFetch' || !response.responses[0]?.partitions[0].acquiredRecords.length) return response
+    spy.mockRestore()
+    return { ...response, responses: [] }
+  })
+  expect(await world.work(5000, { concurrency: 128 })).toHaveLength(200 - 16)
+})
