@@ -110,6 +110,8 @@ export const VersionLevel = {
   QUEUE_OWNERS: 9,
   /** Leaders report the attempts of a queue to its coordinator, and find its oldest ready record. */
   QUEUE_ACTIVITY: 9,
+  /** Postponed jobs in a queue with order per key. A leader of 0.7.0 lets later jobs overtake one that has no counted delivery. */
+  ORDERED_POSTPONEMENTS: 9,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

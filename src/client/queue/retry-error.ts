@@ -11,7 +11,7 @@ export interface RetryErrorOptions {
   /**
    * With false, the job is postponed: this attempt does not count, even if it is the last, and the error is neither logged nor passed to
    * `onError`. Without `afterMs`, the job then waits at least a second. Brokers of 0.7.0 and Kafka count the attempt, and the
-   * worker reports it as failed. Default true.
+   * worker reports it as failed. So does a queue with `orderByKey` below feature level 9. Default true.
    */
   readonly usesAttempt?: boolean | undefined
   readonly cause?: unknown

@@ -126,6 +126,8 @@ export interface WindowPorts {
    * time. Default false.
    */
   readonly allowsPacking?: () => boolean
+  /** Whether a release may leave its delivery uncounted. Default false. */
+  readonly allowsPostponing?: () => boolean
   /** How many more retries the broker may pack. Default 0, as below `millrace.version` 9. */
   readonly freeRetryCount?: () => number
   /** The random source for backoff jitter. Without it, backoffs have no jitter. */
@@ -783,7 +785,7 @@ export class DeliveryWindow {
     // if the worker gave a reason, which blames the record, and the queue has a dead-letter topic. A record is thus never dropped
     // because of unstarted deliveries.
     const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
-    const isPostponed = attemptUse === ATTEMPT_USES.unused && this.#ports.allowsPacking?.() === true
+    const isPostponed = attemptUse === ATTEMPT_USES.unused && this.#ports.allowsPostponing?.() === true
     const isReturned = type === ACKNOWLEDGE_TYPES.release && (isUnstarted || isPostponed)
     if (type === ACKNOWLEDGE_TYPES.accept) this.#ports.onLockEnded?.(range, 'completed')
     else if (type !== ACKNOWLEDGE_TYPES.renew)

@@ -21,6 +21,7 @@ import {
 } from '../../groups/state/share/record-ranges.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
+import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
@@ -180,6 +181,7 @@ export class SharePartition {
         config,
         allowsSpans,
         allowsPacking,
+        allowsPostponing: () => mayPostpone(ports.image(), config()),
         freeRetryCount,
         timesBudget: options.budgets.times,
         onLockEnded: (span, end, dueMs) => this.#attempts.end(span, end, dueMs),
@@ -902,4 +904,12 @@ export class SharePartition {
 /** The offset after the last record that the group may receive. */
 export function visibleEndOffset(partition: Partition, { isolationLevel }: ShareConfig): number {
   return isolationLevel === 'read_committed' ? partition.lastStableOffset : partition.visibleEndOffset
+}
+
+/** Whether the queue honours `ATTEMPT_USES.unused`. Otherwise the attempt counts, and the worker reports it as failed. */
+export function mayPostpone(image: ClusterImage, { ordersByKey }: ShareConfig): boolean {
+  return isVersionFinalized(
+    image,
+    ordersByKey ? VersionLevel.ORDERED_POSTPONEMENTS : VersionLevel.QUEUE_CONTROLS,
+  )
 }

@@ -23,7 +23,7 @@ import type { RequestContext } from '../../../broker/services.ts'
 import type { AcquireRequest, Acquisition } from '../partition/acquisition.ts'
 import { byPriority, holdsBack } from './priorities.ts'
 import type { Loaded } from '../share-coordination.ts'
-import { SharePartition } from '../partition/share-partition.ts'
+import { mayPostpone, SharePartition } from '../partition/share-partition.ts'
 import {
   CLOSE_EPOCH,
   OPEN_EPOCH,
@@ -112,7 +112,7 @@ export async function handleShareFetch(
     delayTimeMs: honorsNotBefore ? Math.floor(clock.wallTimeMs()) : 0,
     features:
       FEATURE_BITS.hasSettings |
-      (delaysRetries ? FEATURE_BITS.postpones : 0) |
+      (mayPostpone(services.image(), config) ? FEATURE_BITS.postpones : 0) |
       (yields(request, context) ? FEATURE_BITS.yields : 0) |
       (config.storesOutcomes ? FEATURE_BITS.storesOutcomes : 0),
     priorities: priorities.length === 1 ? '' : priorities.join(),

@@ -144,6 +144,18 @@ describe('a postponed job', () => {
     expect(ran).toEqual(['first', 'first', 'older', 'newer'])
   })
 
+  it.each([
+    [true, 1, ['later']],
+    [false, 0, []],
+  ])('at level 8 with orderByKey %s, uses %i attempts', async (orderByKey, deliveryCount, reported) => {
+    const { world, add, get, work } = await start({ queue: { orderByKey }, level: 8 })
+    await add('job', { name: 'n' })
+    const { errors } = work(() => postpone(20_000))
+    await world.pass(3000)
+    expect(await get('n')).toMatchObject({ state: 'delayed', deliveryCount })
+    expect(errors).toEqual(reported)
+  })
+
   it('gives way to its replacement', async () => {
     const { world, add, work, busyFor, letters } = await start({ queue: { deliveryLimit: 1 } })
     await add('old', { name: 'n' })

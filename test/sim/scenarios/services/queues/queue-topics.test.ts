@@ -168,6 +168,28 @@ describe('a queue with three priorities, outcomes and dead letters', () => {
   })
 })
 
+describe('a queue that apply has created', () => {
+  it.each([
+    ['is destroyed with its topic', 9, ['queues', 0], []],
+    ['keeps a topic that the file lists separately', 9, ['topics', 0], ['new']],
+    ['keeps its topics at level 8', 8, ['queues', 0], ['new', 'new-dead-letters']],
+  ])('%s', async (_, level, path, kept) => {
+    const world = await QueueWorld.start({ level })
+    const file = {
+      topics: [{ path, name: 'new', configs: new Map() }],
+      queues: [{ path: ['queues', 0], name: 'new', topic: 'new', settings: {} }],
+      users: null,
+      acls: null,
+      quotas: null,
+    }
+    const plan = () => world.run(planSteps(world.client, file, { prune: true }))
+    for (const step of await plan()) await world.run(step.run())
+    expect(await plan()).toEqual([])
+    const { keptTopics } = await world.run(world.client.jobs('new').destroy())
+    expect(keptTopics.map(({ topic }) => topic)).toEqual(kept)
+  })
+})
+
 describe('names', () => {
   it.each([1, 3])(
     'block new partitions on %i brokers until their jobs end, and older handles follow',
