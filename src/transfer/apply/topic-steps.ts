@@ -11,6 +11,7 @@ import {
 } from '../../client/admin/create-queue.ts'
 import type { Client } from '../../client/client.ts'
 import { toError } from '../../client/client-error.ts'
+import { VersionLevel } from '../../metadata/features.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
@@ -20,7 +21,7 @@ import {
   queueTopics,
   type QueueTopic,
 } from '../../base/queue-topics.ts'
-import { requestsOf } from '../cluster-queries.ts'
+import { readFeatureLevel, requestsOf } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import {
   DeclarationError,
@@ -260,7 +261,13 @@ async function planCreation(
   const given = Array.from(declared.configs).flatMap(([key, { value }]) =>
     value === null ? [] : [[key, value] as const],
   )
-  const configs = { ...defaults, ...Object.fromEntries(given) }
+  // Mark only a topic that exists for one queue. One that the file lists separately may have other uses.
+  const isOwned =
+    declared.path[0] === 'queues' &&
+    queues.length === 1 &&
+    (await readFeatureLevel(client, {})) >= VersionLevel.QUEUE_OWNERS
+  const mark = isOwned ? { [QUEUE_OWNER_CONFIG]: queues[0]! } : {}
+  const configs: Role['defaults'] = { ...defaults, ...mark, ...Object.fromEntries(given) }
   const creation = { name, partitions, replicationFactor, configs }
   const admin = client.admin()
   const [valid] = await located(
