@@ -97,7 +97,7 @@ export interface RequestContext {
    * that has no response.
    */
   readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'mute' | 'watchEnd' | 'unwatchEnd'> &
-    Partial<Pick<ServerChannel, 'hasQueued' | 'onQueued'>>
+    Partial<Pick<ServerChannel, 'hasQueued' | 'onQueued' | 'isNearConnectionLimit'>>
   /** Set if the connection can report when it is done with the response, so that the handler may reuse its memory. */
   readonly exchange?: Pick<Exchange, 'leaseFrom'> | undefined
   /**

@@ -121,6 +121,7 @@ export interface ServerChannelOptions {
   /** Schedules the start of client requests fairly. Absent for the requests of other nodes, which never wait for a turn. */
   readonly turns?: Turns | undefined
   readonly isReadOnly?: ((frame: Uint8Array) => boolean) | undefined
+  readonly isNearConnectionLimit?: () => boolean
   readonly onRequest: (exchange: Exchange) => void
   readonly onClose: (reason: string) => void
 }
@@ -206,6 +207,11 @@ export class ServerChannel {
   /** The number of received requests whose response has not been sent. */
   get inFlight(): number {
     return this.#started.count + this.#waiting.count
+  }
+
+  /** Whether this connection's listener, address or user has few connections left. */
+  get isNearConnectionLimit(): boolean {
+    return this.#options.isNearConnectionLimit?.() ?? false
   }
 
   /** Whether a request waits for those in progress. */

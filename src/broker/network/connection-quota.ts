@@ -79,9 +79,20 @@ export class ConnectionQuota {
    */
   admitUser(user: string, countMax: number): boolean {
     const count = this.#countByUser.get(user) ?? 0
-    if (count >= (countMax === DERIVED ? slotsPerUser(this.#limits().connectionsMax) : countMax)) return false
+    if (count >= this.#userLimit(countMax)) return false
     this.#countByUser.set(user, count + 1)
     return true
+  }
+
+  /** Whether one of the limits on a connection has less than its headroom left. @param userCountMax - As in `admitUser`. */
+  isNearLimit(address: string, user: string | null, userCountMax: number): boolean {
+    const limits = this.#limits()
+    const isNear = (count: number, limit: number): boolean => count > limit - headroomOf(limit)
+    return (
+      isNear(this.#clients.total, limits.connectionsMax) ||
+      isNear(this.#clients.of(address), addressLimit(limits, address)) ||
+      (user !== null && isNear(this.#countByUser.get(user) ?? 0, this.#userLimit(userCountMax)))
+    )
   }
 
   /**
@@ -128,6 +139,10 @@ export class ConnectionQuota {
     this.#clients.remove(address)
     if (user !== null) decrement(this.#countByUser, user)
     if (isVisitor) this.#visitors.remove(address)
+  }
+
+  #userLimit(countMax: number): number {
+    return countMax === DERIVED ? slotsPerUser(this.#limits().connectionsMax) : countMax
   }
 
   #withHeadroom(address: string): Required<SocketLimits> {

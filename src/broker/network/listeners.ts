@@ -452,6 +452,7 @@ export class Listeners {
       outlivesConnection: this.#options.outlivesConnection,
       turns: this.#turns,
       isReadOnly: this.#options.isReadOnly,
+      isNearConnectionLimit: () => quota.isNearLimit(address, countedUser, config.userConnectionsMax),
       onRequest: (exchange) =>
         gate === undefined ? dispatch(exchange, tlsPrincipal) : gate.receive(exchange),
       onClose: (reason) => {

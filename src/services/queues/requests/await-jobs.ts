@@ -10,6 +10,9 @@ export const awaitJobsApi: ApiDeclaration<'AwaitJobs', QueueServices> = {
   authorize: (_, request, next) => next(request),
   async handle({ config, shares }, { watchId, brokerId, maxWaitMs }, { connection }) {
     if (brokerId !== config.nodeId) return failure('BROKER_NOT_AVAILABLE', `this is not broker ${brokerId}`)
+    // The client closes this connection and polls, which leaves the connection to a client that has no alternative.
+    if (connection.isNearConnectionLimit === true)
+      return failure('POLICY_VIOLATION', 'few connections are left')
     const notices = await shares.watches.wait(watchId, Math.max(0, maxWaitMs), connection)
     return notices === null
       ? failure('POLICY_VIOLATION', "the broker's memory for awaited jobs is full")

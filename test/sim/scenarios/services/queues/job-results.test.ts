@@ -280,6 +280,23 @@ describe('a waiting result()', () => {
     expect(seen.end).toBe('job')
   })
 
+  it("leaves the last connection of its address to the client's worker", async () => {
+    const world = await QueueWorld.start({ queue: { outcomes: true } })
+    const client = world.cluster.client('limited')
+    const jobs = client.jobs('q')
+    const job = await world.run(jobs.add('done'))
+    await world.pass(1000)
+    const limit = client.stats().connections.open + 2
+    await world.run(
+      world.admin.alterConfigs([{ type: 'broker', name: '', set: { 'max.connections.per.ip': `${limit}` } }]),
+    )
+    const result = job.result()
+    await world.pass(2000)
+    expect(client.stats().connections.open).toBe(limit - 2)
+    void jobs.run(({ value }) => value)
+    expect(await world.run(result)).toBe('done')
+  })
+
   it('polls if the leader refuses another connection', async () => {
     const { world, cluster, run, leader, jobs, held, work, add, follow } = await start()
     work()
