@@ -67,7 +67,7 @@ export const ListJobsResponse = message('ListJobsResponse', VERSION_0, {
 export const CancelJobRequest = message('CancelJobRequest', VERSION_0, {
   ...queuePartition,
   offset: int64(),
-  requestId: int64({ tag: OWN_TAG_FIRST }), // random, and the same in each retry, which then succeeds if an earlier attempt did; 0 for none
+  requestId: int64({ tag: OWN_TAG_FIRST }), // a random safe integer, and the same in each retry, which then succeeds if an earlier attempt did; 0 for none
 })
 
 export const CancelJobResponse = message('CancelJobResponse', VERSION_0, outcome)

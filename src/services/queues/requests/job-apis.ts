@@ -190,6 +190,11 @@ async function handleCancelJob(
   request: RequestOf<'CancelJob'>,
   context: RequestContext,
 ): Promise<Response> {
+  // The ID becomes part of the delivery state, and brokers exchange only safe integers.
+  if (!Number.isSafeInteger(request.requestId)) {
+    const message = 'Cannot cancel the job: requestId must be within ±(2^53 - 1)'
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
   const refusal = findRefusal(services, request, 'cancel the job', VersionLevel.JOB_TOPICS)
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) =>

@@ -388,3 +388,18 @@ describe('a running worker', () => {
     expect(sent.length).toBeLessThanOrEqual(20 * brokers + 3)
   })
 })
+
+describe('a cancellation', () => {
+  it.each([2 ** 53, -(2 ** 63)])('with request ID %d is refused, and stops no queue', async (requestId) => {
+    const { world, add, jobs, work } = await start()
+    await add('job', { name: 'n' })
+    const { request } = ReadyLink.prototype
+    vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(function (api, body, options) {
+      return request.call(this, api, api === 'CancelJob' ? { ...body, requestId } : body, options)
+    })
+    await expect(world.run(jobs.cancel('n'))).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
+    const { ran } = work()
+    await world.pass(2000)
+    expect(ran).toEqual(['job'])
+  })
+})
