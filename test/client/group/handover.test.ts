@@ -135,6 +135,23 @@ describe('orderByKey', () => {
     },
   )
 
+  it('does not commit the skipped records of one partition because the calls of another one work', async () => {
+    await using scene = await startScene({ t: 2 })
+    const keys = [...repeat('hot', 20), 'cold']
+    const records = [0, 1].flatMap((partition) =>
+      keys.map((key) => ({ topic: 't', partition, key: key + partition, value: key })),
+    )
+    await scene.world.run(scene.driver.producer().sendAll(records))
+    const stop = new AbortController()
+    const handler = ({ partition, offset }) => {
+      if (partition === 0 && stop.signal.aborted) return undefined
+      if (partition === 0 && offset === 2) return scene.sleep(500)
+      return scene.sleep(offset === 20 ? 250 : 100).then(() => offset === 20 && stop.abort())
+    }
+    await scene.world.run(scene.member().run(handler, { orderByKey: true, signal: stop.signal }))
+    expect([await scene.committed(0), await scene.committed(1)]).toEqual([3, 21])
+  })
+
   it('fills gaps for a handler that returns at once for most records', async () => {
     await using scene = await startScene({ t: 1 })
     await scene.sendKeys([...repeat('hot', 20), 'cold'])

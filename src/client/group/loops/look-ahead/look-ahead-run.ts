@@ -225,7 +225,7 @@ export class LookAheadRun<K, V> {
           if (worker.isOverdue || !hasFinished(lost, watched))
             step = outcomes.afterLateReturn(unfinishedCallOf(worker))
           else if (worker.isInGrace && step === PASS) {
-            this.#lookAhead.noteGraceCall(entries, didWait)
+            for (const entry of entries) entry.window.noteGraceCall(entry, didWait)
             if (didWait) outcomes.succeededInGrace()
           }
         } catch (thrown) {

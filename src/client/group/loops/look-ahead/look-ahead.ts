@@ -36,8 +36,6 @@ export class LookAhead<K, V> implements Backlog {
   #onTurnEnded: (() => void) | null = null
   /** The finished records that ended windows have left to be delivered again, and that no warning has reported yet. */
   #repeatCount = 0
-  /** Whether a call that began during the grace has waited, which shows that the handler does not skip records after a stop. */
-  #worksInGrace = false
 
   /** @param recordsMax - How many records a partition may be ahead. @param onChanged - As in `WindowPorts`. */
   constructor(ports: LookAheadPorts<K, V>, recordsMax: number, onChanged: () => void) {
@@ -95,17 +93,6 @@ export class LookAhead<K, V> implements Backlog {
   take(): Entry<K, V> {
     const { window, decoded } = this.#turn!
     return window.take(decoded)
-  }
-
-  /**
-   * Call it before the records of a call that began during the grace finish. If the call did not wait for I/O or a timer, its handler may
-   * have returned because of the application's stop flag. Its records then count only once another such call has waited.
-   */
-  noteGraceCall(entries: readonly Entry<K, V>[], hasWaited: boolean): void {
-    if (this.#worksInGrace) return
-    this.#worksInGrace = hasWaited
-    if (hasWaited) for (const window of this.#own) window.trust()
-    else for (const entry of entries) entry.window.doubt(entry)
   }
 
   fillGaps(endMs: number): void {

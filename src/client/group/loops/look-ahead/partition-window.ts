@@ -118,6 +118,8 @@ export class PartitionWindow<K, V> implements TakenRecords {
   #hold: { readonly partition: AssignedPartition; readonly isOver: () => boolean } | null = null
   /** The oldest record that the handler may have skipped because of the application's stop flag, or null. */
   #doubted: Pick<Entry<K, V>, 'offset' | 'sequence'> | null = null
+  /** Whether a call that began during the grace has waited. */
+  #worksInGrace = false
   #isEnded = false
 
   constructor(ports: WindowPorts<K, V>, owned: TopicPartitionState, partition: AssignedPartition) {
@@ -241,15 +243,18 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.release(entry)
   }
 
-  /** Keeps the processed offset from passing a record that is about to finish, until `trust` is called. */
-  doubt({ offset, sequence }: Entry<K, V>): void {
-    if (offset < (this.#doubted?.offset ?? Infinity)) this.#doubted = { offset, sequence }
-  }
-
-  trust(): void {
-    if (this.#doubted === null) return
-    this.#doubted = null
-    this.#advance()
+  /**
+   * Call it before a record finishes whose call began during the grace. If the call did not wait for I/O or a timer, its handler may have
+   * returned because of the application's stop flag. The record then counts only once another such call of this partition has waited.
+   * Other partitions are no evidence, because the application may route them to other handlers.
+   */
+  noteGraceCall({ offset, sequence }: Entry<K, V>, hasWaited: boolean): void {
+    if (this.#worksInGrace) return
+    this.#worksInGrace = hasWaited
+    if (hasWaited) {
+      this.#doubted = null
+      this.#advance()
+    } else if (offset < (this.#doubted?.offset ?? Infinity)) this.#doubted = { offset, sequence }
   }
 
   /** Stops the delivery of `partition` until `isOver` holds, or the window has ended. */
