@@ -235,7 +235,7 @@ export class Jobs<V = unknown, R = unknown> {
   /**
    * Counts the jobs of all priorities.
    *
-   * @throws {ClientError} As `describeQueues`, and if a partition is unavailable.
+   * @throws {ClientError} As `describeQueues`, and if a partition is unavailable or the user may not describe a priority's topic.
    */
   counts(options: AdminOptions = {}): Promise<JobsCounts> {
     return this.#withQueue('count the jobs of', options, CALL_OPTIONS, async (own) =>
@@ -352,7 +352,8 @@ export class Jobs<V = unknown, R = unknown> {
   /**
    * Drains the handle's workers and closes its schedules, and then deletes the queue with its jobs, settings, schedules and redrive
    * progress. It deletes only the topics that the queue created and that no other queue or group uses. After a failure, call it again.
-   * The handle stays usable: its next call creates a new queue. Do not await `destroy` in a handler.
+   * The handle stays usable: its next call creates a new queue. A job that is added while workers drain is deleted too. Do not await
+   * `destroy` in a handler.
    *
    * @throws {ClientError} `NON_EMPTY_GROUP` if another worker runs, or an authorization error without the right to describe the
    *   cluster, all groups and the configs of the queue's topics. Nothing is deleted then.
@@ -362,16 +363,18 @@ export class Jobs<V = unknown, R = unknown> {
       checkOptions('the options of destroy', options, CALL_OPTIONS)
       const own = copyOptions(options, CALL_OPTIONS)
       const attempted = `Cannot delete queue '${this.name}'`
-      const { destroyQueue } = await loadModule(() => import('./destroy-queue.ts'))
+      const isWorking = this.#runs.size > 0
       const stopped = this.#stop()
       if (this.#closing === null) this.#stopping = new AbortController()
-      await abortable(stopped, attempted, own.signal)
-      const earlier = Promise.allSettled([this.#destroyed, this.#preparing, ...this.#adds])
+      // Draining handlers may still add jobs. Without any, nothing is awaited here, so that later calls wait for the deletion.
+      if (isWorking) await abortable(stopped, attempted, own.signal)
+      const earlier = Promise.allSettled([stopped, this.#destroyed, this.#preparing, ...this.#adds])
       const call = { requests: this.#requests, client: this.#host.client, groupId: this.name, options: own }
       const idle = earlier.then(() => Promise.all(this.#rechecks))
-      const destroying = abortable(idle, attempted, own.signal).then(() =>
-        destroyQueue(call, this.#settings.topic),
-      )
+      const destroying = abortable(idle, attempted, own.signal).then(async () => {
+        const { destroyQueue } = await loadModule(() => import('./destroy-queue.ts'))
+        return destroyQueue(call, this.#settings.topic)
+      })
       this.#destroyed = Promise.allSettled([earlier, destroying])
       this.#preparing = null
       return destroying

@@ -1,13 +1,14 @@
 /** Counts and lists the jobs of a handle's queue, and reads their values from the log. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import { DEFAULT_PRIORITY, priorityTopic } from '../../base/queue-topics.ts'
+import { DEFAULT_PRIORITY, namesOf, priorityTopic, queueTopics } from '../../base/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
 import { read } from '../admin/admin-dead-letters.ts'
 import { listJobs } from '../admin/admin-jobs.ts'
-import type { ListJobsOptions, QueueOffset } from '../admin/admin-queue-types.ts'
+import { checkPermissions } from '../admin/admin-permissions.ts'
+import type { ListJobsOptions, QueueDescription, QueueOffset } from '../admin/admin-queue-types.ts'
 import { describeQueues } from '../admin/admin-queues.ts'
 import { listOffsets } from '../admin/admin-records.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
@@ -29,6 +30,7 @@ export async function countJobs(
   options: AdminOptions,
 ): Promise<JobsCounts> {
   let [queue] = await describeQueues(requests, [groupId], options)
+  await checkPriorities(requests, queue!, options)
   const unknown = queue!.partitions.filter(({ depth }) => depth === null)
   if (unknown.length > 0) {
     // Wait for the leaders of these partitions, and fail without them, instead of reporting too few jobs.
@@ -53,6 +55,28 @@ export async function countJobs(
     deadLetters:
       settings.deadLetterTopic === '' ? 0 : deadLetters === null ? null : deadLetters + failedCount,
   }
+}
+
+/** A description silently lacks the topics that the user may not describe. */
+async function checkPriorities(
+  requests: AdminRequests,
+  { groupId, settings, partitions }: QueueDescription,
+  options: AdminOptions,
+): Promise<void> {
+  const missing = namesOf(queueTopics(groupId, settings), 'priority').filter(
+    (name) => !partitions.some(({ topic }) => topic === name),
+  )
+  if (missing.length === 0) return
+  const rights = missing.map(
+    (resourceName) => ({ operation: 'DESCRIBE', resourceType: 'TOPIC', resourceName }) as const,
+  )
+  const topic = missing[(await checkPermissions(requests, rights, options)).indexOf(false)]
+  if (topic !== undefined)
+    throw new ClientError(
+      'TOPIC_AUTHORIZATION_FAILED',
+      `Cannot count the jobs of queue '${groupId}': this user cannot see all its priorities. Grant DESCRIBE on topic ${topic}`,
+      { topic },
+    )
 }
 
 /**

@@ -89,6 +89,25 @@ it('deletes nothing of a queue while the user cannot read the marks of all its t
   expect((await destroy()).deletedTopics).toHaveLength(3)
 })
 
+it('counts jobs only for a user who may describe all priorities', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  const admin = owner.admin()
+  await admin.setUser('app', { password: 'a password' })
+  const allow = (resourceType, resourceName, operation) =>
+    admin.createAcls([{ principal: 'User:app', operation, resourceType, resourceName }])
+  await owner.jobs('mail', { priorities: ['high', 'normal'] }).add(1, { priority: 'high' })
+  await allow('GROUP', 'mail', 'ALL')
+  await allow('TOPIC', 'mail', 'DESCRIBE')
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({ logger: silentLogger, sasl })
+  const jobs = client.jobs('mail')
+
+  await expect(jobs.counts()).rejects.toThrow('Grant DESCRIBE on topic mail-priority-high')
+  await allow('TOPIC', 'mail-priority-high', 'DESCRIBE')
+  expect((await jobs.counts()).waiting).toBe(1)
+})
+
 it('keeps a worker running that may not use an added priority or the outcomes', async () => {
   await using broker = await startBroker({ secure: true })
   await using owner = broker.client({ logger: silentLogger })

@@ -280,6 +280,13 @@ describe('destroy', () => {
     expect([ran.join(), (await settingsOf()).paused]).toEqual(['new', false])
   })
 
+  it('keeps a job that is added after the call, before it has resolved', async () => {
+    const { run, jobs } = await start()
+    await run(jobs.add('old'))
+    await run(Promise.all([jobs.add('earlier'), jobs.destroy(), jobs.add('later')]))
+    expect((await run(jobs.list())).map(({ value }) => value)).toEqual(['later'])
+  })
+
   it('rejects an empty name, which equals the mark of every unmarked topic', async () => {
     const { open, failureOf } = await start()
     expect(await failureOf(open({}, '').destroy())).toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
