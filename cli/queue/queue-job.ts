@@ -47,7 +47,7 @@ const FIELDS: readonly Column<Row>[] = [
   {
     name: 'deliveryLimit',
     title: 'DELIVERY LIMIT',
-    value: ({ queue }) => queue.settings.deliveryLimit ?? null,
+    value: ({ deliveryLimit }) => deliveryLimit,
   },
   {
     name: 'worker',

@@ -7,6 +7,7 @@ import { readJobsFrom } from '../client/admin/admin-jobs.ts'
 import { Admin } from '../client/admin/admin.ts'
 import type { AdminRequests } from '../client/admin/admin-requests.ts'
 import { ClientError } from '../client/client-error.ts'
+import { attemptsOf } from '../client/jobs/job-attempts.ts'
 import { findOutcome, isSameJob } from '../client/jobs/job-lookups.ts'
 import { isUnread } from '../health/queue-findings.ts'
 import { LISTED_JOBS_MAX } from '../protocol/messages/queue-jobs.ts'
@@ -26,6 +27,8 @@ export interface JobDetails {
   readonly name: string | null
   readonly id: string | null
   readonly priority: string | null
+  /** The lower of the job's own limit and the queue's. Null if neither is known. */
+  readonly deliveryLimit: number | null
   /** The worker that runs the job. Null unless the job is running and its worker is still a member of the queue. */
   readonly worker: GroupMember | null
   /** When the worker acquired the job. Null if the job is not running, or the leader has changed since. */
@@ -68,7 +71,8 @@ export async function inspectJob(
   const [first] = await readJobsFrom(requests, groupId, place, 1, options)
   const listed = first?.offset === offset ? first : null
   let record = known
-  if (record === null) for await (const found of readRecords(client, [place], options)) record = found
+  if (record === null && offset >= (range?.startOffset ?? 0))
+    for await (const found of readRecords(client, [place], options)) record = found
   const isUnstable = listed === null && offset >= (range?.endOffset ?? Infinity)
   const job = listed ?? (isUnstable && record !== null ? unlistedJob(record) : null)
   const timestamp = (job ?? record ?? named)?.timestamp
@@ -81,6 +85,9 @@ export async function inspectJob(
   const identity = { ...place, timestamp, name }
   const reports =
     queue.settings.outcomes === true ? await findReports(requests, groupId, identity, options) : NO_REPORTS
+  const limits = [queue.settings, attemptsOf(record?.headers ?? [])].flatMap(
+    ({ deliveryLimit }) => deliveryLimit ?? [],
+  )
   return {
     queue,
     job,
@@ -89,6 +96,7 @@ export async function inspectJob(
     name,
     id: job?.id ?? (record && findHeader(record, DEDUPLICATION_ID_HEADER)),
     priority: priorityOf(queue, topic),
+    deliveryLimit: limits.length === 0 ? null : limits.reduce((a, b) => Math.min(a, b)),
     worker: members.find(({ memberId }) => memberId === job?.memberId) ?? null,
     acquiredMs: listed?.acquiredMs ?? null,
     progress: reports.progress,

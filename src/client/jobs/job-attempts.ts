@@ -61,7 +61,7 @@ export function retryDelayOf(
 }
 
 /** Reads a job's options. A header that `add` would not have written is ignored. */
-function attemptsOf(headers: readonly RecordHeader[]): JobAttempts {
+export function attemptsOf(headers: readonly RecordHeader[]): JobAttempts {
   const attempts: { -readonly [Name in keyof JobAttempts]: number } = {}
   for (const { name, header, min, max } of OPTIONS) {
     const value = parseWholeNumber(headers.findLast(({ key }) => key === header)?.value ?? null)

@@ -69,8 +69,7 @@ export function JobPage({
 }
 
 function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactNode> {
-  const { queue, job, worker, acquiredMs, waitsFor, outcome } = details
-  const { deliveryLimit } = queue.settings
+  const { queue, job, worker, acquiredMs, waitsFor, outcome, deliveryLimit } = details
   const isRunning = job?.state === 'running'
   return {
     State: job ? null : outcome !== null && outcome.state !== 'failed' ? (
@@ -91,7 +90,7 @@ function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactN
     'Running since': isRunning ? (timeOf(acquiredMs) ?? 'Unknown') : null,
     Progress: JSON.stringify(details.progress),
     Result: outcome?.state === 'completed' ? JSON.stringify(outcome.result) : null,
-    Attempts: job && `${job.deliveryCount}${deliveryLimit === undefined ? '' : ` of ${deliveryLimit}`}`,
+    Attempts: job && `${job.deliveryCount}${deliveryLimit === null ? '' : ` of ${deliveryLimit}`}`,
     'Last error': outcome !== null && 'error' in outcome ? outcome.error : job?.error,
     Name: details.name,
     Job: placeText(place),

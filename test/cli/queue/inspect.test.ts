@@ -354,3 +354,20 @@ it('pages through the dead letters of several partitions from the newest, past t
     seen.map(({ timestamp }) => timestamp).sort((a, b) => b - a),
   )
 })
+
+it("shows the lower of a job's own delivery limit and the queue's", async () => {
+  await using jobs = broker.client.jobs('limited', { partitions: 1, deliveryLimit: 5 })
+  for (const deliveryLimit of [2, 9]) await jobs.add(1, { deliveryLimit })
+  expect(await json('queue job limited limited:0:0')).toMatchObject({ deliveryLimit: 2 })
+  expect(await json('queue job limited limited:0:1')).toMatchObject({ deliveryLimit: 5 })
+})
+
+it('shows a named job whose record is deleted, without a warning', async () => {
+  await using jobs = broker.client.jobs('trimmed', { partitions: 1, outcomes: true })
+  const job = await jobs.add(1, { name: 'gone' })
+  void jobs.run(() => 'done')
+  await job.result()
+  await broker.client.admin().deleteRecords([{ topic: 'trimmed', partition: 0, before: 1 }])
+  const { out, err } = await millrace('queue job trimmed --name gone -o json')
+  expect([JSON.parse(out).state, err]).toEqual(['ended', ''])
+})
