@@ -20,6 +20,7 @@ const PARTS: ReadonlySet<PropertyKey> = new Set([
   'keys',
   'election',
   'service',
+  'jobs',
 ])
 
 /** How long a closing test broker waits for its clients to flush, commit and leave their groups, in ms. */
@@ -91,8 +92,8 @@ export class UnreferencedClient extends Client {
  * Wraps an object's methods so that the promises they return keep the process alive. The sub-clients and iterators that they
  * return are wrapped too.
  */
-function holding<T extends object>(owner: T): T {
-  const seen = new Set<PropertyKey>(['constructor'])
+function holding<T extends object>(owner: T, except: readonly PropertyKey[] = []): T {
+  const seen = new Set<PropertyKey>(['constructor', ...except])
   for (let type = owner; type !== Object.prototype; type = Object.getPrototypeOf(type) as T) {
     for (const name of Reflect.ownKeys(type)) {
       const method: unknown = Object.getOwnPropertyDescriptor(type, name)?.value
@@ -102,7 +103,8 @@ function holding<T extends object>(owner: T): T {
         const result: unknown = Reflect.apply(method, owner, args)
         if (result instanceof Promise) return keepProcessAlive(result)
         const isPart = PARTS.has(name) || (isIterator(result) && result !== owner)
-        return isPart ? holding(result as object) : result
+        // A test may leave a worker running.
+        return isPart ? holding(result as object, name === 'jobs' ? ['run'] : []) : result
       }
       Object.defineProperty(owner, name, { value, configurable: true, writable: true })
     }

@@ -36,6 +36,18 @@ const OPEN = `
     })
 `
 
+/** A script without a test runner. Its lookup waits on a timer, and its worker is left running. */
+const PLAIN = `
+  import { startBroker } from 'millrace/testing'
+
+  const broker = await startBroker()
+  const open = () => broker.client().jobs('mail', { priorities: ['high', 'normal'], outcomes: true })
+  await open().add(1)
+  await broker.client().admin().deleteGroups(['mail'])
+  await open().get('missing')
+  open().run(() => undefined)
+`
+
 describe('the packed package', () => {
   let project: string
   let packed: readonly string[]
@@ -90,6 +102,12 @@ describe('the packed package', () => {
     writeFileSync(join(project, 'open.node.js'), OPEN)
     const { code, out } = await run(process.execPath, ['--test', join(project, 'open.node.js')])
     expect(code, out.toString()).toBe(0)
+  })
+
+  it("keeps a script alive during a handle's call, but not for its worker", async () => {
+    writeFileSync(join(project, 'plain.mjs'), PLAIN)
+    const { code, err } = await run(process.execPath, [join(project, 'plain.mjs')])
+    expect(code, err).toBe(0)
   })
 
   it('runs the samples of vitest', async () => {
