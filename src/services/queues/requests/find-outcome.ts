@@ -69,7 +69,9 @@ async function handleFindOutcome(
     // A replaced leader lacks its successor's outcomes, so it would show an older job or none. A job's own outcome is true anywhere.
     const isOwn = jobOffset !== NO_JOB && parseOutcome(outcome?.value ?? null)?.offset === jobOffset
     // With too few replicas, nothing can confirm the leader, and it accepts no newer outcome either. Keep serving what it has.
-    const needsCheck = !isOwn && !isWhole && (partition.canConfirm || !partition.isUnderMinIsr)
+    const isAlone =
+      image.topicsById.get(partition.topicId)?.partitions[OUTCOME_PARTITION]?.replicas.length === 1
+    const needsCheck = !isOwn && !isWhole && !isAlone && (partition.canConfirm || !partition.isUnderMinIsr)
     const deadlineMs = clock.monotonicMs() + COORDINATOR_WAIT_MS
     if (needsCheck && (await confirmRead(clock, partition, 0, deadlineMs)) !== null)
       return failure('NOT_LEADER_OR_FOLLOWER', 'the replicas of the outcome topic do not confirm its leader')
