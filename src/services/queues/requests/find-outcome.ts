@@ -70,7 +70,7 @@ async function handleFindOutcome(
     const isOwn = jobOffset !== NO_JOB && parseOutcome(outcome?.value ?? null)?.offset === jobOffset
     // With too few replicas, nothing can confirm the leader, and it accepts no newer outcome either. Keep serving what it has.
     const isAlone =
-      image.topicsById.get(partition.topicId)?.partitions[OUTCOME_PARTITION]?.replicas.length === 1
+      image.topicsById.get(partition.topicId)?.partitions.at(OUTCOME_PARTITION)?.replicas.length === 1
     const needsCheck = !isOwn && !isWhole && !isAlone && (partition.canConfirm || !partition.isUnderMinIsr)
     const deadlineMs = clock.monotonicMs() + COORDINATOR_WAIT_MS
     if (needsCheck && (await confirmRead(clock, partition, 0, deadlineMs)) !== null)
