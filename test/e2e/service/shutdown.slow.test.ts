@@ -47,7 +47,7 @@ async function terminate(child) {
 
 describe.each([
   ['group', 'consumer.run('],
-  ['queue', 'client.jobs<'],
+  ['queue', 'client.jobs('],
 ])("the guide's %s", (name, marker) => {
   it.each([['hangs', 'none'], ['hangs', 'SIGSTOP'], ...OUTAGES.map((outage) => ['sends', outage])])(
     'ends in time if its handler %s, with the outage %s',
