@@ -2,7 +2,7 @@
  * Makes a release on the current branch (CONTRIBUTING.md#releases). It pushes and publishes nothing. Each step first checks whether it
  * is done, so the same command continues after an interruption or a fix.
  *
- *   npm run release -- VERSION [--allow-not-run] [--only SHARD]...
+ *   npm run release -- VERSION [--allow-not-run] [--parallel N] [--only SHARD]...
  */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -150,24 +150,40 @@ async function runShard(shard, seed, scratch, log) {
   return { state, summary: summary ?? 'it ended without a summary' }
 }
 
-/** Runs the shards that have no valid result, and records each at once. @param {string} version @param {string[]} shards */
-async function runShards(version, shards) {
-  const directory = resolve(git('rev-parse', '--git-common-dir'), 'releases', version)
-  const file = join(directory, 'results.json')
-  /** @type {Results} */
-  const results = existsSync(file) ? JSON.parse(read(file)) : {}
-  const head = git('rev-parse', 'HEAD')
+/** Calls `use` with a directory that holds a fresh clone. @param {string} head @param {(scratch: string) => Promise<void>} use */
+async function withClone(head, use) {
   const scratch = mkdtempSync(join(tmpdir(), 'millrace-release-'))
-  mkdirSync(directory, { recursive: true })
   try {
     // The test node of Kubernetes reads the clone as another user.
     output('chmod', '755', scratch)
     git('clone', '--quiet', '--no-checkout', '.', join(scratch, 'millrace'))
     git('-C', join(scratch, 'millrace'), 'checkout', '--quiet', '--detach', head)
-    const newSeed = process.env['SEED'] ?? String(parseInt(git('rev-parse', 'HEAD:src').slice(0, 7), 16))
-    for (const shard of shards.filter((each) => !hasPassed(each, results[each]))) {
+    await use(scratch)
+  } finally {
+    rmSync(scratch, { recursive: true, force: true })
+  }
+}
+
+/**
+ * Runs the shards that have no valid result, and records each at once.
+ *
+ * @param {string} version @param {string[]} shards @param {number} parallel - How many run at a time, each in its own clone.
+ */
+async function runShards(version, shards, parallel) {
+  const directory = resolve(git('rev-parse', '--git-common-dir'), 'releases', version)
+  const file = join(directory, 'results.json')
+  /** @type {Results} */
+  const results = existsSync(file) ? JSON.parse(read(file)) : {}
+  const head = git('rev-parse', 'HEAD')
+  mkdirSync(directory, { recursive: true })
+  const newSeed = process.env['SEED'] ?? String(parseInt(git('rev-parse', 'HEAD:src').slice(0, 7), 16))
+  const waiting = [...new Set(shards)].filter((shard) => !hasPassed(shard, results[shard]))
+  /** @param {string} scratch */
+  const runWaiting = async (scratch) => {
+    for (let shard = waiting.shift(); shard !== undefined; shard = waiting.shift()) {
       // A fix changes the hash of src/, and must be tested with the seed that found the fault.
-      const seed = results[shard]?.state === 'failed' ? results[shard].seed : newSeed
+      const earlier = results[shard]
+      const seed = earlier?.state === 'failed' ? earlier.seed : newSeed
       const log = join(directory, `${shard}.log`)
       console.log(`Running ${shard} with SEED=${seed}; its output is in ${log}`)
       const result = { ...(await runShard(shard, seed, scratch, log)), commit: head, seed }
@@ -176,9 +192,10 @@ async function runShards(version, shards) {
       renameSync(`${file}.new`, file)
       console.log(lineOf(shard, result))
     }
-  } finally {
-    rmSync(scratch, { recursive: true, force: true })
   }
+  const clones = Array.from({ length: Math.min(parallel, waiting.length) }, () => withClone(head, runWaiting))
+  for (const outcome of await Promise.allSettled(clones))
+    if (outcome.status === 'rejected') throw outcome.reason
   if (git('rev-parse', 'HEAD') !== head || git('status', '--porcelain') !== '')
     throw new Refusal('the checkout has changed during the run. Commit the changes, and repeat the command')
   return results
@@ -190,8 +207,8 @@ function lineOf(shard, { state, commit: hash, seed, summary }) {
   return `  ${shard.padEnd(14)}${hash.slice(0, 8)}  ${details}`
 }
 
-/** @param {string} version @param {boolean} allowsNotRun @param {string[]} only */
-async function testAndCommit(version, allowsNotRun, only) {
+/** @param {string} version @param {boolean} allowsNotRun @param {string[]} only @param {number} parallel */
+async function testAndCommit(version, allowsNotRun, only, parallel) {
   const shards = linesOf(output('bash', '.ci/run', 'list', 'release'))
   const unknown = only.find((shard) => !shards.includes(shard))
   if (unknown !== undefined) throw new Refusal(`${unknown} is not in the release set: ${shards.join(', ')}`)
@@ -199,7 +216,7 @@ async function testAndCommit(version, allowsNotRun, only) {
   if (!read('CHANGELOG.md').includes(heading))
     throw new Refusal(`CHANGELOG.md lacks the heading "${heading.trim()}"`)
   setVersion(version)
-  const results = await runShards(version, only.length > 0 ? only : shards)
+  const results = await runShards(version, only.length > 0 ? only : shards, parallel)
   const notRun = shards.filter((shard) => results[shard]?.state === 'not run')
   const open = shards.filter((shard) => !notRun.includes(shard) && !hasPassed(shard, results[shard]))
   if (open.length > 0)
@@ -238,11 +255,16 @@ function addToGate(version, hash) {
 async function main() {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { 'allow-not-run': { type: 'boolean' }, only: { type: 'string', multiple: true } },
+    options: {
+      'allow-not-run': { type: 'boolean' },
+      only: { type: 'string', multiple: true },
+      parallel: { type: 'string', default: '1' },
+    },
   })
   const [version = ''] = positionals
   if (positionals.length !== 1 || !/^\d+\.\d+\.\d+$/.test(version))
     throw new Refusal('expected one version, as in: npm run release -- 1.2.3')
+  if (!/^[1-9]\d*$/.test(values.parallel)) throw new Refusal('--parallel takes a number of shards, such as 2')
   process.chdir(git('rev-parse', '--show-toplevel'))
   if (git('status', '--porcelain') !== '')
     throw new Refusal('the checkout has uncommitted changes. Commit or remove them')
@@ -255,7 +277,7 @@ async function main() {
   if (tagged !== undefined && tagged !== findRelease())
     throw new Refusal(`the tag ${tag} is on another commit`)
   if (findRelease() === undefined)
-    await testAndCommit(version, values['allow-not-run'] === true, values.only ?? [])
+    await testAndCommit(version, values['allow-not-run'] === true, values.only ?? [], Number(values.parallel))
   const hash = findRelease() ?? ''
   if (tagged === undefined) git('tag', '--annotate', '--message', `Millrace ${version}`, tag, hash)
   addToGate(version, hash)

@@ -141,6 +141,27 @@ it('continues after an interruption', async () => {
   expect(git('log', '-1', '--format=%s')).toContain('release gate')
 })
 
+it('runs shards side by side in separate clones, and keeps every result after an interruption', async () => {
+  const { cwd, env, runs, release, set, unset } = start()
+  for (const shard of ['commit', 'systems-1']) set(`${shard}.hangs`)
+  const child = spawn(process.execPath, [SCRIPT, VERSION, '--parallel', '2'], { cwd, env, stdio: 'ignore' })
+  try {
+    await expect.poll(() => runs().length, { timeout: 60_000 }).toBe(3)
+  } finally {
+    child.kill('SIGINT')
+  }
+  expect(await once(child, 'exit')).toEqual([1, null])
+  const clones = [...new Set(runs().map(([, , clone]) => clone))]
+  expect(clones.map((clone) => existsSync(clone))).toEqual([false, false])
+  for (const shard of ['commit', 'systems-1']) unset(`${shard}.hangs`)
+  expect(release('--parallel', '0')).toMatchObject({
+    status: 1,
+    stderr: expect.stringContaining('--parallel'),
+  })
+  const { status, ran } = release('--parallel', '5')
+  expect([status, ran.sort()]).toEqual([0, ['commit', 'systems-1']])
+})
+
 it('records a shard that the machine cannot run, and then needs a flag', () => {
   const { git, release, set } = start()
   set('systems-1.obstacle', 'it needs root')
