@@ -38,7 +38,8 @@ const AFFECTED_JOBS = [
   // Tests follow the manual's commands and recipes.
   [/\.md$/, [...QUICK_TEST_JOBS, 'extended', 'compat', 'kubernetes']],
   [/^test\/compat\/kafka-suite\//, ['kafka']],
-  [/^test\/compat\/.*\.test\.ts$/, ['compat']],
+  [/^test\/compat\/(.*\.test|support\/(matrix|cell|capability-names|capabilities))\.ts$/, ['compat']],
+  [/^test\/docs\//, QUICK_TEST_JOBS],
   [/^test\/e2e\/kubernetes\//, ['kubernetes']],
   [/^test\/e2e\/regressions\//, ['regressions']],
   [/^test\/systems\//, ['systems']],

@@ -75,7 +75,7 @@ function sectionsOf(path: string, typeName: string): string[] {
 }
 
 function section(code: string, meaning: string, advice: string): string {
-  return `### \`${code}\`\n\n${meaning}\n\n**What to do:** ${advice}`
+  return `### \`${code}\`\n\n${meaning}\n\n${advice}`
 }
 
 it('docs/reference/errors.md gives the meaning of every code, and what to do', async () => {
@@ -84,7 +84,7 @@ it('docs/reference/errors.md gives the meaning of every code, and what to do', a
     .filter(({ name }) => !(name in ADVICE) && !NOT_FOR_USERS.test(name))
     .map(
       ({ name, code, retriable, description }) =>
-        `| \`${name}\` | ${code} | ${retriable ? 'Yes' : 'No'} | ${description}. |`,
+        `| \`${name}\` | ${code} | ${retriable ? 'Yes' : ''} | ${description}. |`,
     )
   const paragraphs = [
     '## Codes of the client',
@@ -95,13 +95,13 @@ it('docs/reference/errors.md gives the meaning of every code, and what to do', a
     '## Codes of a broker',
     "A broker's error becomes a `ClientError` whose `code` is Kafka's name for it. The message has the broker's explanation.\n" +
       'Producers and consumers retry most retriable errors by themselves, so you may meet one only as the `cause` of a timeout, or in the log.\n' +
-      'The errors that applications commonly meet come first, and [a table](#other-codes-of-a-broker) has the others that a client can get.',
+      'The errors that applications commonly meet come first, and [a table](#other-codes-of-a-broker) has the others that a client can get. Only those that are marked so are retriable.',
     ...ofBroker
       .filter(({ name }) => name in ADVICE)
       .map(({ name, code, retriable, description }) =>
         section(
           name,
-          `${description}. The error has the number ${code}, and is ${retriable ? '' : 'not '}retriable.`,
+          `${description}. Its number is ${code}${retriable ? ', and it is retriable' : ''}.`,
           ADVICE[name],
         ),
       ),

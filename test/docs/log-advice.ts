@@ -2,18 +2,15 @@
  * What docs/reference/log-messages.md says about each warning and error beyond its message: what has happened, whether data is at
  * risk, and what to do. Links are relative to that page.
  */
-const RETRY =
-  'The client retries by itself, so nothing is needed during a failover. If the warning persists, look up the [code](errors.md) of `error`, and run `millrace cluster health`.'
-const BUG = 'Report the line as a bug, with its stack trace.'
-const DISK = 'Check the disk for faults.'
-const SPACE =
-  '[Free disk space](../operations/recovery.md#full-disk), or raise the limit on open files if `error` names that limit.'
+const BUG = '[Report the line](#common-remedies).'
+const DISK = 'Check the disk.'
+const SPACE = '[End the shortage](#common-remedies).'
 
 export const ADVICE: Readonly<Record<string, string>> = {
   'apply.retention_unconfirmed':
-    '`millrace apply` cannot compare the default retention of two brokers. Start the other brokers before you apply a change of retention, because a shorter one deletes records.',
+    'Start the other brokers before you apply a change of retention, because a shorter one deletes records.',
   'audit.denied':
-    "An ACL or a token's scope denied a request. If the client should have access, grant the [permission](../operations/authorization.md#required-permissions).",
+    "An ACL or a token's scope denied it. If the client should have access, grant the [permission](../operations/authorization.md#required-permissions).",
   'audit.login_failed':
     'A client gave invalid credentials, or its certificate was rejected. Look up `reason` in [failures of logins](../operations/authentication.md#failures). Many lines from one `host` can mean that it guesses passwords.',
   'audit.suppressed':
@@ -23,27 +20,27 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'balancer.failed':
     'Finished moves stay, and no data is at risk. Remove the cause in `reason`, and [balance](../operations/balancing.md#balance) again.',
   'broker.cluster_problem':
-    "The message says that `controller.quorum.voters` names other nodes than the cluster's voters. The broker runs with the cluster's voters. Correct the setting, or change the voters with `millrace cluster quorum`.",
+    "`controller.quorum.voters` names other nodes than the cluster's voters. The broker runs with the cluster's voters. Correct the setting, or change the voters with `millrace cluster quorum`.",
   'broker.commit_points_missing':
-    'The broker stopped before the controller had recorded where the committed records of its partitions end. No record is lost. At the next start, [start at least two replicas](../operations/recovery.md#loss-of-all-replicas) of each partition.',
+    'No record is lost. At the next start, [start at least two replicas](../operations/recovery.md#loss-of-all-replicas) of each partition.',
   'broker.controlled_shutdown_failed':
-    "The broker's partitions have no leader until the controller notices that it has stopped. Run `millrace cluster health` before you stop another broker.",
+    "The broker's partitions have no leader until then. Run `millrace cluster health` before you stop another broker.",
   'broker.copied_or_moved':
-    'The message explains that the data directory last ran at another address. Nothing is needed if you [copied or moved the node](../operations/operations.md#copy-or-move-a-cluster) on purpose. Otherwise check its volume and its listeners.',
+    'The data directory last ran at another address. Nothing is needed if you [copied or moved the node](../operations/operations.md#copy-or-move-a-cluster) on purpose. Otherwise check its volume and its listeners.',
   'broker.copy_not_recorded':
     'Free disk space before the next restart. A separate `cluster.secret` keeps [a copy](../operations/operations.md#copy-or-move-a-cluster) away from the original cluster.',
   'broker.failed':
     'The broker stops, and other replicas take over its partitions. Remove the cause in `error`, and [start it again](../operations/recovery.md#restart-after-a-crash). Report a failed assertion as a bug.',
   'broker.fenced':
-    'The controller has taken the broker out of service, usually because heartbeats were late or its disk stalled. The broker returns by itself. If this repeats, check its network, disk and CPU.',
+    'Usually its heartbeats were late or its disk stalled. The broker returns by itself. If this repeats, check its network, disk and CPU.',
   'broker.join_blocked':
     'The message lists what keeps the starting node from joining its cluster. The node keeps trying. Start all voters, and compare their `controller.quorum.voters`, `cluster.id` and `cluster.secret`.',
   'broker.limit_reached':
     'The broker has rejected `count` requests since the last such line. Reduce what the user requests, or raise the [limit](limits.md) that `limit` names.',
   'broker.not_a_voter':
-    'The message says that `controller.quorum.voters` lists this node, although it does not vote. The node works, but does not count towards the quorum. Use the same list as the other nodes.',
+    '`controller.quorum.voters` lists this node, although it does not vote. The node works, but does not count towards the quorum. Use the same list as the other nodes.',
   'broker.records_worker_failed':
-    'The broker validates large compressed batches on its main thread, and tries the worker again later. No data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
+    'The broker tries the worker again later. No data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
   'broker.shutdown_failed':
     'A broker that had failed could not close everything. Look for the earlier error. The next start may [check the logs as after a crash](../operations/recovery.md#restart-after-a-crash).',
   'broker.topic_names_collide':
@@ -51,35 +48,30 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.cluster_changed':
     'This is expected after a switch to a mirror, or a restart of a development broker with an empty directory. Otherwise check `bootstrap` and DNS. See [what the client does in the new cluster](client-behaviour.md#another-cluster-at-the-same-address).',
   'client.commit_failed':
-    "The records since the last commit may be processed again; none is lost. If this repeats, check the cause in `error`, the cluster's health and the group's [timeouts](../applications/consumer-groups.md#timeouts).",
+    "No record is lost. If this repeats, check `error` and the group's [timeouts](../applications/consumer-groups.md#timeouts).",
   'client.coordinator_lost':
     "The member [aborts its handlers' signals](client-behaviour.md#aborted-handlers), and its records may be processed twice. Check the network and the cluster's health.",
   'client.dead_letter_failed':
-    'No record is lost, but the partition does not advance. Check that the [dead-letter topic](client-behaviour.md#dead-letters-of-a-consumer) exists, that the user may write to it, and that its `max.message.bytes` is large enough.',
+    'No record is lost. Check that the [dead-letter topic](client-behaviour.md#dead-letters-of-a-consumer) exists, that the user may write to it, and that its `max.message.bytes` is large enough.',
   'client.dead_letters_compacted':
-    'The message says that the dead-letter topic is compacted, so that earlier dead letters of a key get lost. Choose another topic, or run the command in the message.',
-  'client.dead_letters_dropped':
-    'A change of the queue has removed its dead-letter topic. Nothing is needed if failed jobs may be lost.',
-  'client.priority_removed':
-    'A change of the queue has removed a priority with unfinished jobs. List the priority again, or cancel its jobs.',
-  'apply.priority_not_extended':
-    "The topic has fewer partitions than its queue's topic. Remove the cause that the error names, and apply the file again.",
-  'client.delay_ignored':
-    'The job runs now instead of at its due time. Correct the sender or the [queue](../applications/queues.md) as the message says.',
+    'The dead-letter topic is compacted, so that earlier dead letters of a key get lost. Choose another topic, or run the command in the message.',
+  'client.dead_letters_dropped': 'Nothing is needed if failed jobs may be lost.',
+  'client.priority_removed': 'Alternatively, cancel its jobs.',
+  'apply.priority_not_extended': 'Remove the cause that the error names, and apply the file again.',
+  'client.delay_ignored': 'The job runs now instead of at its due time.',
   'client.drain_timeout':
-    'Handlers were still running when the member or the worker stopped, so their records are processed again. Make the handlers honour their signal, or [raise `drainTimeoutMs`](../applications/services.md#stop-in-time).',
+    'Make the handlers honour their signal, or [raise `drainTimeoutMs`](../applications/services.md#stop-in-time).',
   'client.outcome_unstored':
-    'The job is not affected, but it lacks its [progress or result](../applications/queues/flows.md#results). Correct what the error names, such as a missing outcome topic or the right to write to it.',
+    'The job is not affected. Correct what the error names, such as a missing [outcome topic](../applications/queues/flows.md#results) or the right to write to it.',
   'client.queue_settings_differ':
-    'The queue keeps its stored [settings](../applications/queues/settings.md). Store those of the handle with its `configure()`, or correct the call of `client.jobs`.',
+    'Alternatively, correct the [settings](../applications/queues/settings.md) in the call.',
   'client.queue_setting_unsupported':
     'The queue runs without that [setting](../applications/queues/settings.md). Remove it from the call of `client.jobs`, or use a Millrace cluster.',
   'client.queue_topic_kept':
     'The topic keeps its records, and a new queue of the same name runs its jobs again. If nothing needs them, run the logged command.',
   'client.priorities_unchecked':
     'A client of 0.7.0 that added a priority at the same moment may have overwritten the list. Check it with `millrace queue describe`, or restart the process.',
-  'client.queue_setup_retry':
-    'The worker starts once the cluster is available. If this continues, run `millrace cluster health`.',
+  'client.queue_setup_retry': 'The worker starts once the cluster is available.',
   'client.retry_delay_ignored':
     'The job is retried after the backoff of its queue. [Upgrade](../operations/upgrade.md) the cluster.',
   'client.postponement_counted':
@@ -87,55 +79,49 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.queue_topic_unusable':
     'Create the topic with `createQueue`, or grant the worker READ on a priority and WRITE on the outcomes. The worker notices within a minute.',
   'client.event_listener_failed':
-    'A listener that was passed to `client.on` threw. The client continues. Correct the listener.',
-  'client.fetch_retry': RETRY,
-  'client.getter_failed':
-    'The record is written without that property. Correct the getter, or give the class a `toJSON` method.',
+    'The client continues. Correct the listener that was passed to `client.on`.',
+  'client.fetch_retry': 'The consumer waits meanwhile.',
+  'client.getter_failed': 'Correct the getter, or give the class a `toJSON` method.',
   'client.getters_stored':
     'Check that the getters expose no secret. To choose what is stored, give the class a `toJSON` method.',
   'client.handler_abandoned':
     'The record is delivered again, so the abandoned handler can [overlap with its retry](../applications/consumer-groups.md#timeouts) and with later records.',
   'client.handler_failed':
-    'Your handler threw `error`. The default logger adds each distinct `stack` once a minute. The record is retried up to its delivery limit, unless the error is a `RejectError`. Correct the handler or the record. Pass `onError` to report these failures yourself.',
-  'client.handler_hung':
-    "The job's retry cannot start on this worker. Pass the handler's signal to everything that it awaits. See [queues](../applications/queues.md).",
+    'Your handler threw `error`. The default logger adds each distinct `stack` once a minute. The record is retried up to its delivery limit, unless the error is a `RejectError`. Pass `onError` to report these failures yourself.',
+  'client.handler_hung': 'See [hung handlers](queue-behaviour.md#handlers-hang).',
   'client.handler_overlap':
-    "Two attempts of one job run at the same time. Pass the handler's signal to everything that it awaits, or raise `handlerTimeoutMs`. See [queues](../applications/queues.md).",
+    'Alternatively, raise `handlerTimeoutMs`. See [hung handlers](queue-behaviour.md#handlers-hang).',
   'client.handler_timeout':
     'The record is delivered again. If the member has left its group, so are its other uncommitted records. Shorten the work, or [raise `handlerTimeoutMs`](../applications/consumer-groups.md#timeouts).',
   'client.heartbeat_retry':
-    "The member keeps trying, and loses its partitions if the failure outlasts its [session](../applications/consumer-groups.md#timeouts). If the warning persists, check `error` and the cluster's health.",
-  'client.key_skipped':
-    "A key is left out, because its value is invalid and `onDeserializeError` is `'skip'`. Correct or delete the value that `error` names.",
+    'The member loses its partitions if the failure outlasts its [session](../applications/consumer-groups.md#timeouts).',
+  'client.key_skipped': "`onDeserializeError` is `'skip'`. Correct or delete the value that `error` names.",
   'client.late_commit':
-    'The group keeps its later offset. Nothing is needed, unless you meant to rewind. See [timeouts](../applications/consumer-groups.md#timeouts).',
+    'The group keeps its later offset. See [timeouts](../applications/consumer-groups.md#timeouts).',
   'client.leader_unreachable':
-    'The producer keeps its records and retries until `deliveryTimeoutMs`. If the warning persists, check that the broker runs, and that the client can reach its `advertised.listeners`.',
+    'The producer keeps its records until `deliveryTimeoutMs`. If the warning persists, check that the broker runs, and that the client can reach its `advertised.listeners`.',
   'client.lease_not_revoked':
-    "The lease's keys and locks stay until it is revoked or its TTL has passed, so the next holder may wait longer. Nothing is needed unless this repeats; then check `error`.",
+    "The lease's keys and locks stay until it is revoked or its TTL has passed, so the next holder may wait longer.",
   'client.leave_failed':
-    "Other members get this member's work only after the session timeout. Nothing is lost, and nothing is needed.",
-  'client.list_offsets_retry': RETRY,
-  'client.list_topics_retry':
-    "The consumer finds new topics later than usual. If the warning persists, check `error` and the cluster's health.",
-  'client.listener_failed':
-    'A callback of your application, such as `onError` or a rebalance listener, failed with `error`. The client continues. Correct the callback.',
+    "Other members get this member's work only after the session timeout. Nothing is lost.",
+  'client.list_offsets_retry': 'The consumer waits meanwhile.',
+  'client.list_topics_retry': 'The consumer finds new topics later than usual.',
+  'client.listener_failed': 'The client continues. Correct the callback that failed with `error`.',
   'client.listing_incomplete':
     'The coordinator of the named partitions is unavailable, so a listing may lack its groups or transactions. Run `millrace cluster health`, and list again. Pass `onIncomplete` to handle this case yourself.',
   'client.lock_not_released':
-    "The client closed while work still ran under a lock. The next holder waits for the lock's TTL. Make the work honour its signal, or raise `closeTimeoutMs`.",
+    "The next holder waits for the lock's TTL. Make the work honour its signal, or raise `closeTimeoutMs`.",
   'client.locks_lost':
-    'The broker did not confirm `count` jobs of this worker, so those jobs may run twice. If this repeats, check `error`, the network, and whether a handler blocks the event loop.',
+    'The broker did not confirm `count` jobs of this worker. If this repeats, check `error`, the network, and whether a handler blocks the event loop.',
   'client.member_idle':
     'Other members take the partitions. Start a loop or `run` soon after you create a member, and close a member that you no longer use.',
   'client.metadata_failed':
-    "The client keeps the metadata that it has, and retries. If the warning persists, check `error`, `bootstrap` and the brokers' `advertised.listeners`.",
+    "The client keeps the metadata that it has, and retries. If the warning persists, check `bootstrap` and the brokers' `advertised.listeners`.",
   'client.offset_out_of_range':
     "The consumer continues at the place that `onOutOfRange` names. Usually retention has deleted records that the consumer had not read. Raise the topic's retention, or consume faster.",
   'client.outage_continues':
-    'This is the [reminder during an outage](client-behaviour.md#warnings-during-an-outage). Look up the event in `lastEvent`, and run `millrace cluster health`.',
-  'client.produce_retry':
-    'Records have waited for at least 5 s, and fail at `deliveryTimeoutMs`. Look up the [code](errors.md) of `error`, and run `millrace cluster health`.',
+    'This is the [reminder during an outage](client-behaviour.md#warnings-during-an-outage). Look up the event in `lastEvent`.',
+  'client.produce_retry': 'Records have waited for at least 5 s, and fail at `deliveryTimeoutMs`.',
   'client.reauthentication_failed':
     "The client could not renew a connection's login, and tries again or reconnects. Check the credentials, and the function that supplies the token.",
   'client.record_released':
@@ -143,59 +129,47 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.record_skipped':
     "The consumer has passed over a record, as [`onDeserializeError`](../applications/client.md#records-that-fail-to-deserialize) tells it to. Correct the producer or the deserializer. The client's `deserializeError` event reports each such record.",
   'client.grace_exceeded':
-    'A handler returned after a stop had aborted its signal, so its records run again. If it had finished them, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) or shorten the call.',
+    'A handler returned after a stop had aborted its signal. If it had finished its records, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) or shorten the call.',
   'client.records_repeated':
-    'A stop, a failure or a rebalance has left `count` finished records to run again. If a stop was too short, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) to 11 s.',
+    'A stop, a failure or a rebalance has left `count` such records. If a stop was too short, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) to 11 s.',
   'client.records_unsent':
     'The sends of `count` records fail with `CLIENT_CLOSED`. Await your sends before you close, or [raise `closeTimeoutMs`](client-behaviour.md#shutdown-during-an-outage).',
   'client.registration_lost':
     'The lease of a [service](../applications/coordination.md#service-discovery) has ended, so the instance is unlisted until it has registered again. If this repeats, check the network or raise the TTL.',
-  'client.registration_retry':
-    "The instance stays unlisted while the client retries. If the warning persists, check `error` and the cluster's health.",
-  'client.request_retry':
-    "The client cannot get a topic's metadata yet. Nothing is needed during a failover. If the warning persists, check `error` and the cluster's health.",
+  'client.registration_retry': 'The instance stays unlisted meanwhile.',
+  'client.request_retry': "The client cannot get a topic's metadata yet.",
   'client.schedule_clock_ahead':
     'One job was sent `aheadMs` early. Synchronize the clocks of this machine and the brokers.',
-  'client.schedule_failed':
-    'The job is late while the schedule retries. If the warning persists, check `error`. Pass `onError` to report these failures yourself.',
-  'client.schedule_removed':
-    'This process sends no more jobs of the schedule. Nothing is needed if the removal was intended. Otherwise create the schedule again.',
+  'client.schedule_failed': 'The job is late. Pass `onError` to report these failures yourself.',
+  'client.schedule_removed': 'If that was not intended, create the schedule again.',
   'client.schema_retry':
-    'Records with this schema wait until the registry responds; none is skipped. If the warning persists, check `error` and the [registry](../applications/schemas.md).',
-  'client.share_fetch_retry':
-    'The worker keeps trying, and the jobs stay in the queue. If the warning persists, look up the [code](errors.md) of `error`.',
-  'client.share_heartbeat_retry':
-    "The worker keeps trying, and joins its queue again if its session expires. If the warning persists, check `error` and the cluster's health.",
+    'Records with this schema wait until the [registry](../applications/schemas.md) responds; none is skipped.',
+  'client.share_fetch_retry': 'The jobs stay in the queue.',
+  'client.share_heartbeat_retry': 'The worker joins its queue again if its session expires.',
   'client.table_failed':
-    'The table has stopped permanently. Remove the cause in `error`, and create a new [table](../applications/client.md#keep-a-table).',
-  'client.topic_recreated':
-    'Any unread records of the deleted topic are gone. Nothing is needed if the topic was recreated on purpose.',
-  'client.topics_missing':
-    "The member reads these topics once they exist. Check their names and the user's permissions, or create them.",
+    'Remove the cause in `error`, and create a new [table](../applications/client.md#keep-a-table).',
+  'client.topic_recreated': 'Any unread records of the deleted topic are gone.',
+  'client.topics_missing': "Check their names and the user's permissions, or create them.",
   'client.transaction_retry':
-    '`transform` [aborts and processes the records again](client-behaviour.md#exactly-once-processing), so no output is duplicated. If the warning persists, check `error`.',
+    '`transform` [aborts and processes the records again](client-behaviour.md#exactly-once-processing), so no output is duplicated.',
   'client.transform_slow':
     'A round took over half of `transactionTimeoutMs`. The output is still [written exactly once](client-behaviour.md#exactly-once-processing), but later. Shorten the handler, or raise the timeout.',
   'client.undefined_value': 'Check whether a variable was unset by mistake.',
-  'client.unknown_option': 'The call continues without the option. Correct its name, or remove it.',
-  'client.unknown_record_field':
-    'The record is written without that field. Correct its name, and put your own data in `value` or `headers`.',
-  'client.unknown_send_option':
-    'The record is written without the option, so a misspelled condition is not checked. Correct the call.',
-  'client.unsafe_commit':
-    'A stop or a crash can skip the unfinished records below this offset. See [`orderByKey`](../applications/consumer-groups.md#handle-keys-side-by-side).',
+  'client.unknown_option': 'The call continues. Correct the name, or remove the option.',
+  'client.unknown_record_field': 'Correct its name, and put your own data in `value` or `headers`.',
+  'client.unknown_send_option': 'A misspelled condition is not checked. Correct the call.',
+  'client.unsafe_commit': 'See [`orderByKey`](../applications/consumer-groups.md#handle-keys-side-by-side).',
   'client.unsafe_stream':
-    'A crash can lose records that were committed but not yet written. [Use `pipeTo`](../applications/client.md#write-to-a-stream).',
+    'A crash can lose those records. [Use `pipeTo`](../applications/client.md#write-to-a-stream).',
   'client.worker_stuck':
-    'This worker runs no job until a handler returns, but other workers continue. With `rejectWhenStuck`, `run` rejects so that a supervisor can restart the process. See [queues](../applications/queues.md).',
-  'config.inert':
-    "The config is stored for Kafka's tools, and changes nothing. Delete it if you do not need it.",
+    'Other workers continue. With `rejectWhenStuck`, `run` rejects so that a supervisor can restart the process. See [hung handlers](queue-behaviour.md#handlers-hang).',
+  'config.inert': "The config is stored for Kafka's tools. Delete it if you do not need it.",
   'config.unreadable':
-    'The broker ignores the stored value, and uses the one in `using` if that is given. This can happen during an [upgrade](../operations/upgrade.md), while brokers differ in version.',
+    'The broker uses the value in `using` if that is given. This can happen during an [upgrade](../operations/upgrade.md), while brokers differ in version.',
   'config.warning':
     'The message names a setting that is ignored or questionable. The broker starts anyway. Correct the [setting](configuration.md).',
   'controller.broker_exited':
-    "A broker's process has ended without a controlled shutdown. Find the cause in its log, and [start it again](../operations/recovery.md#restart-after-a-crash).",
+    'Its process has died. Find the cause in its log, and [start it again](../operations/recovery.md#restart-after-a-crash).',
   'controller.broker_slow':
     "Check [that broker's disk](../operations/recovery.md#stalled-and-slow-disks). The broker returns by itself when the disk recovers.",
   'controller.broker_stalled':
@@ -209,21 +183,20 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'controller.unreachable':
     'Another voter becomes the controller. See [unreachable leaders](../operations/recovery.md#unreachable-leaders).',
   'coordinator.load_failed':
-    'The groups, transactions or other state in this partition of an internal topic are unavailable meanwhile. If the error persists, [upgrade the broker or move the leadership](client-behaviour.md#when-a-coordinator-cannot-load).',
+    'The groups, transactions or other state in this partition of an internal topic get `COORDINATOR_LOAD_IN_PROGRESS` meanwhile. If the error persists, a record is corrupt or from a newer release. Upgrade the broker, or move the leadership to a broker that can read its replica.',
   'coordinator.too_few_brokers':
-    'The feature that needs this topic is unavailable until the topic exists. Start all brokers of the cluster, or change the [settings of internal topics](../operations/operations.md#settings-of-internal-topics).',
+    'The feature that needs this topic is unavailable until the topic exists. See the [settings of internal topics](../operations/operations.md#settings-of-internal-topics).',
   'coordinator.topic_creation_failed':
-    'The feature that needs this topic is unavailable until the topic exists. Remove the cause in `reason`; see the [settings of internal topics](../operations/operations.md#settings-of-internal-topics).',
+    'Remove the cause in `reason`; see the [settings of internal topics](../operations/operations.md#settings-of-internal-topics).',
   'coordinator.unloaded':
     "A coordinator could not continue writing to its partition. Its state is loaded from the log again, here or on the next leader, and clients retry. If this repeats, check `reason` and the partition's in-sync replicas.",
   'files.busy':
     'Exclude the data directory from virus scans and file syncing. If the file stays open for `timeoutMs`, [the operation fails](failures.md#files-that-another-program-has-open).',
-  'gateway.read_failed':
-    'Event streams of this partition pause, and skip no record. If the warning persists, check `error` and run `millrace cluster health`.',
+  'gateway.read_failed': 'Event streams of this partition pause, and skip no record.',
   'group.assignment_too_large':
     'The group cannot complete its rebalance. Use fewer members or partitions in the group, or raise `max.message.bytes` of `__consumer_offsets`.',
   'group.cleanup_failed':
-    'The expired state stays until the next round removes it. Nothing is needed unless this repeats; then check the health of `__consumer_offsets`.',
+    'The next round removes it. If this repeats, check the health of `__consumer_offsets`.',
   'group.downgrade_failed':
     'The group stays on the consumer protocol, which also serves its classic members. Nothing is needed.',
   'group.limit_reached':
@@ -241,19 +214,19 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'Compaction needs free space before it frees any. See [a full disk with a compacted topic](../operations/recovery.md#full-disk-with-a-compacted-topic).',
   'log.compaction_failed':
     'The log keeps its records, and grows. Check `error` for [corruption](../operations/recovery.md#corruption), remove the cause, and restart the broker.',
-  'log.compaction_retry': 'No record is at risk. Nothing is needed unless this repeats; then check `error`.',
+  'log.compaction_retry': 'No record is at risk.',
   'log.compaction_skipped_batches':
     'These batches stay in the log with their superseded records. Consumers may fail to read them too. [Inspect the log](cli.md#dump-and-verify), and check the producer and the disk.',
   'log.compaction_spill_skipped':
     'Compaction continues in several passes, which is slower. No record is at risk.',
   'log.deleted_segments_corrupt': `The records were already deleted. A producer that wrote only to those segments may get a duplicate or an error when it retries. ${DISK}`,
-  'log.deleted_segments_disk_full': `The records were already deleted. A producer that wrote only to those segments may get a duplicate or an error when it retries. ${SPACE}`,
-  'log.deletion_postponed': "The segments are deleted later. Raise the process's limit on open files.",
-  'log.deletion_read_failed': `The segments are deleted anyway. A producer that wrote only to those segments may get a duplicate or an error when it retries. ${DISK}`,
+  'log.deleted_segments_disk_full': `The records were already deleted. Producers are affected as [above](#logdeleted_segments_corrupt). ${SPACE}`,
+  'log.deletion_postponed': 'The segments are deleted later. Raise the limit on open files.',
+  'log.deletion_read_failed': `The segments are deleted anyway. Producers are affected as [above](#logdeleted_segments_corrupt). ${DISK}`,
   'log.directory_offline':
     'A write, sync or rename has failed. The broker hands its partitions to other replicas, and exits. Follow the steps for [I/O errors](../operations/recovery.md#io-errors).',
   'log.too_many_open_files':
-    'Acknowledged records are safe, and writes resume by themselves. See [open files](limits.md#open-files). If `error` is `ENFILE`, the limit of the whole system is reached.',
+    'Acknowledged records are safe, and writes resume by themselves. See [open files](limits.md#open-files). `ENFILE` means the limit of the whole system.',
   'log.disk_full':
     'Acknowledged records are safe. [Free disk space](../operations/recovery.md#full-disk); writes then resume by themselves.',
   'log.disk_reserve_reached':
@@ -275,19 +248,17 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The affected replicas may have lost acknowledged records, and fetch them from their leaders. Check the disk. If a partition stays offline, see [corruption](../operations/recovery.md#corruption).',
   'log.journal_no_space': `Writes stay durable, but syncs are slower. ${SPACE}`,
   'log.journal_orphaned':
-    'The directory of a log has disappeared, so this replica lacks its records. Check whether files were removed by hand, and run `millrace cluster health`.',
-  'log.journal_torn':
-    'A crash interrupted a write to the journal. This is [normal after a crash](../operations/recovery.md#restart-after-a-crash), and nothing is needed.',
+    'This replica lacks its records. Check whether files were removed by hand, and run `millrace cluster health`.',
+  'log.journal_torn': 'This is [normal after a crash](../operations/recovery.md#restart-after-a-crash).',
   'log.lost':
-    'The directory of a replica has disappeared. The broker fetches the records from another replica. Check the volume. If there is no other replica, see [loss of the only replica](../operations/recovery.md#loss-of-the-only-replica).',
+    'The broker fetches the records from another replica. Check the volume. If there is no other replica, see [loss of the only replica](../operations/recovery.md#loss-of-the-only-replica).',
   'log.maintenance_failed':
     'Periodic work on this log, such as retention, is tried again in the next round. If this repeats, remove the cause in `error`, because the log may keep growing.',
   'log.missing_at_startup':
     'Directories have disappeared while the broker was stopped. Check that the volume is complete. A partition without another replica has [lost its records](../operations/recovery.md#loss-of-the-only-replica).',
   'log.open_failed':
     'The broker replaces a corrupt log from another replica by itself. If `error` names a permission or a limit, correct that. If the partition stays offline, see [corruption](../operations/recovery.md#corruption).',
-  'log.periodic_task_failed':
-    'A periodic task of the data directory has failed. If this repeats, remove the cause in `error`, and check the disk.',
+  'log.periodic_task_failed': 'If this repeats, remove the cause in `error`, and check the disk.',
   'log.read_failed':
     'The request gets `KAFKA_STORAGE_ERROR`, which clients retry. Check `error` and the disk. The broker replaces a [corrupt log](../operations/recovery.md#corruption) from another replica.',
   'log.removal_failed':
@@ -297,18 +268,17 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'log.set_aside':
     'The broker has moved records out of a log into the file at `path`. Run `millrace cluster health`. If it reports records that no replica has, [put them back](../operations/salvage.md).',
   'log.set_aside_bound_failed':
-    '[Set-aside data](../operations/salvage.md#the-bound) may take more space than usual. If this repeats, remove the cause in `error`.',
+    '[Set-aside data](../operations/salvage.md#the-bound) may take more space than usual.',
   'log.set_aside_failed':
     'The discarded bytes [cannot be salvaged](../operations/salvage.md#the-bound). If they held acknowledged records that no other replica has, only a backup has those records. Free disk space, and check the disk.',
-  'log.set_aside_removed':
-    'The data was [redundant](../operations/salvage.md#the-bound), or its topic was deleted. Nothing is needed.',
-  'log.snapshot_corrupt': `The broker rebuilds the state from the log, which takes longer. No record is lost. ${DISK}`,
+  'log.set_aside_removed': 'Nothing is needed; see [the bound](../operations/salvage.md#the-bound).',
+  'log.snapshot_corrupt': `That takes longer, but no record is lost. ${DISK}`,
   'log.snapshot_write_failed': `No record is at risk, but the next start may take longer. ${SPACE}`,
   'log.tail_truncated':
     'A crash interrupted a write, and the broker [sets the bytes aside](../operations/salvage.md). Nothing is needed, unless [`log.incomplete`](#logincomplete) names the same log.',
   'log.tails_rewritten':
     'The broker has made sure that the disk holds what the page cache shows. Nothing is needed, unless the earlier run logged an [I/O error](../operations/recovery.md#io-errors).',
-  'log.timestamp_audit_failed': 'No record is at risk. If this repeats, check `error` and the disk.',
+  'log.timestamp_audit_failed': 'No record is at risk.',
   'log.too_many_producers':
     'Known producers keep writing, and new ones retry. See the [limit on producers](limits.md#producers).',
   'log.transaction_index_write_failed': `No record is at risk. ${SPACE}`,
@@ -316,25 +286,24 @@ export const ADVICE: Readonly<Record<string, string>> = {
     "This process copies nothing until it holds the lock in the target cluster again. If the warning persists, check the target's health and the [mirror's permissions](../operations/mirroring.md#permissions).",
   'network.accept_failed':
     'New clients may fail to connect. If `error` is `EMFILE` or `ENFILE`, raise the limit on open files.',
-  'network.connection_failed': `Only this connection is affected. ${BUG}`,
-  'network.descriptors_reserved':
-    'New clients are refused; connected ones are served. Find the client that leaks connections, or raise the limit on open files.',
+  'network.connection_failed': BUG,
+  'network.descriptors_reserved': 'Connected clients are served. Find the client that leaks connections.',
   'network.invalid_request':
-    "The peer at `remote` sent something that is not a valid request. Check `reason`, and that client's protocol and security settings. A port scanner causes this warning too.",
+    'Check `reason`, and the protocol and security settings of the client at `remote`. A port scanner causes this warning too.',
   'network.ipv6_loopback_in_use':
     'The broker serves `127.0.0.1` as usual. Only clients that resolve `localhost` to `::1` are affected.',
   'network.localhost_advertised':
     'Clients on other machines connect once, and then try `localhost`. Nothing is needed if all clients run on this machine. See [the network](../operations/operations.md#the-network).',
   'network.request_failed': `The broker closes the connection, and stops if the error is a failed assertion. ${BUG}`,
   'network.wrong_protocol':
-    "A client used a protocol that this port does not serve. Match the client's address and TLS settings to the [listener](../operations/security.md#listeners).",
+    "Match the client's address and TLS settings to the [listener](../operations/security.md#listeners).",
   'partition.controller_request_failed':
     'The broker repeats the request after `againInMs`. If the warning persists, check with `millrace cluster quorum` that a controller is active.',
-  'partition.corrupt_replaced': `Another replica has the records, and the broker [repairs the log by itself](../operations/recovery.md#corruption). ${DISK}`,
+  'partition.corrupt_replaced': `The broker [repairs the log by itself](../operations/recovery.md#corruption). ${DISK}`,
   'partition.corrupt_served':
     "Consumers cannot read the damaged records. Start the partition's other replicas, so that the broker can replace the log. Without another replica, see [corruption](../operations/recovery.md#corruption).",
   'partition.corrupt_stray_quarantined':
-    'The metadata assigns no such replica to this broker, so the log is [set aside](../operations/salvage.md). It may be the only copy of its records. Before you delete it, run `millrace cluster health`, and check that its topic is complete or was deleted on purpose. Also check the disk.',
+    'Check the disk, and follow [`partition.stray_quarantined`](#partitionstray_quarantined).',
   'partition.epoch_corrupt':
     'The broker [repairs the batch](failures.md#damaged-logs), and no record is lost.',
   'partition.epoch_suspect':
@@ -357,7 +326,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'peer.falsely_suspected':
     'No data is at risk, but the suspicion may have caused a failover. Look for a [firewall or proxy](failures.md#failure-detection) that rejects connections between the nodes.',
   'peer.rejected':
-    'The node at `remote` was not admitted, for the cause in `reason`. Compare `cluster.secret` and `cluster.id`; see [security between nodes](../operations/security.md#between-nodes).',
+    'Check `reason` for the node at `remote`. Compare `cluster.secret` and `cluster.id`; see [security between nodes](../operations/security.md#between-nodes).',
   'peer.unreachable':
     'Replication from that broker may have stopped. See [unreachable leaders](../operations/recovery.md#unreachable-leaders).',
   'raft.append_failed':
@@ -372,7 +341,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'Node `fromId` sent a message that this node cannot decode. If this repeats, compare the versions of both nodes.',
   'raft.node_refused':
     "Two nodes have metadata with different histories, and neither overwrites the other's. The message on the node that cannot follow has the remedy. Read [voters without their disks](../operations/operations.md#voters-without-their-disks) before you discard any metadata.",
-  'raft.read_failed': "The follower fetches again. Raise the process's limit on open files.",
+  'raft.read_failed': 'The follower fetches again. Raise the limit on open files.',
   'raft.recovery_point_disk_full': `No metadata is lost, but the next start has more to check. ${SPACE}`,
   'raft.snapshot_corrupt':
     'The node uses an older snapshot if its log reaches back that far. Check the disk. If the node does not start, see [corrupt metadata](../operations/recovery.md#corrupt-metadata).',
@@ -391,11 +360,11 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'replication.compacted_log_reset':
     'The replica fetches the whole log again, and is out of sync meanwhile. Run `millrace cluster health` afterwards, which reports [set-aside records](../operations/salvage.md) that no replica has.',
   'replication.log_reset':
-    'The leader has deleted the records that this replica would fetch next, usually by retention while the replica was down. The replica catches up by itself.',
+    'Usually retention has deleted records while the replica was down. The replica catches up by itself.',
   'replication.batch_too_large':
     "Followers of this partition stop at `offset`; others are not affected. Set the topic's `min.insync.replicas` to 1, read the batch if you need it, and trim the partition past it. Then restore the setting.",
   'replication.log_start_failed':
-    'The next checkpoint saves the offset. Nothing is needed unless this repeats; then check `error` and the disk.',
+    'The next checkpoint saves the offset. If this repeats, check `error` and the disk.',
   'replication.mark_complete_failed':
     'The replica has its records again, but would count as incomplete after a restart. If this repeats, check `error` and the free disk space.',
   'replication.marker_missed':
@@ -403,7 +372,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'replication.mirror_truncated':
     'The controller has ordered a [mirrored topic](mirrors.md) to drop its records from offset `to` on. This is expected when you [fail over or return](../operations/disaster-recovery.md). You can [salvage](../operations/salvage.md) the records.',
   'replication.tombstone_missed':
-    'The replica was away for [longer than `delete.retention.ms`](failures.md#compacted-topics). It sets its log aside, and catches up by itself.',
+    'The replica was away for longer than `delete.retention.ms`. It sets its log aside, and catches up by itself.',
   'replication.truncation_failed':
     'The replica is out of sync until the truncation succeeds. It may need [space to set records aside](../operations/salvage.md#the-bound). Check `error`, and the free disk space.',
   'replication.truncation_refused':
@@ -414,28 +383,26 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'Tokens that are signed with a key that the broker has not cached cannot be verified. Check that the broker can reach `url`; see [OAuth](../operations/authentication.md#oauth).',
   'sasl.mechanism_ignored':
     'Kerberos clients cannot log in. Remove `GSSAPI` from `sasl.enabled.mechanisms`, and use [another mechanism](../operations/authentication.md).',
-  'sasl.no_users':
-    'No client can log in on this listener until the cluster has a [user](../operations/authentication.md#users).',
+  'sasl.no_users': 'See [users](../operations/authentication.md#users).',
   'sasl.unexpected_error': `The broker closes the connection without a login. ${BUG}`,
   'schemas.worker_failed':
-    'The broker processes schemas on its main thread, and tries the worker again later. No data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
+    'The broker tries the worker again later. No data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
   'scrub.corrupt': `The [scrub](../operations/backup.md#scrub) tries to repair the segment from another replica; a later line has the result. ${DISK}`,
-  'scrub.failed': 'The segment is unchanged and not verified. If this repeats, check `error` and the disk.',
+  'scrub.failed': 'The segment is unchanged and not verified.',
   'scrub.repaired':
     'No record is lost. Check the disk, and [replace it](../operations/operations.md#replace-a-disk) if this repeats.',
   'scrub.replacing': `Another broker has a complete log, and this replica catches up by itself. ${DISK}`,
   'scrub.unrepaired':
     '**The damaged records may be lost.** Start every broker that has a replica of the partition. If none has a valid copy, see [corruption](../operations/recovery.md#corruption).',
   'share.dead_letter_failed':
-    'The failed jobs stay in the queue. Run `millrace queue describe`, which says why the dead-letter topic cannot be written.',
+    'Run `millrace queue describe`, which says why the dead-letter topic cannot be written.',
   'share.outcomes_dropped':
     'The jobs are cancelled, but `get` and `result` cannot tell. Make the outcome topic available, and start a worker that may write to it; see [outcomes](queue-behaviour.md#outcomes).',
   'share.delayed_unreadable':
     'Delayed jobs of this partition wait until the broker can read them. Check `error` for [corruption](../operations/recovery.md#corruption).',
   'share.retries_damaged':
     'No job is lost, but the jobs from `startOffset` up to `endOffset` are delivered again at once, even finished ones, and their attempts count from 1. If that is harmful, pause the queue. Check `__consumer_offsets` for [corruption](../operations/recovery.md#corruption).',
-  'simulation.stalled':
-    'A test awaits something that needs virtual time, and nothing advances that time. Change the test as the message says; see [testing](../applications/testing.md).',
+  'simulation.stalled': 'See [testing](../applications/testing.md).',
   'tls.handshake_failed':
     'Only this connection is affected. Look up the cause in [TLS errors](../operations/security.md#tls-errors).',
   'tls.reload_failed':

@@ -34,6 +34,7 @@ function settings(definitions) {
       code([name]) + (synonyms.length === 0 ? '' : ` (${code(synonyms.map((each) => each.name))})`),
       fallback === '9223372036854775807' ? '2^63-1' : fallback,
       allowed
+        .replace(/^true or false$/, 'boolean')
         .replace(/^a (whole )?number from /, '')
         .replace(/^(\S+) to (2147483647|9223372036854775807|1\.79\S+)$/, '≥ $1'),
       documentation,
@@ -45,6 +46,7 @@ it('docs/reference/configuration.md matches the definitions', () => {
   const broker = brokerTable.definitions.filter(
     ({ name }) => !topicDefaultDefinitions.some((each) => each.name === name),
   )
+  const causes = [...new Set([...UNSUPPORTED_KEYS.values()].map(({ cause }) => cause))]
   const reference = [
     '## Topic settings',
     'The broker keys in parentheses set the default; the first one present applies. They are dynamic, except those in minutes or hours. `log.durability` cannot be `memory`.',
@@ -65,7 +67,10 @@ it('docs/reference/configuration.md matches the definitions', () => {
     'These stop the start unless their value asks for what Millrace does anyway. So do per-listener connection limits.',
     table(
       ['Key', 'Reason'],
-      [...UNSUPPORTED_KEYS].map(([name, { cause }]) => [code([name]), cause]),
+      causes.map((cause) => [
+        code([...UNSUPPORTED_KEYS.keys()].filter((name) => UNSUPPORTED_KEYS.get(name).cause === cause)),
+        cause,
+      ]),
     ),
     '## Inert keys',
     'These are accepted and have no effect. They tune the JVM broker or a feature that Millrace does not have.',

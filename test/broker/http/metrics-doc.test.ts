@@ -48,10 +48,10 @@ it('docs/reference/metrics.md gives the type, labels and meaning of every metric
     const [, name, help, type, sample] = /^(\S+) (.*)\n# TYPE \S+ (\w+)\n(.*)/.exec(family)
     expect(sample, `a sample of ${name}, to read its labels`).not.toBe('')
     const labels = Array.from(sample.matchAll(/(\w+)="/g), ([, label]) => `\`${label}\``).join(', ')
-    table += `| \`${name}\` | ${type} | ${labels || 'none'} | ${help.replace(/__\w+/g, '`$&`')} |\n`
+    table += `| \`${name}\` | ${type} | ${labels} | ${help.replace(/__\w+/g, '`$&`')} |\n`
   }
   if (process.env['UPDATE_DOCS'] === '1')
     writeFileSync(PAGE, readFileSync(PAGE, 'utf8').replace(TABLE, table))
   const [documented] = TABLE.exec(readFileSync(PAGE, 'utf8'))
-  expect(documented.replace(/([ -])\1+/g, '$1')).toBe(table)
+  expect(documented.replace(/([ -])\1+/g, '$1')).toBe(table.replaceAll('|  |', '| |'))
 })

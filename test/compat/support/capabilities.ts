@@ -1,6 +1,6 @@
 /**
  * What every client is asked to do, described once: a test for each capability, against a cluster of three brokers of its
- * own. How each ends becomes a cell of docs/reference/compatibility.md (matrix.ts).
+ * own. How each ends counts in docs/reference/compatibility.md (matrix.ts).
  */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'

@@ -1,4 +1,4 @@
-/** Columns of the tables, by the name of their test. */
+/** The tests behind each table of results. */
 import { CODECS } from './driver.ts'
 
 export const CAPABILITIES = [

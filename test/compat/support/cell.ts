@@ -1,4 +1,4 @@
-/** Declares a test whose result is a cell in docs/reference/compatibility.md (matrix.ts). */
+/** Declares a test whose result counts in docs/reference/compatibility.md (matrix.ts). */
 import { it } from 'vitest'
 import type { CompatClient } from './capabilities.ts'
 import type { Capability } from './capability-names.ts'

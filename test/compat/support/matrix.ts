@@ -10,7 +10,7 @@ import { TABLES } from './capability-names.ts'
 
 const DOCUMENT = join(import.meta.dirname, '../../../docs/reference/compatibility.md')
 const REASONS_HEADER = ['client', 'not run', 'reason']
-const NOT_RUN = 'not run'
+const PASSED = 'passed'
 
 /** Rows without the header; the first cell names the client. */
 type Table = readonly (readonly string[])[]
@@ -20,7 +20,7 @@ export class MatrixReporter implements Reporter {
     let document = readFileSync(DOCUMENT, 'utf8')
     const stale: string[] = []
     for (const [name, columns] of Object.entries<readonly string[]>(TABLES)) {
-      const header = ['client', ...(columns.includes('connect') ? ['version'] : []), ...columns]
+      const header = ['client', ...(columns.includes('connect') ? ['version'] : []), 'result']
       const pattern = new RegExp(
         `(?<=<!-- ${name}: written by npm run compat -->\\n)[^]*(?=<!-- end of ${name} -->)`,
       )
@@ -35,7 +35,8 @@ export class MatrixReporter implements Reporter {
       }
       document = document.replace(
         pattern,
-        () => `\n${merge(header, results)}${merge(REASONS_HEADER, reasons)}`,
+        () =>
+          `\nThe tests are: ${listOf(columns)}.\n\n${merge(header, results)}${merge(REASONS_HEADER, reasons)}`,
       )
     }
     if (process.env['CI'] === undefined) {
@@ -45,6 +46,11 @@ export class MatrixReporter implements Reporter {
       process.exitCode = 1
     }
   }
+}
+
+/** Names the tests of all codecs together, as in "produce: none/gzip". */
+function listOf(tests: readonly string[]): string {
+  return tests.join(', ').replace(/(?<=produce: \w+), produce: /g, '/')
 }
 
 function collect(
@@ -64,13 +70,14 @@ function collect(
       own.find((test) => test.meta().compat!.capability === capability)!
     const row = [client]
     if (columns.includes('connect')) row.push(testOf('connect').meta().compat!.version ?? '–')
+    const failed: string[] = []
     for (const capability of columns) {
       const test = testOf(capability)
       const { notRun } = test.meta().compat!
-      row.push(notRun === null ? test.result().state : NOT_RUN)
       if (notRun !== null) reasons.push([client, capability, notRun])
+      else if (test.result().state !== PASSED) failed.push(capability)
     }
-    results.push(row)
+    results.push([...row, failed.length === 0 ? PASSED : `failed: ${failed.join(', ')}`])
   }
   return { results, reasons }
 }
@@ -91,7 +98,7 @@ function compare(header: readonly string[], results: Table, documented: Table): 
   return results.flatMap((row) => {
     const written = documented.find(([client]) => client === row[0])
     return row.flatMap((cell, column) => {
-      if (cell === NOT_RUN || cell === written?.[column]) return []
+      if (cell === written?.[column]) return []
       return [`  ${row[0]}, ${header[column]}: ${cell}, but the page has ${written?.[column] ?? 'nothing'}`]
     })
   })
