@@ -4,7 +4,7 @@
  *
  *   npm run release -- VERSION [--allow-not-run] [--parallel N] [--only SHARD]...
  */
-import { execFileSync, spawn } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import {
   appendFileSync,
@@ -30,18 +30,17 @@ const QUICK_TEST_JOBS = ['package', 'nodes', 'systems']
  * @type {[RegExp, string[]][]}
  */
 const AFFECTED_JOBS = [
-  [
-    /^(CHANGELOG\.md|CONTRIBUTING\.md|SECURITY\.md|\.github\/|docs\/(api|development)\/|scripts\/release\.js)/,
-    [],
-  ],
-  [/^docs\/reference\/(performance|other-workloads)\.md$/, []],
+  [/^(\.github\/|scripts\/release\.js$|docs\/reference\/(performance|other-workloads)\.md$)/, []],
+  // The release gate looks there for the corrections that it permits.
+  [/^CHANGELOG\.md$/, ['package']],
+  [/^(CONTRIBUTING\.md|SECURITY\.md|docs\/(api|development)\/)/, QUICK_TEST_JOBS],
   // Tests follow the manual's commands and recipes.
   [/\.md$/, [...QUICK_TEST_JOBS, 'extended', 'compat', 'kubernetes']],
-  [/^test\/compat\/kafka-suite\//, ['kafka']],
+  [/^test\/compat\/kafka-suite\//, [...QUICK_TEST_JOBS, 'kafka']],
   [/^test\/compat\/(.*\.test|support\/(matrix|cell|capability-names|capabilities))\.ts$/, ['compat']],
   [/^test\/docs\//, QUICK_TEST_JOBS],
   [/^test\/e2e\/kubernetes\//, ['kubernetes']],
-  [/^test\/e2e\/regressions\//, ['regressions']],
+  [/^test\/e2e\/regressions\//, [...QUICK_TEST_JOBS, 'regressions']],
   [/^test\/systems\//, ['systems']],
   [/\.long\.test\.ts$/, ['package']],
   [/\.slow\.test\.ts$/, ['extended', 'chaos', 'package', 'nodes']],
@@ -61,6 +60,31 @@ const git = (...args) => output('git', ...args)
 const linesOf = (text) => text.split('\n').filter((line) => line !== '')
 /** @param {string} file */
 const read = (file) => readFileSync(file, 'utf8')
+const isClean = () => git('status', '--porcelain', '--untracked-files=normal') === ''
+/** @param {string} from @param {string} to */
+const changedFiles = (from, to) => linesOf(git('diff', '--name-only', '--no-renames', from, to, '--'))
+/** @param {string} shard */
+const obstacleOf = (shard) => output('bash', '.ci/run', 'obstacle', shard)
+const releaseSet = () => linesOf(output('bash', '.ci/run', 'list', 'release'))
+/** @param {string} version */
+const recordsOf = (version) => resolve(git('rev-parse', '--git-common-dir'), 'releases', version)
+
+/** @param {string} version @returns {Results} */
+function readResults(version) {
+  const file = join(recordsOf(version), 'results.json')
+  return existsSync(file) ? JSON.parse(read(file)) : {}
+}
+
+/** Two commands would overwrite each other's results. @param {string} version */
+function lock(version) {
+  const file = join(recordsOf(version), 'pid')
+  mkdirSync(recordsOf(version), { recursive: true })
+  const holder = existsSync(file) ? read(file) : ''
+  if (spawnSync('ps', ['-p', holder]).status === 0)
+    throw new Refusal(`process ${holder} is running this release. If that is not so, delete ${file}`)
+  writeFileSync(file, String(process.pid))
+  process.once('exit', () => rmSync(file, { force: true }))
+}
 
 /** Fails instead of leaving a file unchanged. @param {string} file @param {RegExp} pattern @param {string} replacement */
 function replaceIn(file, pattern, replacement) {
@@ -74,7 +98,7 @@ function commit(message, change) {
   try {
     change()
     git('add', '--all')
-    if (git('status', '--porcelain') !== '') git('commit', '--quiet', '--message', message)
+    if (!isClean()) git('commit', '--quiet', '--message', message)
   } catch (error) {
     git('add', '--all')
     git('reset', '--quiet', '--hard')
@@ -100,12 +124,12 @@ function setVersion(version) {
   })
 }
 
-/** Whether a result still holds for the head. @param {string} shard @param {Result | undefined} result */
-function hasPassed(shard, result) {
+/** Whether a result still holds for a commit. @param {string} shard @param {Result | undefined} result */
+function hasPassed(shard, result, revision = 'HEAD') {
   if (result?.state !== 'passed') return false
   const job = shard.replace(/-\d+$/, '')
   try {
-    return !linesOf(git('diff', '--name-only', '--no-renames', result.commit, 'HEAD', '--')).some(
+    return !changedFiles(result.commit, revision).some(
       (file) =>
         job === 'commit' ||
         (AFFECTED_JOBS.find(([pattern]) => pattern.test(file))?.[1].includes(job) ?? true),
@@ -121,8 +145,9 @@ function hasPassed(shard, result) {
  * @returns {Promise<Pick<Result, 'state' | 'summary'>>}
  */
 async function runShard(shard, seed, scratch, log) {
-  const obstacle = output('bash', '.ci/run', 'obstacle', shard)
+  const obstacle = obstacleOf(shard)
   if (obstacle !== '') return { state: 'not run', summary: obstacle }
+  git('-C', join(scratch, 'millrace'), 'reset', '--quiet', '--hard')
   const env = { COMPAT_CACHE: join(scratch, 'compat'), ...process.env, SEED: seed }
   const child = spawn('bash', ['.ci/run', shard], {
     cwd: join(scratch, 'millrace'),
@@ -133,10 +158,11 @@ async function runShard(shard, seed, scratch, log) {
   let isInterrupted = /** @type {boolean} */ (false)
   const interrupt = () => {
     isInterrupted = true
-    process.kill(-(child.pid ?? NaN), 'SIGTERM')
+    // The whole session, because `timeout` gives each step a process group of its own.
+    if (spawnSync('pkill', ['-TERM', '-s', String(child.pid)]).status !== 0) child.kill()
   }
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP']
-  for (const signal of signals) process.once(signal, interrupt)
+  for (const signal of signals) process.on(signal, interrupt)
   writeFileSync(log, '')
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (bytes) => appendFileSync(log, bytes))
   // A process that a test has left behind would keep the pipes open.
@@ -168,15 +194,13 @@ async function withClone(head, use) {
 /**
  * Runs the shards that have no valid result, and records each at once.
  *
- * @param {string} version @param {string[]} shards @param {number} parallel - How many run at a time, each in its own clone.
+ * @param {string} version @param {string[]} shards @param {number} parallel - How many run at a time, in separate clones.
  */
 async function runShards(version, shards, parallel) {
-  const directory = resolve(git('rev-parse', '--git-common-dir'), 'releases', version)
+  const directory = recordsOf(version)
   const file = join(directory, 'results.json')
-  /** @type {Results} */
-  const results = existsSync(file) ? JSON.parse(read(file)) : {}
+  const results = readResults(version)
   const head = git('rev-parse', 'HEAD')
-  mkdirSync(directory, { recursive: true })
   const newSeed = process.env['SEED'] ?? String(parseInt(git('rev-parse', 'HEAD:src').slice(0, 7), 16))
   const waiting = [...new Set(shards)].filter((shard) => !hasPassed(shard, results[shard]))
   /** @param {string} scratch */
@@ -188,7 +212,8 @@ async function runShards(version, shards, parallel) {
       const log = join(directory, `${shard}.log`)
       console.log(`Running ${shard} with SEED=${seed}; its output is in ${log}`)
       const result = { ...(await runShard(shard, seed, scratch, log)), commit: head, seed }
-      results[shard] = result
+      // Only a pass replaces a failure.
+      if (result.state !== 'not run' || earlier?.state !== 'failed') results[shard] = result
       writeFileSync(`${file}.new`, JSON.stringify(results, null, 2))
       renameSync(`${file}.new`, file)
       console.log(lineOf(shard, result))
@@ -197,7 +222,7 @@ async function runShards(version, shards, parallel) {
   const clones = Array.from({ length: Math.min(parallel, waiting.length) }, () => withClone(head, runWaiting))
   for (const outcome of await Promise.allSettled(clones))
     if (outcome.status === 'rejected') throw outcome.reason
-  if (git('rev-parse', 'HEAD') !== head || git('status', '--porcelain') !== '')
+  if (git('rev-parse', 'HEAD') !== head || !isClean())
     throw new Refusal('the checkout has changed during the run. Commit the changes, and repeat the command')
   return results
 }
@@ -210,7 +235,7 @@ function lineOf(shard, { state, commit: hash, seed, summary }) {
 
 /** @param {string} version @param {boolean} allowsNotRun @param {string[]} only @param {number} parallel */
 async function testAndCommit(version, allowsNotRun, only, parallel) {
-  const shards = linesOf(output('bash', '.ci/run', 'list', 'release'))
+  const shards = releaseSet()
   const unknown = only.find((shard) => !shards.includes(shard))
   if (unknown !== undefined) throw new Refusal(`${unknown} is not in the release set: ${shards.join(', ')}`)
   const heading = `## ${version} (unreleased)\n`
@@ -218,7 +243,7 @@ async function testAndCommit(version, allowsNotRun, only, parallel) {
     throw new Refusal(`CHANGELOG.md lacks the heading "${heading.trim()}"`)
   setVersion(version)
   const results = await runShards(version, only.length > 0 ? only : shards, parallel)
-  const notRun = shards.filter((shard) => results[shard]?.state === 'not run')
+  const notRun = shards.filter((shard) => results[shard]?.state === 'not run' && obstacleOf(shard) !== '')
   const open = shards.filter((shard) => !notRun.includes(shard) && !hasPassed(shard, results[shard]))
   if (open.length > 0)
     throw new Refusal(
@@ -232,6 +257,17 @@ async function testAndCommit(version, allowsNotRun, only, parallel) {
   commit(
     `Release ${version}\n\nThe results of the release set, each with its commit:\n\n${lines.join('\n')}`,
     () => writeFileSync('CHANGELOG.md', read('CHANGELOG.md').replace(heading, `## ${version}\n`)),
+  )
+}
+
+/** Whether the head is a release's commit as this command writes it. @param {string} version */
+function isHeadTested(version) {
+  const results = readResults(version)
+  return (
+    changedFiles('HEAD~', 'HEAD').join() === 'CHANGELOG.md' &&
+    releaseSet().every(
+      (shard) => results[shard]?.state === 'not run' || hasPassed(shard, results[shard], 'HEAD~'),
+    )
   )
 }
 
@@ -266,21 +302,29 @@ async function main() {
   if (positionals.length !== 1 || !/^\d+\.\d+\.\d+$/.test(version))
     throw new Refusal('expected one version, as in: npm run release -- 1.2.3')
   if (!/^[1-9]\d*$/.test(values.parallel)) throw new Refusal('--parallel takes a number of shards, such as 2')
+  if (!/^(0|[1-9]\d{0,8})$/.test(process.env['SEED'] ?? '0'))
+    throw new Refusal('SEED must be a whole number of at most nine digits')
   process.chdir(git('rev-parse', '--show-toplevel'))
-  if (git('status', '--porcelain') !== '')
-    throw new Refusal('the checkout has uncommitted changes. Commit or remove them')
+  lock(version)
+  if (!isClean()) throw new Refusal('the checkout has uncommitted changes. Commit or remove them')
+  if (git('branch', '--show-current') === '') throw new Refusal('the checkout is on no branch. Switch to one')
   const tag = `v${version}`
-  const findRelease = () =>
-    linesOf(git('log', '--format=%H %s'))
-      .find((line) => line.endsWith(` Release ${version}`))
-      ?.split(' ')[0]
-  const tagged = git('tag', '--list', tag) === '' ? undefined : git('rev-parse', `${tag}^{commit}`)
-  if (tagged !== undefined && tagged !== findRelease())
-    throw new Refusal(`the tag ${tag} is on another commit`)
-  if (findRelease() === undefined)
-    await testAndCommit(version, values['allow-not-run'] === true, values.only ?? [], Number(values.parallel))
-  const hash = findRelease() ?? ''
-  if (tagged === undefined) git('tag', '--annotate', '--message', `Millrace ${version}`, tag, hash)
+  /** @param {string} revision */
+  const isRelease = (revision) => git('log', '-1', '--format=%s', revision) === `Release ${version}`
+  if (git('tag', '--list', tag) === '') {
+    if (!isRelease('HEAD'))
+      await testAndCommit(
+        version,
+        values['allow-not-run'] === true,
+        values.only ?? [],
+        Number(values.parallel),
+      )
+    if (!isHeadTested(version))
+      throw new Refusal(`the commit "Release ${version}" differs from what has passed. Undo that commit`)
+    git('tag', '--annotate', '--message', `Millrace ${version}`, tag)
+  }
+  if (!isRelease(tag)) throw new Refusal(`the tag ${tag} is on another commit`)
+  const hash = git('rev-parse', `${tag}^{commit}`)
   addToGate(version, hash)
   console.log(
     `Released ${version} as ${hash.slice(0, 8)}, with the tag ${tag}. Nothing is pushed or published.`,
@@ -290,6 +334,7 @@ async function main() {
 try {
   await main()
 } catch (error) {
-  console.error(error instanceof Refusal ? `Cannot release: ${error.message}` : error)
+  const isUsage = error instanceof Error && 'code' in error && String(error.code).startsWith('ERR_PARSE_ARGS')
+  console.error(error instanceof Refusal || isUsage ? `Cannot release: ${error.message}` : error)
   process.exitCode = 1
 }

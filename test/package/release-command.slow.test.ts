@@ -5,6 +5,7 @@ import { appendFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, wr
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
 import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
+import { isRunning } from '../support/child-process.ts'
 import { REPOSITORY } from '../support/repository.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
@@ -29,7 +30,7 @@ case $1 in
   obstacle) cat "$CONTROL/$2.obstacle" 2>/dev/null; exit 0 ;;
 esac
 echo "$1 $SEED $PWD" >>"$CONTROL/runs"
-if [ -e "$CONTROL/$1.hangs" ]; then sleep 600; fi
+if [ -e "$CONTROL/$1.hangs" ]; then timeout 600 sh -c 'echo $$ >"$0"; exec sleep 600' "$CONTROL/$1.pid"; fi
 if [ -e "$CONTROL/$1.fails" ]; then echo '1 passed, 1 failed, 0 skipped'; exit 1; fi
 echo '2 passed, 0 failed, 0 skipped'
 `
@@ -126,12 +127,16 @@ it('repeats a failed shard with its seed, and other shards only if a change can 
 })
 
 it('continues after an interruption', async () => {
-  const { cwd, env, git, runs, release, set, unset } = start()
+  const { cwd, env, git, release, set, unset } = start()
   set('sweeps-10.hangs')
   const child = spawn(process.execPath, [SCRIPT, VERSION], { cwd, env, stdio: 'ignore' })
-  await expect.poll(() => runs().length, { timeout: 60_000 }).toBe(2)
+  const pidFile = join(env.CONTROL, 'sweeps-10.pid')
+  await expect.poll(() => readFileSync(pidFile, 'utf8'), { timeout: 60_000 }).toMatch(/\d\n/)
+  const second = release('--only', 'systems-1')
   child.kill('SIGINT')
   expect(await once(child, 'exit')).toEqual([1, null])
+  expect(second).toMatchObject({ status: 1, stderr: expect.stringContaining('is running'), ran: [] })
+  await expect.poll(() => isRunning(Number(readFileSync(pidFile, 'utf8'))), { timeout: 60_000 }).toBe(false)
   unset('sweeps-10.hangs')
   expect(release()).toMatchObject({ status: 0, ran: ['sweeps-10', 'systems-1'] })
   git('reset', '--quiet', '--hard', 'HEAD~')
@@ -170,8 +175,43 @@ it('records a shard that the machine cannot run, and then needs a flag', () => {
   expect(git('log', '-1', '--format=%b', `v${VERSION}`)).toMatch(/systems-1 .* not run: it needs root/)
 })
 
+it('keeps a failure when the machine can no longer run the shard', () => {
+  const { git, release, set } = start()
+  set('systems-1.fails')
+  release()
+  set('systems-1.obstacle', 'it needs root')
+  expect(release('--allow-not-run').stderr).toContain('not passed: systems-1.')
+  expect(git('tag')).toBe('')
+})
+
+it('tags only a commit whose source has passed', () => {
+  const { cwd, git, change, release } = start()
+  git('commit', '--quiet', '--allow-empty', '--message', `Release ${VERSION}`)
+  expect([release().status, git('tag')]).toEqual([1, ''])
+  git('commit', '--quiet', '--allow-empty', '--amend', '--message', `Prepare Release ${VERSION}`)
+  expect(release().ran).toHaveLength(3)
+  const released = git('rev-parse', 'HEAD~')
+  git('tag', '--delete', `v${VERSION}`)
+  git('reset', '--quiet', '--hard', released)
+  appendFileSync(join(cwd, 'src/base/build-info.ts'), '// amended\n')
+  git('commit', '--quiet', '--all', '--amend', '--no-edit')
+  expect([release().status, git('tag')]).toEqual([1, ''])
+  git('reset', '--quiet', '--hard', released)
+  git('revert', '--no-edit', 'HEAD')
+  change('src/base/build-info.ts')
+  expect(release().ran).toHaveLength(3)
+  expect(git('show', `v${VERSION}:src/base/build-info.ts`)).toContain('// changed')
+})
+
 it('changes nothing in a checkout with uncommitted work, or after a failed step', () => {
   const { cwd, git, read, change, release } = start()
+  git('checkout', '--quiet', '--detach')
+  expect(release()).toMatchObject({ status: 1, stderr: expect.stringContaining('on no branch'), ran: [] })
+  git('checkout', '--quiet', '-')
+  git('config', 'status.showUntrackedFiles', 'no')
+  writeFileSync(join(cwd, 'notes.txt'), 'draft')
+  expect(release()).toMatchObject({ status: 1, stderr: expect.stringContaining('uncommitted'), ran: [] })
+  rmSync(join(cwd, 'notes.txt'))
   writeFileSync(join(cwd, 'README.md'), 'draft')
   expect(release()).toMatchObject({ status: 1, stderr: expect.stringContaining('uncommitted'), ran: [] })
   expect(read('README.md')).toBe('draft')
