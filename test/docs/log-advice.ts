@@ -40,7 +40,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'broker.not_a_voter':
     '`controller.quorum.voters` lists this node, although it does not vote. The node works, but does not count towards the quorum. Use the same list as the other nodes.',
   'broker.records_worker_failed':
-    'The broker tries the worker again later. No data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
+    'The main thread works meanwhile, and no data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
   'broker.shutdown_failed':
     'A broker that had failed could not close everything. Look for the earlier error. The next start may [check the logs as after a crash](../operations/recovery.md#restart-after-a-crash).',
   'broker.topic_names_collide':
@@ -386,7 +386,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'sasl.no_users': 'See [users](../operations/authentication.md#users).',
   'sasl.unexpected_error': `The broker closes the connection without a login. ${BUG}`,
   'schemas.worker_failed':
-    'The broker tries the worker again later. No data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
+    'The main thread works meanwhile, and no data is at risk. If you bundle an embedded broker, keep `millrace` out of the bundle.',
   'scrub.corrupt': `The [scrub](../operations/backup.md#scrub) tries to repair the segment from another replica; a later line has the result. ${DISK}`,
   'scrub.failed': 'The segment is unchanged and not verified.',
   'scrub.repaired':

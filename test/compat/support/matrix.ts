@@ -27,6 +27,12 @@ export class MatrixReporter implements Reporter {
       const section = pattern.exec(document)![0]
       const { results, reasons } = collect(modules, columns)
       stale.push(...compare(header, results, findTable(section, header) ?? []))
+      for (const [client, capability] of findTable(section, REASONS_HEADER) ?? [])
+        if (
+          results.some(([ran]) => ran === client) &&
+          !reasons.some((row) => row[0] === client && row[1] === capability)
+        )
+          stale.push(`  ${client}, ${capability}: it ran, but the page has it as not run`)
       const merge = (titles: readonly string[], rows: Table): string => {
         const kept = (findTable(section, titles) ?? []).filter(
           ([client]) => !results.some(([ran]) => ran === client),
