@@ -31,6 +31,7 @@ const QUICK_TEST_JOBS = ['package', 'nodes', 'systems']
  */
 const AFFECTED_JOBS = [
   [/^(\.github\/|scripts\/release\.js$|docs\/reference\/(performance|other-workloads)\.md$)/, []],
+  [/^test\/package\/release-command\.slow\.test\.ts$/, []],
   // The release gate looks there for the corrections that it permits.
   [/^CHANGELOG\.md$/, ['package']],
   [/^(CONTRIBUTING\.md|SECURITY\.md|docs\/(api|development)\/)/, QUICK_TEST_JOBS],
@@ -75,14 +76,26 @@ function readResults(version) {
   return existsSync(file) ? JSON.parse(read(file)) : {}
 }
 
+/** @param {number} pid */
+function isRunning(pid) {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
+  }
+}
+
 /** Two commands would overwrite each other's results. @param {string} version */
 function lock(version) {
   const file = join(recordsOf(version), 'pid')
   mkdirSync(recordsOf(version), { recursive: true })
-  const holder = existsSync(file) ? read(file) : ''
-  if (spawnSync('ps', ['-p', holder]).status === 0)
-    throw new Refusal(`process ${holder} is running this release. If that is not so, delete ${file}`)
-  writeFileSync(file, String(process.pid))
+  const holder = existsSync(file) ? Number(read(file)) : 0
+  if (holder > 0 && !isRunning(holder)) rmSync(file, { force: true })
+  try {
+    writeFileSync(file, String(process.pid), { flag: 'wx' })
+  } catch {
+    throw new Refusal(`another command is running this release. If that is not so, delete ${file}`)
+  }
   process.once('exit', () => rmSync(file, { force: true }))
 }
 
@@ -148,6 +161,7 @@ async function runShard(shard, seed, scratch, log) {
   const obstacle = obstacleOf(shard)
   if (obstacle !== '') return { state: 'not run', summary: obstacle }
   git('-C', join(scratch, 'millrace'), 'reset', '--quiet', '--hard')
+  git('-C', join(scratch, 'millrace'), 'clean', '--quiet', '--force', '-d')
   const env = { COMPAT_CACHE: join(scratch, 'compat'), ...process.env, SEED: seed }
   const child = spawn('bash', ['.ci/run', shard], {
     cwd: join(scratch, 'millrace'),
@@ -240,7 +254,9 @@ async function testAndCommit(version, allowsNotRun, only, parallel) {
   if (unknown !== undefined) throw new Refusal(`${unknown} is not in the release set: ${shards.join(', ')}`)
   const heading = `## ${version} (unreleased)\n`
   if (!read('CHANGELOG.md').includes(heading))
-    throw new Refusal(`CHANGELOG.md lacks the heading "${heading.trim()}"`)
+    throw new Refusal(
+      `CHANGELOG.md lacks the heading "${heading.trim()}". Add it, or restore the release's tag`,
+    )
   setVersion(version)
   const results = await runShards(version, only.length > 0 ? only : shards, parallel)
   const notRun = shards.filter((shard) => results[shard]?.state === 'not run' && obstacleOf(shard) !== '')
@@ -263,11 +279,14 @@ async function testAndCommit(version, allowsNotRun, only, parallel) {
 /** Whether the head is a release's commit as this command writes it. @param {string} version */
 function isHeadTested(version) {
   const results = readResults(version)
+  const message = git('log', '-1', '--format=%B')
   return (
     changedFiles('HEAD~', 'HEAD').join() === 'CHANGELOG.md' &&
-    releaseSet().every(
-      (shard) => results[shard]?.state === 'not run' || hasPassed(shard, results[shard], 'HEAD~'),
-    )
+    releaseSet().every((shard) => {
+      const result = results[shard]
+      const isValid = result?.state === 'not run' || hasPassed(shard, result, 'HEAD~')
+      return result !== undefined && isValid && message.includes(lineOf(shard, result))
+    })
   )
 }
 
@@ -278,7 +297,8 @@ function addToGate(version, hash) {
   const level = [...levels.matchAll(/^ {2}[A-Z_]+: (\d+),/gm)].at(-1)?.[1]
   if (level === undefined)
     throw new Refusal('src/metadata/features.ts has no feature level. Adapt scripts/release.js')
-  if (read(GATE.releases).includes(`'${hash.slice(0, 8)}'`)) return
+  const isLatest = read('package.json').includes(`"version": "${version}"`)
+  if (!isLatest || read(GATE.releases).includes(`'${hash.slice(0, 8)}'`)) return
   const reason = `Later commits are compared with it and upgraded from it. Feature level ${level}\nis closed.`
   commit(`Add ${version} to the release gate\n\n${reason}`, () => {
     // A release without a new level replaces the last one of that level.

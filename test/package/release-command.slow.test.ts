@@ -168,9 +168,13 @@ it('runs shards side by side in separate clones, and keeps every result after an
 })
 
 it('records a shard that the machine cannot run, and then needs a flag', () => {
-  const { git, release, set } = start()
+  const { git, change, release, set } = start()
   set('systems-1.obstacle', 'it needs root')
   expect(release()).toMatchObject({ status: 1, stderr: expect.stringContaining('--allow-not-run') })
+  change('CHANGELOG.md')
+  git('commit', '--quiet', '--amend', '--message', `Release ${VERSION}`)
+  expect([release().status, git('tag')]).toEqual([1, ''])
+  git('reset', '--quiet', '--hard', 'HEAD~')
   expect(release('--allow-not-run')).toMatchObject({ status: 0, ran: [] })
   expect(git('log', '-1', '--format=%b', `v${VERSION}`)).toMatch(/systems-1 .* not run: it needs root/)
 })
@@ -201,6 +205,15 @@ it('tags only a commit whose source has passed', () => {
   change('src/base/build-info.ts')
   expect(release().ran).toHaveLength(3)
   expect(git('show', `v${VERSION}:src/base/build-info.ts`)).toContain('// changed')
+})
+
+it('leaves the gate alone when an earlier release is repeated', () => {
+  const { cwd, env, git, change, release } = start()
+  release()
+  change('CHANGELOG.md', '\n## 99.0.1 (unreleased)\n')
+  execFileSync(process.execPath, [SCRIPT, '99.0.1'], { cwd, env })
+  const head = git('rev-parse', 'HEAD')
+  expect([release().status, git('rev-parse', 'HEAD')]).toEqual([0, head])
 })
 
 it('changes nothing in a checkout with uncommitted work, or after a failed step', () => {
