@@ -76,6 +76,8 @@ const FETCH_BYTES_MAX = 4 * 1024 * 1024
  * partition.
  */
 const FULL_MS_MAX = 250
+/** The size limit of a fetch of the overdraft. A broker returns the first batch regardless of the limit. */
+const ONE_BATCH = 1
 /**
  * A partition with more unfetched records than this has a backlog. Such a partition may use only a part of the
  * overdraft: the bytes that `#mayOverdraw` allows beyond `prefetchBytesMax`. The rest is kept for partitions
@@ -269,8 +271,7 @@ export class Fetcher {
     this.#firstPartitionIndex = count === 0 ? 0 : (this.#firstPartitionIndex + 1) % count
     for (const [link, plan] of plans) {
       if (isOverdrawn) {
-        // A limit of 1 byte fetches a single batch, because a broker returns the first batch regardless of the limit.
-        this.#fetch(link, plan, 1, Math.min(FULL_MS_MAX, this.#config.maxWaitMs), nowMs)
+        this.#fetch(link, plan, ONE_BATCH, Math.min(FULL_MS_MAX, this.#config.maxWaitMs), nowMs)
         continue
       }
       if (budgetBytes <= 0) {
@@ -374,12 +375,18 @@ export class Fetcher {
    * Frees a connection for each partition whose next fetch is urgent (`needsPromptFetch`), for example after a seek. If
    * both connections to the partition's broker are busy, the fetch on the second connection is abandoned. The
    * partitions of the abandoned fetch are requested again.
+   *
+   * A partition that has caught up instead waits for a fetch of the overdraft, which takes at most `FULL_MS_MAX`. Such fetches leave
+   * out most partitions, so both lanes are often busy, and each record of a quiet partition could cost a new connection.
    */
   #freeLaneForPromptFetch(nowMs: number): void {
     for (const partition of this.#partitions) {
       if (!partition.needsPromptFetch || !canBeFetched(partition) || partition.notBeforeMs > nowMs) continue
       const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs))
       if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
+      const hasCaughtUp =
+        partition.highWatermark !== UNKNOWN && partition.fetchOffset >= partition.highWatermark
+      if (hasCaughtUp && lanes.some((lane) => this.#inFlight.get(lane)!.maxBytes === ONE_BATCH)) continue
       this.#abandon(lanes.at(-1)!)
     }
   }

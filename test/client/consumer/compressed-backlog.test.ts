@@ -1,5 +1,5 @@
 /** The memory of a consumer whose backlog is far larger after decompression. */
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { FetchedChunk } from '../../../src/client/consumer/fetched-chunk.ts'
 import { CodecSet, loadCodec } from '../../../src/records/compression/codec-set.ts'
 import { range, repeat, startScene } from '../group/service-scene.ts'
@@ -118,6 +118,46 @@ it('serves a partition with a backlog although one fetch has exceeded a small bu
     }
   })
   expect(Math.min(...counts)).toBeGreaterThan(3)
+})
+
+describe('a member whose buffer a paused partition has filled', () => {
+  async function start(scene) {
+    await scene.send(repeat('a'.repeat(1_000), 200))
+    const client = scene.world.client('a')
+    const member = scene.member({ prefetchBytesMax: 50_000 }, client)
+    const seen = { connects: 0, records: 0 }
+    client.on('connect', () => seen.connects++)
+    void member.run(({ partition }) => {
+      if (partition === 0) member.pause([{ topic: 't', partition }])
+      else seen.records++
+    })
+    await scene.world.clock.advance(3_000)
+    seen.connects = 0
+    return seen
+  }
+
+  it('keeps its connections while other partitions get single records', async () => {
+    await using scene = await startScene({ t: 9 })
+    const seen = await start(scene)
+    for (const index of range(80)) {
+      await scene.send(['live'], 1 + (index % 8))
+      await scene.world.clock.advance(70)
+    }
+    await scene.world.clock.advance(300)
+    expect(seen.records).toBe(80)
+    expect(seen.connects).toBeLessThan(3)
+  })
+
+  it('reads the backlog of another partition without waiting for the polls of idle ones', async () => {
+    await using scene = await startScene({ t: 9 })
+    const seen = await start(scene)
+    const producer = scene.driver.producer({ batchBytesMax: 1_100 })
+    await scene.world.run(
+      producer.sendAll(repeat({ topic: 't', partition: 1, value: 'a'.repeat(1_000) }, 200)),
+    )
+    await scene.world.clock.advance(2_000)
+    expect(seen.records).toBe(200)
+  })
 })
 
 it.each([1, 500, 3_000, 20_000])(
