@@ -46,12 +46,13 @@ export async function runReaders(run: Run, program: Reading): Promise<void> {
 
   const start = (name: string) => {
     let bytes = 0
-    const client = run.client(name, {}, (size) => {
+    const count = (size: number) => {
       // Each broker has its own quota, and throttles after it has responded.
       const rate = (quotaRate ?? Infinity) * program.brokers
       run.raise('quotaPercent', '', quotaPercent(bytes, rate, run.nowMs - startMs))
       bytes += size
-    })
+    }
+    const client = run.client(name, {}, count, 'reader')
     const { concurrency, prefetchBytesMax, partitionBytesMax } = program
     const source = { topics: TOPICS, from: 'beginning' } as const
     const options = { ...source, prefetchBytesMax, partitionBytesMax }

@@ -49,15 +49,19 @@ export class Run extends Tally {
     if (isLate) this.add('unfinished', subject)
   }
 
-  /** A client on its own machine, whose connections and requests are counted. `onResponse` gets the size of each response. */
-  client(name: string, options = {}, onResponse?: (bytes: number) => void): Client {
+  /**
+   * A client on its own machine, whose connections and requests are counted. `onResponse` gets the size of each response.
+   *
+   * @param role - Of clients with one role, the most connections count, because one may be killed before it has opened all.
+   */
+  client(name: string, options = {}, onResponse?: (bytes: number) => void, role = name): Client {
     const env = this.cluster.simulation.env(name)
     let opened: SimConnection[] = []
     const connect: Env['network']['connect'] = async (...args) => {
       const connection = await env.network.connect(...args)
       this.add('dials')
       opened = [...opened.filter(({ isClosed }) => !isClosed), connection as SimConnection]
-      this.raise('connections', name, opened.length)
+      this.raise('connections', role, opened.length)
       const send = connection.send.bind(connection)
       connection.send = (message) => {
         this.add('requests')
