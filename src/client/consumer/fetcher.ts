@@ -76,8 +76,6 @@ const FETCH_BYTES_MAX = 4 * 1024 * 1024
  * partition.
  */
 const FULL_MS_MAX = 250
-/** The size limit of a fetch of the overdraft. A broker returns the first batch regardless of the limit. */
-const ONE_BATCH = 1
 /**
  * A partition with more unfetched records than this has a backlog. Such a partition may use only a part of the
  * overdraft: the bytes that `#mayOverdraw` allows beyond `prefetchBytesMax`. The rest is kept for partitions
@@ -109,6 +107,7 @@ interface PlannedFetch {
 interface InFlightFetch extends SentFetch {
   /** The size limit of the response, in bytes. It is reserved in the prefetch budget. */
   readonly maxBytes: number
+  readonly isOverdraft: boolean
   /** The requested topics, with their metadata at the time when the request was sent. */
   readonly topics: readonly RequestedTopic[]
   /** Whether the fetch has completed or was abandoned. A response that arrives later is ignored. */
@@ -271,7 +270,8 @@ export class Fetcher {
     this.#firstPartitionIndex = count === 0 ? 0 : (this.#firstPartitionIndex + 1) % count
     for (const [link, plan] of plans) {
       if (isOverdrawn) {
-        this.#fetch(link, plan, ONE_BATCH, Math.min(FULL_MS_MAX, this.#config.maxWaitMs), nowMs)
+        // A limit of 1 byte fetches a single batch, because a broker returns the first batch regardless of the limit.
+        this.#fetch(link, plan, 1, Math.min(FULL_MS_MAX, this.#config.maxWaitMs), nowMs, true)
         continue
       }
       if (budgetBytes <= 0) {
@@ -385,8 +385,8 @@ export class Fetcher {
       const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs))
       if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
       const hasCaughtUp =
-        partition.highWatermark !== UNKNOWN && partition.fetchOffset >= partition.highWatermark
-      if (hasCaughtUp && lanes.some((lane) => this.#inFlight.get(lane)!.maxBytes === ONE_BATCH)) continue
+        partition.highWatermark !== UNKNOWN && partition.fetchOffset === partition.highWatermark
+      if (hasCaughtUp && lanes.some((lane) => this.#inFlight.get(lane)!.isOverdraft)) continue
       this.#abandon(lanes.at(-1)!)
     }
   }
@@ -445,6 +445,7 @@ export class Fetcher {
     maxBytes: number,
     maxWaitMs: number,
     nowMs: number,
+    isOverdraft = false,
   ): void {
     const requested = partitions.map((partition) => ({
       partition,
@@ -456,6 +457,7 @@ export class Fetcher {
       topics: topicsOf(this.#cluster, partitions),
       requested,
       sendsRack,
+      isOverdraft,
       guessedOffset: null,
       isDropped: false,
       next: null,

@@ -151,13 +151,39 @@ describe('a member whose buffer a paused partition has filled', () => {
   it('reads the backlog of another partition without waiting for the polls of idle ones', async () => {
     await using scene = await startScene({ t: 9 })
     const seen = await start(scene)
+    // These records divide the idle partitions between both connections.
+    for (const partition of [2, 3, 4]) {
+      await scene.send(['live'], partition)
+      await scene.world.clock.advance(70)
+    }
     const producer = scene.driver.producer({ batchBytesMax: 1_100 })
     await scene.world.run(
       producer.sendAll(repeat({ topic: 't', partition: 1, value: 'a'.repeat(1_000) }, 200)),
     )
     await scene.world.clock.advance(2_000)
-    expect(seen.records).toBe(200)
+    expect(seen.records).toBe(203)
   })
+})
+
+it('ends a long poll for a resumed partition, also if each fetch is limited to one batch', async () => {
+  await using scene = await startScene({ t: 3 })
+  const options = { topics: ['t'], from: 0, partitionBytesMax: 1, maxWaitMs: 20_000 }
+  const consumer = scene.world.client('a').consumer(options)
+  const seen = []
+  void (async () => {
+    for await (const { partition } of consumer) {
+      seen.push(partition)
+      if (partition === 2) consumer.pause([{ topic: 't', partition }])
+    }
+  })()
+  for (const partition of [2, 0, 1, 0, 2]) {
+    await scene.send(['live'], partition)
+    await scene.world.clock.advance(200)
+  }
+  expect(seen).toEqual([2, 0, 1, 0])
+  consumer.resume([{ topic: 't', partition: 2 }])
+  await scene.world.clock.advance(200)
+  expect(seen).toHaveLength(5)
 })
 
 it.each([1, 500, 3_000, 20_000])(
