@@ -123,14 +123,24 @@ it.skipIf(missing !== null)(
       (await postgres.query(`SELECT 1 FROM pg_replication_slots WHERE ${condition}`)).length > 0
     await until(
       'the slot releases the log of other tables while its own is idle',
-      () => hasSlot(`confirmed_flush_lsn >= '${position}'`),
+      async () => {
+        // PostgreSQL moves `restart_lsn` only after a checkpoint, or about every 15 s.
+        await postgres.query('CHECKPOINT')
+        return hasSlot(`restart_lsn >= '${position}'`)
+      },
       WAIT_MS,
     )
 
     // The slot is now ahead of the offset that Connect has stored, which must not lose or repeat a change.
     const call = async (method, path) => {
-      const response = await fetch(connector + path, { method })
-      expect(response.ok, await response.text()).toBe(true)
+      // Connect can wait a minute for the killed broker, and then responds with status 500.
+      const isDone = async () => {
+        const response = await fetch(connector + path, { method })
+        const text = await response.text()
+        expect(response.ok || response.status === 500, text).toBe(true)
+        return response.ok
+      }
+      await until(`Connect accepts ${method} ${path}`, isDone, WAIT_MS)
     }
     const stop = async () => {
       await call('PUT', '/stop')
