@@ -71,7 +71,7 @@ it('[below-min-isr] [NOT_ENOUGH_REPLICAS] starting the broker that is out of syn
   expect(await cluster.read()).toEqual([...RECORDS, 'd'])
 })
 
-it('[no-controller] [No controller is active] starting a second voter elects a controller', async () => {
+it('[no-controller] starting a second voter elects a controller', async () => {
   const cluster = await OperatedCluster.start()
   for (const id of [2, 3]) cluster.kill(cluster.host(id), 'crash')
   await cluster.untilFinding('no-controller')
@@ -209,7 +209,7 @@ it.each(['clock', 'setting'])(
   },
 )
 
-it('[A new cluster logs broker.join_blocked] it forms once all voters run', async () => {
+it('broker.join_blocked: a new cluster forms once all voters run', async () => {
   const cluster = new OperatedCluster()
   for (const id of [1, 2]) void cluster.begin(cluster.host(id))
   await cluster.untilLogged('broker.join_blocked')
@@ -221,7 +221,7 @@ it('[A new cluster logs broker.join_blocked] it forms once all voters run', asyn
 it.each([
   ['cluster.secret', 'another secret than the others have'],
   ['cluster.id', 'simulated-cluster-0002'],
-])('[peer.rejected] a new broker joins once its %s is corrected', async (name, value) => {
+])('peer.rejected: a new broker joins once its %s is corrected', async (name, value) => {
   const cluster = await OperatedCluster.start()
   const added = cluster.addHost()
   cluster.begin(added, { [name]: value }).catch(() => undefined) // It may stop by itself.

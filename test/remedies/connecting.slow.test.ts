@@ -105,7 +105,7 @@ it('[A client connects, then tries localhost] advertised.listeners leads it to t
 })
 
 it.runIf(HAS_IPV6_LOOPBACK)(
-  '[localhost leads to another program] each of the three remedies reaches the broker',
+  'network.ipv6_loopback_in_use: each of the three remedies reaches the broker',
   async () => {
     const [port, otherPort] = await reservePorts(2)
     const program = createServer((socket) => socket.destroy()).listen(port, '::1')

@@ -16,7 +16,7 @@ function flipSecondRecord(cluster, id) {
 }
 
 it.each(['repaired', 'repaired after a reboot', 'replaced'])(
-  '[I/O errors] [log.directory_offline] the broker returns on a disk that is %s',
+  '[I/O errors] the broker returns on a disk that is %s',
   async (remedy) => {
     const cluster = await OperatedCluster.start()
     const [host, disk] = [cluster.host(1), cluster.disk(1)]

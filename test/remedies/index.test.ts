@@ -12,7 +12,6 @@ import { REPOSITORY } from '../support/repository.ts'
 
 type Test = readonly [file: string, title: string]
 
-const SPILL: Test = ['log/cleanup/spilled-keys.test.ts', 'is used again once disk space is freed']
 const QUORUM: Test = [
   'cli/cluster/quorum-recover.slow.test.ts',
   'M13: `cluster quorum recover` and `topic elect --all-topics` bring a cluster back from one disk',
@@ -38,7 +37,6 @@ const ELSEWHERE: Readonly<Record<string, readonly Test[]>> = {
     'Full disk with a compacted topic: the last resort frees the disks',
   ),
   'no-controller': [QUORUM],
-  'No controller is active': [QUORUM],
   'broker-down': [
     [
       'sim/scenarios/raft/restored-volumes.test.ts',
@@ -46,7 +44,6 @@ const ELSEWHERE: Readonly<Record<string, readonly Test[]>> = {
     ],
     ['e2e/secured-procedures.slow.test.ts', 'replaces a disk'],
   ],
-  'log.compaction_spill_skipped': [SPILL],
 }
 
 /** Why no test can follow it. */
@@ -75,8 +72,6 @@ function listRemedies(): string[] {
   const sections = read('docs/operations/recovery.md').match(/(?<=^##+ ).*/gm)
   const symptoms = read('docs/operations/troubleshooting.md')
     .match(/(?<=^\| )(?!Symptom |---)[^|]+/gm)
-    // A row may have the same remedy for several events.
-    .flatMap((cell) => cell.split(/(?<=`), (?=`[^()]*$)/))
     .map((cell) => cell.replace(/\(.*\)|`/g, '').trim())
   const codes = ERROR_CODES.filter((code) => read('docs/reference/errors.md').includes(`### \`${code}\``))
   return [...union.match(/(?<=')[\w-]+(?=')/g), ...sections, ...symptoms, ...codes]

@@ -28,7 +28,7 @@ it('[POLICY_VIOLATION] the halves of a request that is too large succeed', async
   for (const topic of topics) expect(await validate([topic])).toMatchObject([topic])
 })
 
-it("[A group's lag grows] group describe names the member that is behind", async () => {
+it('MillraceConsumerGroupStalled: group describe names the member that is behind', async () => {
   const cluster = await OperatedCluster.start([1], ONE)
   const { clock } = cluster.simulation.env('slow-worker')
   const group = cluster
@@ -77,7 +77,7 @@ it('[OFFSET_OUT_OF_RANGE] a group continues after group seek', async () => {
   expect(await firstOffset()).toBe(2)
 })
 
-it('[stuck-transaction] [read_committed consumers stop] aborting a hanging transaction lets them advance', async () => {
+it('[stuck-transaction] aborting a hanging transaction lets read_committed consumers advance', async () => {
   const settings = { 'transaction.partition.verification.enable': 'false' }
   const cluster = await OperatedCluster.start([1], { ...ONE, settings })
   // A faulty client, which writes without adding the partition.
@@ -114,7 +114,7 @@ it.each([
     'other',
     ['topic create other --config retention.ms=-1', 'queue configure jobs --dead-letter-topic other'],
   ],
-])('[dead-letter-failure] [A queue keeps failed jobs] they reach the topic %s', async (topic, remedy) => {
+])('[dead-letter-failure] failed jobs reach the topic %s', async (topic, remedy) => {
   const cluster = await OperatedCluster.start([1], ONE)
   await cluster.succeed(
     'queue configure jobs --from beginning --delivery-limit 1 --dead-letter-topic missing',
@@ -288,7 +288,7 @@ it('[mirror-errors] mirror status names the remedy for a recreated source topic,
   expect(await target.read()).toEqual(['new'])
 })
 
-it('[log.journal_no_space] the journal is used again once there is space', async () => {
+it('log.journal_no_space: the journal is used again once there is space', async () => {
   const cluster = await OperatedCluster.start([1], ONE)
   await cluster.succeed('topic create busy --partitions 32')
   const disk = cluster.disk(1)
