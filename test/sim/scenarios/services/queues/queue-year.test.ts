@@ -103,7 +103,7 @@ it('J7: runs every job and tick once in 400 days, with restarts and a restore, a
 it('J7: with names, replacements, priorities and outcomes, its state and its memory level off', async () => {
   const queue = { priorities: ['urgent', 'normal'], outcomes: true }
   const world = await QueueWorld.start({ queue, settings: { 'offsets.retention.check.interval.ms': '2000' } })
-  const [loads, finds] = [vi.spyOn(JobNames.prototype, 'load'), vi.spyOn(IdTable.prototype, 'find')]
+  const [loads, finds] = [vi.spyOn(JobNames.prototype, 'load'), vi.spyOn(IdTable.prototype, 'findNewest')]
   onTestFinished(() => [loads, finds].forEach((spy) => spy.mockRestore()))
   const [expected, ran, sizes] = [[], [], []]
 
