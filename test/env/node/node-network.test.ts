@@ -652,7 +652,7 @@ describe('memory of what arrives', () => {
   })
 
   test('X1: a message of a usual length does not wait for huge ones', async () => {
-    const server = await serve(BOUNDS)
+    const server = await serve(BOUNDS, {}, () => 0)
     await stall(server)
     await stall(server)
     const honest = await raw(server)
@@ -664,7 +664,7 @@ describe('memory of what arrives', () => {
   })
 
   test('X1: a node of the cluster does not wait for the messages of clients', async () => {
-    const server = await serve(BOUNDS)
+    const server = await serve(BOUNDS, {}, () => 0)
     const node = await rawWebSocket(server)
     server.connections[0]!.setBounds({ isTrusted: true })
     await stall(server)
