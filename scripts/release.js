@@ -24,10 +24,17 @@ import { parseArgs } from 'node:util'
 /** @typedef {Record<string, Result | undefined>} Results */
 
 const QUICK_TEST_JOBS = ['package', 'nodes', 'systems']
+/** Matches the scenarios that `npm test` leaves out, and that the job `nodes` runs as portable tests. */
+const PORTABLE_SCENARIOS = {
+  /** @param {string} file */
+  test: (file) =>
+    /^test\/sim\/scenarios\/.*(?<!\.slow|\.long)\.test\.ts$/.test(file) &&
+    !read('test/support/suites.ts').includes(`'${file}'`),
+}
 /**
  * The jobs besides `commit` that a changed file can affect. The first matching pattern counts, and any other file affects all jobs.
  *
- * @type {[RegExp, string[]][]}
+ * @type {[Pick<RegExp, 'test'>, string[]][]}
  */
 const AFFECTED_JOBS = [
   [/^(\.github\/|scripts\/release\.js$|docs\/reference\/(performance|other-workloads)\.md$)/, []],
@@ -43,6 +50,7 @@ const AFFECTED_JOBS = [
   [/^test\/e2e\/kubernetes\//, ['kubernetes']],
   [/^test\/e2e\/regressions\//, [...QUICK_TEST_JOBS, 'regressions']],
   [/^test\/systems\//, ['systems']],
+  [PORTABLE_SCENARIOS, ['nodes']],
   [/\.long\.test\.ts$/, ['package']],
   [/\.slow\.test\.ts$/, ['extended', 'chaos', 'package', 'nodes']],
   [/\.test\.ts$/, QUICK_TEST_JOBS],

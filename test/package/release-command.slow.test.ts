@@ -7,6 +7,7 @@ import { expect, it } from 'vitest'
 import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
 import { isRunning } from '../support/child-process.ts'
 import { REPOSITORY } from '../support/repository.ts'
+import { QUICK_SCENARIOS } from '../support/suites.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const SCRIPT = join(REPOSITORY, 'scripts/release.js')
@@ -22,6 +23,7 @@ const COPIED = [
   'src/metadata/features.ts',
   'test/package/release-gate.ts',
   'test/support/previous-release.ts',
+  'test/support/suites.ts',
 ]
 /** A file in $CONTROL makes a shard fail, hang or meet an obstacle. */
 const SHARDS = `
@@ -124,6 +126,16 @@ it('repeats a failed shard with its seed, and other shards only if a change can 
     ['sweeps-10', true],
     ['systems-1', false],
   ])
+})
+
+it('repeats the shards of `npm test` for a scenario only if that command runs it', () => {
+  const { change, release, set } = start()
+  set('sweeps-10.fails')
+  release()
+  change('test/sim/scenarios/portable.test.ts')
+  expect(release().ran).toEqual(['commit', 'sweeps-10'])
+  change(QUICK_SCENARIOS[0])
+  expect(release().ran).toEqual(['commit', 'sweeps-10', 'systems-1'])
 })
 
 it('continues after an interruption', async () => {
