@@ -48,6 +48,8 @@ const AFFECTED_JOBS = [
   [/^test\/compat\/(.*\.test|support\/(matrix|cell|capability-names|capabilities))\.ts$/, ['compat']],
   [/^test\/docs\//, QUICK_TEST_JOBS],
   [/^test\/e2e\/kubernetes\//, ['kubernetes']],
+  // The quick tests of that folder import none of these.
+  [/^test\/e2e\/regressions\/(main|child|run|values|reading|writing|raw-writing)\.ts$/, ['regressions']],
   [/^test\/e2e\/regressions\//, [...QUICK_TEST_JOBS, 'regressions']],
   [/^test\/systems\//, ['systems']],
   [PORTABLE_SCENARIOS, ['nodes']],
