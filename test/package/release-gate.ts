@@ -19,21 +19,10 @@ const PUBLIC_FOLDERS = [
 ].map((name) => `test/${name}`)
 
 /** Internal modules that those tests import and that have moved since: the old text and the new. */
-const MOVED: Record<string, string> = {
-  // A test's example of a backup format that does not exist yet.
-  "version = 6)), 'format version is 6'": "version = 7)), 'format version is 7'",
-  'client/group/classic-': 'client/group/membership/classic-',
-  'client/group/progress.ts': 'client/group/commits/progress.ts',
-}
+const MOVED: Record<string, string> = {}
 
 /** Tests of the last release that fail now. A change that users can notice is also listed in the upgrade notes or the changelog. */
-const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
-  {
-    file: 'test/client/group/progress.test.ts',
-    title: /counts an offset reset to a lower offset as a rewind/,
-    reason: 'It calls an internal method that is now a function of processed-offset.ts.',
-  },
-]
+const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = []
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
 export async function expectReleasedTestsToPass(coverage) {

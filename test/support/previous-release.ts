@@ -32,6 +32,7 @@ export const RELEASES = {
   6: '3eda55bd',
   7: 'a749782e',
   8: '2a48cd74',
+  9: 'f000ed17',
 }
 export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]
