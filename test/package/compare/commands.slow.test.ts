@@ -38,6 +38,7 @@ const VARYING = [
   /cluster balance .*\.bytes$/,
   /broker list .*\.(version|commit)$/,
   /mirror .*\.(instance|sourceClusterId|updatedMs|sourceSeenMs|lagMs|(source|target)Checksum|remedy)$/,
+  /queue describe .*\.activity\.\w+Ms$/,
   /salvage .*\.(oldestMs|newestMs)$/,
   /config explain .*\.(description|doc)$/,
 ]
