@@ -84,7 +84,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
       if (NO_CONTROLLER.has(codeOf(error))) return { quorum: null, reassignments: [] }
       throw error
     })
-  // Ignore a failure, because earlier releases have no balancer.
+  // Ignore a failure, because Kafka has no balancer.
   const balance = reassignments.length === 0 ? null : await admin.describeBalance(options).catch(() => null)
   const topics = await admin.describeTopics(null)
   const cluster = await admin.describeCluster()
@@ -112,8 +112,8 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const queues =
     quorum !== null && topics.some(({ name }) => name === '__consumer_offsets')
       ? await admin.describeQueues(null, options).catch(async (error: unknown) => {
-          // Report only a denied request here. Unavailable brokers are covered by other findings.
-          if (codeOf(error).endsWith('AUTHORIZATION_FAILED'))
+          // Report only a refused request here. Unavailable brokers are covered by other findings.
+          if (codeOf(error).endsWith('AUTHORIZATION_FAILED') || codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
             await context.err.note(`Cannot check the queues: ${describeError(error).message}`)
           return undefined
         })
@@ -122,7 +122,11 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const statuses =
     quorum !== null &&
     topics.some(({ name, partitions }) => name === KEY_STORE_TOPIC && partitions[0]?.leader !== null)
-      ? await readMirrorStatuses(client, options).catch(() => null)
+      ? await readMirrorStatuses(client, options).catch(async (error: unknown) => {
+          if (codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
+            await context.err.note(`Cannot check the mirrors: ${describeError(error).message}`)
+          return null
+        })
       : null
   return {
     cluster,

@@ -9,7 +9,7 @@ import {
   type OutputOptions,
 } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { codeOf, CommandError } from '../errors.ts'
+import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
@@ -126,8 +126,7 @@ async function validate(client: Client, levels: Readonly<Record<string, number>>
     // Add advice, because the error of an older controller lists its supported levels but no remedy.
     if (cause instanceof Error && cause.message.includes('the controller supports'))
       throw new CommandError(EXIT.failed, cause.message, FINISH_ROLLING, { cause })
-    if (codeOf(cause) !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw cause
-    throw new CommandError(EXIT.failed, OLDER_BROKER, FINISH_ROLLING, { cause })
+    throw cause
   }
 }
 
@@ -136,13 +135,13 @@ async function describeFeatures(client: Client): Promise<FeatureDescription[]> {
   if (features.length > 0) return features
   throw new CommandError(
     EXIT.failed,
-    'Cannot describe features: a broker runs a release that does not report them',
-    FINISH_ROLLING,
+    'Cannot describe features: the broker does not report any',
+    'If it runs Millrace 0.1.0, stop all nodes and start this release, which upgrades the cluster by itself',
   )
 }
 
 function parseLevel(text: string, previous?: Levels): Levels {
   const [, name, level] = /^([^=]+)=(\d{1,5})$/.exec(text) ?? []
-  if (name === undefined) throw new InvalidArgumentError('Expected NAME=LEVEL, such as millrace.version=2.')
+  if (name === undefined) throw new InvalidArgumentError('Expected NAME=LEVEL, such as millrace.version=10.')
   return new Map(previous).set(name, Number(level))
 }

@@ -68,7 +68,7 @@ export async function withTarget<T>(
 ): Promise<T> {
   return withSide(context, flags, await resolveConnection(context, flags, true), (target) =>
     interruptible(context, (signal) =>
-      // List the target's mirrored topics first: if the target is not a Millrace cluster at feature level 4, this fails with a
+      // List the target's mirrored topics first: if the target is not a Millrace cluster, this fails with a
       // helpful error.
       target
         .listLinks(signal)

@@ -1,5 +1,6 @@
 /** Copies salvaged batches to a new topic with one partition, with the request that `restore --keep-offsets` uses. */
 import { BackupClient, salvageBatches, type Client } from '../../src/index.ts'
+import { isMillrace } from '../../src/transfer/cluster-queries.ts'
 import { TransferProgress } from '../backup/transfer.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError } from '../errors.ts'
@@ -12,7 +13,6 @@ interface CopyOptions {
   readonly signal: AbortSignal
 }
 
-const FEATURE_LEVEL = 3
 /** The request timeout, which is longer than a broker restart usually takes. */
 const TIMEOUT_MS = 120_000
 /** The target size of a request, which the last batch may exceed. It also keeps a request below the broker's limit on batches. */
@@ -34,10 +34,8 @@ export async function copyToTopic(
   if (summary.lastOffset === null) throw failure('there are no committed records to copy')
   if (summary.lastOffset >= BackupClient.offsetMax)
     throw failure(`they have offsets above ${BackupClient.offsetMax}`, 'Use --to-offset')
-  const features = await admin.describeFeatures({ signal })
-  const level = features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
-  if (level < FEATURE_LEVEL)
-    throw failure(`that needs feature level ${FEATURE_LEVEL}, and the cluster is at level ${level}`)
+  if (!(await isMillrace(client, `Cannot copy the records to ${topic}`, { signal })))
+    throw failure('that needs Millrace')
   // Override the cluster's defaults, so that the topic neither rejects nor deletes a record.
   const configs = {
     'cleanup.policy': 'delete',

@@ -119,7 +119,7 @@ async function elect(
   throw new CommandError(
     EXIT.failed,
     `Cannot elect a leader for ${first.topic}-${first.partition}${more}: no replica is available with a log that it can open`,
-    'Start the other replicas, or see `millrace cluster health`. Below feature level 3, a corrupt log leads only after `millrace cluster upgrade`',
+    'Start the other replicas, or see `millrace cluster health`',
   )
 }
 

@@ -16,7 +16,7 @@ type Effect = NonNullable<LogDirDescription['partitions'][number]['trim']>
 export interface ReplicaSpace {
   readonly brokerId: number
   readonly partition: number
-  /** Null if the broker is down, is an earlier release, or denies DescribeLogDirs to this user. */
+  /** Null if the broker is down, or denies DescribeLogDirs to this user. */
   readonly effect: Effect | null
 }
 
@@ -76,9 +76,7 @@ export function describeTrimSpace(
       `${after === null ? 'Would free' : 'Freed'} ${humanBytes(sum('freedBytes'))} on ${counted(known.length, 'replica')}`,
     )
   if (unknown.length > 0)
-    lines.push(
-      `Cannot measure the space on ${brokersOf(unknown)}: down, an earlier release, or not permitted`,
-    )
+    lines.push(`Cannot measure the space on ${brokersOf(unknown)}: down or not permitted`)
   const pending = known.filter(({ pendingBytes }) => pendingBytes > 0)
   if (pending.length > 0)
     lines.push(

@@ -66,6 +66,13 @@ export type ClientErrorCode =
    */
   | 'CLIENT_UNSUPPORTED_BY_BROKER'
   /**
+   * The Millrace cluster is below feature level 9: it runs 0.7.0 or earlier, or its upgrade to 0.8.0 was not finalized. Queues,
+   * keys, backups, restores and mirrors need that level. Producers and consumers do not.
+   *
+   * What to do: Upgrade the cluster as the message says. The client need not be restarted.
+   */
+  | 'CLIENT_CLUSTER_TOO_OLD'
+  /**
    * A record was not acknowledged within `deliveryTimeoutMs`, although the producer kept retrying. If `retriable` is
    * true, the record was not written. Otherwise the record may be in the log.
    *

@@ -281,7 +281,7 @@ export class ActiveMirror {
     const isBlocked =
       this.#links.length + linked.switchedTopics.size > 0 ||
       linked.findings.some(({ code }) => code === 'loop' || code === 'needs-return')
-    return isFollowing || !isBlocked ? copyState(this.#sides, copiers, linked.sourceLevel > 0) : []
+    return isFollowing || !isBlocked ? copyState(this.#sides, copiers, linked.isSourceMillrace) : []
   }
 
   /**

@@ -126,6 +126,8 @@ export function failureAt(side: 'source' | 'target', subject: string, error: Err
   if (code.includes('AUTHENTICATION_FAILED'))
     return { ...finding(`${side}-denied`, subject, error.message), remedy: LOGIN_REMEDIES[side] }
   if (code.includes('AUTHORIZATION_FAILED')) return finding(`${side}-denied`, subject, error.message)
+  if (code === 'CLIENT_CLUSTER_TOO_OLD')
+    return { ...finding(`${side}-failed`, subject, error.message), remedy: `Upgrade the ${side}` }
   const unavailable = side === 'source' ? 'source-unreachable' : 'target-unavailable'
   return finding(
     retriable || code === 'CLIENT_CANNOT_CONNECT' ? unavailable : `${side}-failed`,

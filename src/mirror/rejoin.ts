@@ -177,7 +177,7 @@ async function createTailTopic(
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'INVALID_REPLICATION_FACTOR') throw error
     // Retry with no more replicas than there are live brokers. The controller places no replica on a broker that is down if that
-    // broker is being removed, or if the controller runs release 0.3.0.
+    // broker is being removed.
     const { brokers } = await admin.describeCluster({ signal })
     await create(Math.min(replicaCount, brokers.filter(({ isFenced }) => !isFenced).length))
   }

@@ -84,12 +84,6 @@ export class Side {
     return clusterId ?? 'unknown'
   }
 
-  /** The finalized `millrace.version`; 0 for another product. */
-  async readFeatureLevel(signal: AbortSignal): Promise<number> {
-    const features = await this.admin.describeFeatures({ signal })
-    return features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
-  }
-
   /** Lists the topics, except internal ones and those that the user may not describe. */
   async listTopics(signal: AbortSignal): Promise<Map<string, Topic>> {
     const topics = await this.admin.listTopics({ signal })

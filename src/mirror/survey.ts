@@ -1,5 +1,4 @@
 /** Reads the topics of both clusters, and their mirror states. */
-import { VersionLevel } from '../metadata/features.ts'
 import { RESERVED_TOPIC_NAMES } from '../metadata/topic-name.ts'
 import { MirrorState, type MirroredTopic } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, MirrorError } from './findings.ts'
@@ -7,7 +6,7 @@ import type { Link, Sides, Topic } from './side.ts'
 import { readSwitchedTopics } from './switched-topics.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
-import { readFounding } from '../transfer/cluster-queries.ts'
+import { isMillrace, readFounding } from '../transfer/cluster-queries.ts'
 
 const CLUSTER_IDS_MAX = 8
 
@@ -16,10 +15,10 @@ export interface Survey {
   readonly mirror: string
   readonly sourceId: string
   readonly targetId: string
-  readonly sourceLevel: number
+  readonly isSourceMillrace: boolean
   readonly sourceTopics: ReadonlyMap<string, Topic>
   readonly targetTopics: ReadonlyMap<string, Topic>
-  /** Empty unless the source is Millrace at level 4. */
+  /** Empty unless the source is Millrace. */
   readonly sourceLinks: ReadonlyMap<string, Link>
   readonly links: ReadonlyMap<string, Link>
   /** The source's IDs of the topics that this mirror has switched, including those that were deleted since. */
@@ -28,17 +27,16 @@ export interface Survey {
 
 /** @throws {MirrorError} If the source fails, or is the target. */
 export async function survey({ mirror, source, target, signal }: Sides): Promise<Survey> {
+  const isSourceMillrace = await atSource(isMillrace(source.client, 'Cannot mirror the source', { signal }))
   const { sourceId, targetId } = await identify({ mirror, source, target, signal })
   if (sourceId === targetId)
     throw new MirrorError([
       {
         ...finding('loop', 'the source', `Cannot mirror cluster ${sourceId}: it is the target itself`),
-        remedy: 'Correct --source or -b. Two clusters with one cluster.id must both run 0.4.0 or later',
+        remedy: 'Correct --source or -b',
       },
     ])
-  const sourceLevel = await atSource(source.readFeatureLevel(signal))
-  const sourceLinks =
-    sourceLevel < VersionLevel.MIRRORS ? new Map<string, Link>() : await atSource(source.listLinks(signal))
+  const sourceLinks = isSourceMillrace ? await atSource(source.listLinks(signal)) : new Map<string, Link>()
   const sourceTopics = await atSource(source.listTopics(signal))
   for (const name of RESERVED_TOPIC_NAMES) sourceTopics.delete(name)
   const [targetTopics, links] = [await target.listTopics(signal), await target.listLinks(signal)]
@@ -46,7 +44,7 @@ export async function survey({ mirror, source, target, signal }: Sides): Promise
     mirror,
     sourceId,
     targetId,
-    sourceLevel,
+    isSourceMillrace,
     sourceTopics,
     targetTopics,
     sourceLinks,

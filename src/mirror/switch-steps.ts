@@ -2,7 +2,6 @@
 import { pushAll } from '../base/arrays.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { isStale, type MirrorFinding, type MirrorStatus } from '../health/mirror-status.ts'
-import { VersionLevel } from '../metadata/features.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { Copier } from './copier.ts'
 import type { Cursor, FollowedTopic } from './cursor.ts'
@@ -74,7 +73,7 @@ export class Switch {
     this.#names = names
     this.#topics = linked.followed.filter(({ name }) => names.has(name))
     this.#partitions = this.#topics.flatMap(({ name, partitionCount }) => partitionsOf(name, partitionCount))
-    this.#canFence = linked.sourceLevel >= VersionLevel.MIRRORS
+    this.#canFence = linked.isSourceMillrace
   }
 
   /** Checks whether the switch can succeed. It changes nothing. */
@@ -132,7 +131,7 @@ export class Switch {
       checked.partitions.map(({ sourceEndOffset }) => sourceEndOffset),
     )
     const endByName = new Map(this.#partitions.map((each, index) => [nameOf(each), ends[index]!]))
-    const isSourceMillrace = this.#linked.sourceLevel > 0
+    const { isSourceMillrace } = this.#linked
     const stateFindings = await copyState(this.#sides, stateCopiers, isSourceMillrace)
     throwIfAny(stateFindings)
     for (const copier of stateCopiers)
@@ -301,7 +300,7 @@ export class Switch {
     const findings = await copyState(
       this.#sides,
       this.#options.stateCopiers,
-      this.#linked.sourceLevel > 0,
+      this.#linked.isSourceMillrace,
       'compare',
     )
     return findings.filter(({ code }) => code !== 'state-differs')

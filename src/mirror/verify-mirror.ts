@@ -97,7 +97,7 @@ export async function verifyMirror(
       endByName.get(nameOf({ topic, partition })) ?? null
     pushAll(findings, await comparePositions(source.client, target.client, endOf, following, { signal }))
   }
-  if (isWhole) pushAll(findings, await copyState(sides, stateCopiers, seen.sourceLevel > 0, 'compare'))
+  if (isWhole) pushAll(findings, await copyState(sides, stateCopiers, seen.isSourceMillrace, 'compare'))
   return { partitions, findings }
 }
 

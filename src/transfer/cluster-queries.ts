@@ -1,5 +1,6 @@
 /** Queries about a cluster that backups and mirrors need and that the public client API does not offer. */
 import { ZERO_UUID } from '../bytes/uuid.ts'
+import { isMillraceCluster } from '../client/admin/admin-features.ts'
 import type { AdminRequests } from '../client/admin/admin-requests.ts'
 import type { AdminOptions } from '../client/admin/admin-types.ts'
 import { Admin } from '../client/admin/admin.ts'
@@ -16,10 +17,9 @@ export function clockOf(client: Client): Clock {
   return requestsOf(client).cluster.ports.clock
 }
 
-/** The finalized `millrace.version`; 0 for another product. */
-export async function readFeatureLevel(client: Client, options: AdminOptions): Promise<number> {
-  const features = await client.admin().describeFeatures(options)
-  return features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
+/** Whether the cluster is Millrace, and not another product. @throws {ClientError} `CLIENT_CLUSTER_TOO_OLD`. */
+export function isMillrace(client: Client, attempted: string, options: AdminOptions): Promise<boolean> {
+  return isMillraceCluster(requestsOf(client), attempted, options)
 }
 
 /**
@@ -35,7 +35,7 @@ export async function hasKeyStore(client: Client, options: AdminOptions): Promis
  * Reads the random ID that the cluster generated at its first start. Unlike a configured cluster ID, it changes if the cluster
  * restarts empty.
  *
- * @returns Null for another product, a broker before 0.4.0, or a cluster below feature level 4.
+ * @returns Null for another product, or a cluster that has no such ID.
  */
 export async function readFounding(client: Client, signal?: AbortSignal): Promise<string | null> {
   try {

@@ -3,9 +3,9 @@
  * (docs/development/faults.md MR9). Control plane.
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
+import { isMillraceCluster } from '../client/admin/admin-features.ts'
 import { Admin } from '../client/admin/admin.ts'
 import { brokerError } from '../client/client-error.ts'
-import { MILLRACE_VERSION, VersionLevel } from '../metadata/features.ts'
 import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 
 /**
@@ -50,9 +50,7 @@ export async function takeOverEpochs(
   const noteOf = (need: string): string[] => [
     `${attempted}: that needs ${need}. Restart the consumers that have read the original topics`,
   ]
-  const features = await admin.describeFeatures({ signal })
-  const level = features.find(({ name }) => name === MILLRACE_VERSION)?.finalizedLevel ?? 0
-  if (level < VersionLevel.COPY_ORIGINS) return noteOf(`feature level ${VersionLevel.COPY_ORIGINS}`)
+  if (!(await isMillraceCluster(Admin.requestsOf(admin), attempted, { signal }))) return noteOf('Millrace')
   if (isDryRun) {
     const [mayAlter] = await admin.checkPermissions([{ operation: 'ALTER', resourceType: 'CLUSTER' }], {
       signal,

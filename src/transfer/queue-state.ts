@@ -13,8 +13,6 @@ import {
   NO_MARKS,
   retriesOf,
   unpackMarks,
-  UNPACKED_RETRIES_MAX,
-  unpackRetries,
   type QueueDelivery,
 } from '../protocol/messages/queue-delivery.ts'
 
@@ -71,11 +69,8 @@ export function offsetsIn(groupId: string, position: Position): number[] {
 export function isSamePosition(a: Position, b: Position): boolean {
   if (a.offset !== b.offset || a.metadata !== b.metadata) return false
   if (a.delivery === undefined || b.delivery === undefined) return true
-  if (isSameBytes(a.delivery.retries ?? NO_MARKS, b.delivery.retries ?? NO_MARKS))
-    return textOf(a.delivery) === textOf(b.delivery)
-  // A copy has the same bytes, unless its cluster is below feature level 9 and holds the retries as ranges.
-  const mayUnpack = Math.max(retriesOf(a.delivery).count, retriesOf(b.delivery).count) <= UNPACKED_RETRIES_MAX
-  return mayUnpack && textOf(unpackRetries(a.delivery)) === textOf(unpackRetries(b.delivery))
+  const hasSameRetries = isSameBytes(a.delivery.retries ?? NO_MARKS, b.delivery.retries ?? NO_MARKS)
+  return hasSameRetries && textOf(a.delivery) === textOf(b.delivery)
 }
 
 /**

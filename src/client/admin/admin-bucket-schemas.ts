@@ -30,7 +30,7 @@ async function addSchemas(
   const trial = { ...options, validateOnly: true }
   let saved: SchemaExport['versions'] = []
   await restoreFromBucket(requests, trial, (json) => {
-    // Brokers before 0.4.0 send no schemas. The JSON is not validated here, because the import validates it.
+    // The JSON is not validated here, because the import validates it.
     if (json.length > 0) saved = JSON.parse(new TextDecoder().decode(json)) as typeof saved
   })
   if (saved.length === 0) return []

@@ -60,8 +60,8 @@ export interface BucketRestoreResult {
   readonly url: string
   /** The time of the restore point. Everything that was committed before it is restored, unless `completeToMs` says otherwise. */
   readonly timestampMs: number
-  /** The ID of the restore point. Absent before Millrace 0.3.0. */
-  readonly pointId?: string
+  /** The ID of the restore point. */
+  readonly pointId: string
   readonly topics: readonly {
     readonly name: string
     readonly isInternal: boolean
@@ -175,12 +175,9 @@ export async function restoreFromBucket(
       errorCode('INVALID_REQUEST'),
       'the restore point is empty, or the time is invalid',
     )
-  // Check with a LIST request that the broker supports these options. An earlier release would ignore them and take over the bucket.
-  if (point !== undefined || atMs !== undefined || rehearse) await manageBucket(requests, 'LIST', '', call)
   const {
     errorCode: code,
     errorMessage,
-    pointId,
     queues,
     schemas,
     ...result
@@ -244,6 +241,5 @@ export async function restoreFromBucket(
     topics,
     notes,
     ...(skippedGroups.length === 0 ? {} : { skippedGroups }),
-    ...(pointId === '' ? {} : { pointId }),
   }
 }

@@ -55,8 +55,7 @@ export interface LogDirDescription {
       readonly uploadLagMs: number
     }
     /**
-     * The effect that the deletion requested in `trims` would have on this replica's disk. Absent without `trims`, for Kafka, and
-     * before Millrace 0.6.0.
+     * The effect that the deletion requested in `trims` would have on this replica's disk. Absent without `trims`, and for Kafka.
      */
     readonly trim?: {
       /** The size of the segments that the deletion would remove. */
@@ -107,7 +106,7 @@ export interface LogDirDescription {
      * a dedicated one.
      */
     readonly restorePointMs: number | null
-    /** `remote.log.restore.point.retention.ms`; -1 before Millrace 0.3.0. */
+    /** `remote.log.restore.point.retention.ms`. */
     readonly restorePointRetentionMs?: number
     /**
      * Whether the bucket has objects from a diverged history of this cluster, which are kept until `releaseBucketHistory`.
@@ -127,7 +126,7 @@ export interface LogDirDescription {
     readonly usedBytes: number
     readonly limitBytes: number
   }[]
-  /** The broker's release and the commit that it was built from. Absent for Kafka, and before Millrace 0.2.0. */
+  /** The broker's release and the commit that it was built from. Absent for Kafka. */
   readonly build?: { readonly version: string; readonly commit: string }
   /** `low`: free space is close to the broker's disk reserve. `full`: the reserve is reached, and records are rejected. Absent otherwise. */
   readonly spaceState?: 'low' | 'full'

@@ -22,7 +22,6 @@ import { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch, ConsumerRecord } from '../consumer/consumer-options.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { describeConfigs } from './admin-configs.ts'
-import { findFeatureLevel } from './admin-features.ts'
 import type { DeadLetter, DeadLetterOptions, QueueOffset, RedriveOptions } from './admin-queue-types.ts'
 import { ADMIN_OPTIONS, describePartitions, describeSettings } from './admin-queues.ts'
 import type { AdminRequests } from './admin-requests.ts'
@@ -39,8 +38,6 @@ import { RedriveSender, type RedrivenRecord } from './redrive-sender.ts'
 
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
-/** Below this feature level a broker rejects names, so a job that has one in a header is redriven without it. */
-const NAMES_LEVEL = 8
 const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true, upTo: true } as const
 
 type Place = Pick<QueueOffset, 'partition' | 'offset'>
@@ -111,9 +108,6 @@ export async function redriveDeadLetters(
       ? await describePartitions(requests, new GroupCoordinator(cluster, groupId), options)
       : []
   const ownTopics = new Set(own.map((one) => one.topic))
-  let level: Promise<number | null> | undefined
-  const allowsNames = async (): Promise<boolean> =>
-    ((await (level ??= findFeatureLevel(requests, options))) ?? 0) >= NAMES_LEVEL
 
   const recordOf = async (letter: Letter): Promise<RedrivenRecord> => {
     const { origin, checksum } = letter
@@ -140,7 +134,7 @@ export async function redriveDeadLetters(
     const destination = topic === undefined ? { topic: origin.topic, partition: origin.partition } : { topic }
     const name = letter.name === undefined ? jobNameOf(headers) : new TextEncoder().encode(letter.name)
     return {
-      name: name !== null && topic === undefined && (await allowsNames()) ? name : null,
+      name: topic === undefined ? name : null,
       ...destination,
       key,
       value,

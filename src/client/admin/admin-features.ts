@@ -3,6 +3,7 @@ import type { ResponseOf } from '../../protocol/apis.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { SOFTWARE } from '../cluster/broker-link.ts'
+import { checkClusterLevel, isFromMillrace } from '../cluster/cluster-level.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 
@@ -46,13 +47,20 @@ export async function describeFeatures(
   }))
 }
 
-/** The finalized `millrace.version`. Null for a broker that has no such feature, such as Kafka. */
-export async function findFeatureLevel(
+/**
+ * Whether the cluster is Millrace, and not another product. Work of several steps asks this first, so that it is not left half done.
+ *
+ * @throws {ClientError} `CLIENT_CLUSTER_TOO_OLD`.
+ */
+export async function isMillraceCluster(
   requests: AdminRequests,
+  attempted: string,
   options: AdminOptions,
-): Promise<number | null> {
-  const features = await describeFeatures(requests, options)
-  return features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? null
+): Promise<boolean> {
+  const response = await askVersions(requests, attempted, options)
+  if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)
+  checkClusterLevel(attempted, response)
+  return isFromMillrace(response)
 }
 
 async function askVersions(
@@ -74,7 +82,7 @@ export async function updateFeatures(
 ): Promise<void> {
   const attempted = 'Cannot update features'
   if (!isNonEmptyRecord(levels)) {
-    const expected = "expected levels by feature name, such as { 'millrace.version': 2 }"
+    const expected = "expected levels by feature name, such as { 'millrace.version': 10 }"
     throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: ${expected}`)
   }
   const featureUpdates = Object.entries(levels).map(([feature, level]) => ({

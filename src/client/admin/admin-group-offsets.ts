@@ -139,11 +139,11 @@ export async function alterGroupOffsets(
 
 /**
  * Returns advice for a rejected commit of a redrive group, whose metadata lists the dead letters that were handled. A restore or
- * mirror can copy such metadata although it exceeds the default limit of Kafka, or of Millrace below feature level 8.
+ * mirror can copy such metadata although it exceeds the default limit of Kafka.
  */
 function adviceFor(groupId: string, code: number): string | null {
   return groupId.endsWith(REDRIVE_GROUP_SUFFIX) && errorByCode(code).name === 'OFFSET_METADATA_TOO_LARGE'
-    ? 'the progress of its redrives is too large. Upgrade every node to Millrace 0.7.0 or later and run millrace cluster upgrade, or set offset.metadata.max.bytes=32767 on the brokers'
+    ? 'the progress of its redrives is too large. Set offset.metadata.max.bytes=32767 on the brokers'
     : null
 }
 

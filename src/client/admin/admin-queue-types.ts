@@ -20,7 +20,7 @@ export interface QueueCounts {
   readonly deadLettered: number | null
 }
 
-/** Counts of jobs that brokers report from Millrace 0.4.0 on. */
+/** Counts of jobs that Millrace reports, and Kafka does not. */
 export interface JobCounts {
   /** The jobs dropped so far: rejected or at the delivery limit while the queue had no dead-letter topic. */
   readonly dropped?: number
@@ -34,7 +34,7 @@ export interface JobCounts {
 
 /** The state of a queue in one partition. */
 export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
-  /** Needs `millrace.version` 9. */
+  /** Absent for Kafka. */
   readonly activity?: QueueActivity
   /** When a job was last dropped or found expired, in ms since the Unix epoch. */
   readonly lastLossMs?: number
@@ -54,7 +54,7 @@ export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
 /** A queue. Its counts are sums over the partitions that report them. */
 export interface QueueDescription extends QueueCounts, JobCounts {
   readonly groupId: string
-  /** Needs `millrace.version` 9. */
+  /** Absent for Kafka. */
   readonly activity?: QueueActivity
   /** `Stable`, or `Empty` without workers. */
   readonly state: string
@@ -123,7 +123,7 @@ export interface Job extends QueueOffset {
   readonly value: Uint8Array | null
   /** The size of the whole value. */
   readonly valueBytes: number
-  /** The `id` with which it was sent. Absent if it has none, and on brokers before 0.5.0. */
+  /** The `id` with which it was sent. Absent if it has none. */
   readonly id?: string
   /** Why its last attempt failed. Absent if that is unknown. */
   readonly error?: string

@@ -1,17 +1,10 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
 import { humanCount } from '../../base/human-count.ts'
 import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../base/queue-topics.ts'
-import { findFeatureLevel } from './admin-features.ts'
 import { REACHED_LIMITS } from '../../protocol/messages/share-state.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
-import {
-  retriesOf,
-  unpackMarks,
-  UNPACKED_RETRIES_MAX,
-  unpackRetries,
-  type QueueDelivery,
-} from '../../protocol/messages/queue-delivery.ts'
+import { unpackMarks, type QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -57,7 +50,6 @@ const RANGES_PER_REQUEST = 10_000
 const RANGES_PER_PARTITION = 5
 /** The bytes of packed retries that count as one range. */
 const BYTES_PER_RANGE = 32
-const PACKED_RETRIES_LEVEL = 9
 
 export const ADMIN_OPTIONS = { timeoutMs: true, signal: true } as const satisfies Record<
   keyof AdminOptions,
@@ -257,31 +249,16 @@ export async function writeQueuePositions<P extends QueuePosition>(
   options: AdminOptions,
 ): Promise<P[]> {
   const partial: P[] = []
-  const hasRetries = positions.some(({ delivery }) => (delivery?.retries?.length ?? 0) > 0)
-  // An earlier release would ignore packed retries, and so lose their jobs.
-  const mayPack = !hasRetries || ((await findFeatureLevel(requests, options)) ?? 0) >= PACKED_RETRIES_LEVEL
-  const problem = mayPack ? null : findUnpackingProblem(groupId, positions)
-  if (problem !== null) throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', problem)
-  const written = positions.map((one) =>
-    mayPack || !one.delivery ? one : { ...one, delivery: unpackRetries(one.delivery) },
-  )
-  for (const chunk of chunksOf(written)) {
+  for (const chunk of chunksOf(positions)) {
     const storesDelivery = await alterPositions(requests, groupId, chunk, options, true)
     for (const one of chunk) if (!storesDelivery || one.delivery === undefined) partial.push(one)
   }
   return partial
 }
 
-/** Why a cluster below feature level 9 cannot store these positions, or null if it can. */
-export function findUnpackingProblem(groupId: string, positions: readonly QueuePosition[]): string | null {
-  const large = positions.find(({ delivery }) => delivery && retriesOf(delivery).count > UNPACKED_RETRIES_MAX)
-  if (large === undefined) return null
-  return `Cannot copy queue '${groupId}': over ${UNPACKED_RETRIES_MAX} jobs of ${large.topic}-${large.partition} wait for a retry, which requires millrace.version ${PACKED_RETRIES_LEVEL}. Upgrade every node of the target, then run "millrace cluster upgrade"`
-}
-
 /**
  * Splits the positions into requests. Cancelled jobs are sent as offset ranges instead of in their packed form (`marks`), because
- * an earlier release would ignore that form. To save memory, the marks are unpacked for only one request at a time.
+ * only a response has that form. To save memory, the marks are unpacked for only one request at a time.
  */
 function* chunksOf<P extends QueuePosition>(positions: readonly P[]): Iterable<P[]> {
   let chunk: P[] = []

@@ -41,7 +41,7 @@ export async function listTransactions(
       return response
     })
     if (failures.length > 0) throw failures[0]!.error
-    // Remove duplicates, because older brokers behind a shared WebSocket address each list the whole cluster.
+    // Remove duplicates, because a transaction whose coordinator moves can be listed by two brokers.
     const found = new Map<string, TransactionListing>()
     for (const { unknownStateFilters, transactionStates } of values) {
       if (unknownStateFilters.length > 0)

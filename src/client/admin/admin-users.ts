@@ -124,8 +124,7 @@ export async function revokeTokens(
   } catch (error) {
     // Explain UNSUPPORTED_SASL_MECHANISM: the request uses a SCRAM mechanism code that only Millrace has.
     if (!(error instanceof ClientError) || error.code !== 'UNSUPPORTED_SASL_MECHANISM') throw error
-    const cause =
-      'this feature needs Millrace, and the broker is Apache Kafka, another product or an older release'
+    const cause = 'this feature needs Millrace, and the broker is Apache Kafka or another product'
     throw new ClientError(error.code, `${attempted}: ${cause}`, { cause: error })
   }
 }

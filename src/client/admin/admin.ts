@@ -477,7 +477,7 @@ export class Admin {
    * Stops deliveries to all workers of a queue, whichever client they use, until `resumeQueue`. Workers finish the jobs that they hold,
    * and sending continues. Each broker obeys as soon as it has the setting, normally within milliseconds.
    *
-   * @throws {ClientError} `GROUP_ID_NOT_FOUND`; `INVALID_CONFIG` below feature level 6; and others.
+   * @throws {ClientError} `GROUP_ID_NOT_FOUND`; and others.
    */
   async pauseQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
     return callQueues('setPaused', this.#checked('pauseQueue', options), groupId, true, options)
@@ -557,7 +557,7 @@ export class Admin {
 
   /**
    * Cancels the given jobs, or all jobs that are in the selected states when the call reaches them. Each request cancels up to a
-   * thousand. The call is not atomic, so repeat it after an error. Needs feature level 6.
+   * thousand. The call is not atomic, so repeat it after an error.
    *
    * @throws {ClientError} `GROUP_ID_NOT_FOUND`, `POLICY_VIOLATION` and others.
    */
@@ -575,7 +575,7 @@ export class Admin {
   }
 
   /**
-   * Ends a job's delay or retry backoff. A pause, a rate limit and the order of its key still apply. Needs feature level 6.
+   * Ends a job's delay or retry backoff. A pause, a rate limit and the order of its key still apply.
    *
    * @returns False if the queue has no such unfinished job.
    * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running or has failed, `POLICY_VIOLATION` and others.
@@ -591,7 +591,7 @@ export class Admin {
   }
 
   /**
-   * Gives a waiting or delayed job an earlier or later due time. It keeps its offset and its count of deliveries. Needs feature level 6.
+   * Gives a waiting or delayed job an earlier or later due time. It keeps its offset and its count of deliveries.
    *
    * @param notBefore - A `Date`, or ms since the Unix epoch.
    * @returns False if the queue has no such unfinished job.
@@ -676,8 +676,6 @@ export class Admin {
 
   /**
    * Revokes all tokens that were issued for a user until now, and ends their sessions. The user need not have a password.
-   *
-   * @throws {ClientError} `UNSUPPORTED_VERSION` below `millrace.version` 3.
    */
   async revokeTokens(name: string, options: AdminOptions = {}): Promise<void> {
     return (await loadUsers()).revokeTokens(this.#checked('revokeTokens', options), name, options)
@@ -801,8 +799,7 @@ export class Admin {
   }
 
   /**
-   * Lists the restore points in the brokers' bucket, oldest first. This method, `pinRestorePoint`, `unpinRestorePoint`, `claimBucket` and
-   * `releaseBucketHistory` need feature level 4.
+   * Lists the restore points in the brokers' bucket, oldest first.
    */
   async listRestorePoints(options: AdminOptions = {}): Promise<RestorePointDescription[]> {
     return (await loadBucket()).manageBucket(this.#checked('listRestorePoints', options), 'LIST', '', options)

@@ -1,7 +1,7 @@
 /**
  * Sends a list request to every broker, because any broker can be a coordinator. Control plane.
  *
- * From 0.4.0, each response names the partitions of the coordinators' internal topic that it covers. This reveals a partition that is
+ * Each response of Millrace names the partitions of the coordinators' internal topic that it covers. This reveals a partition that is
  * moving between two brokers. It can also show that an unresponsive broker has nothing to list, which matters because such a broker
  * stays in the metadata as long as it sends heartbeats.
  */

@@ -14,7 +14,7 @@ import { warnIfCompacted, warnOfDropping } from '../dead-letter-warnings.ts'
 import { groupConfigsOf, settingsOf, type QueueSettings } from '../queue-settings.ts'
 import { failuresOf } from './admin-answers.ts'
 import { describeConfigs } from './admin-configs.ts'
-import { findFeatureLevel } from './admin-features.ts'
+import { isMillraceCluster } from './admin-features.ts'
 import { describeShareGroup, forEachGroup } from './admin-groups.ts'
 import type { CreatedQueue, NewQueue } from './admin-queue-types.ts'
 import { ADMIN_OPTIONS, changeEmptyGroup, describePartitions, warnOfStrandedJobs } from './admin-queues.ts'
@@ -57,11 +57,6 @@ export const TIERING_CONFIGS: readonly string[] = [TIERED, 'local.retention.ms',
 const RESOURCE_TYPES = { topic: 2, group: 32 } as const
 const OPERATIONS = { set: 0, delete: 1, append: 2, setIfAbsent: 100, merge: 101 } as const
 const PRIORITIES = 'share.priorities'
-/** The feature level from which a topic can be marked as a queue's own, and the controller merges priorities. */
-export const OWNERS_LEVEL = 9
-/** The feature level and release that a queue needs: `basic` without any of `LEVEL_8_SETTINGS`, and `full` with them. */
-const NEEDED = { basic: [5, '0.4.0'], full: [8, '0.7.0'] } as const
-const LEVEL_8_SETTINGS = ['priorities', 'outcomes', 'retryJitterPercent'] as const
 const UNSUPPORTED: ReadonlySet<string> = new Set([
   'INVALID_CONFIG',
   'UNSUPPORTED_VERSION',
@@ -73,9 +68,6 @@ const LOOKUPS_MAX = 50
 const LOOKUP_PAUSE_MS = 100
 
 type Configs = Readonly<Record<string, string | number | boolean | null>>
-
-/** @returns False if the topic existed. */
-type CreateTopic = (topic: NewTopic) => Promise<boolean>
 
 type Resource = ConfigResource & { readonly type: keyof typeof RESOURCE_TYPES }
 
@@ -91,7 +83,7 @@ interface Call {
   readonly attempted: string
   readonly groupId: string
   readonly topic: string
-  /** Whether the controller adds the given priorities to the stored ones, instead of replacing them. Needs `OWNERS_LEVEL`. */
+  /** Whether the controller adds the given priorities to the stored ones, instead of replacing them. */
   readonly mergesPriorities?: boolean
 }
 
@@ -170,10 +162,8 @@ async function prepare(
   if (deduplicationWindowMs !== undefined)
     givenToTopic[WINDOW] = wholeNumber('deduplicationWindowMs', deduplicationWindowMs, 0)
 
-  const needed = LEVEL_8_SETTINGS.some((name) => (settings[name] ?? null) !== null)
-    ? NEEDED.full
-    : NEEDED.basic
-  const explain = (error: unknown): Promise<never> => explainRefusal(call, error, needed)
+  await isMillraceCluster(requests, attempted, options)
+  const explain = (error: unknown): Promise<never> => explainRefusal(call, error)
   const isNew = !(await exists(call).catch(explain))
   const group = { type: 'group', name: groupId } as const
   const own = await ownConfigs(call, group).catch(explain)
@@ -211,15 +201,14 @@ export async function createQueue(
   const { topic } = call
   const { partitions, replicationFactor } = queue
   const group = { type: 'group', name: groupId } as const
-  const create = await topicCreator(call)
   const configs = { ...queueTopicConfigs([groupId]), ...givenToTopic }
-  const topicOwn = (await create({ name: topic, partitions, replicationFactor, configs }))
+  const topicOwn = (await create(call, { name: topic, partitions, replicationFactor, configs }))
     ? configs
     : await onceKnown(call, () => adoptTopic(call, givenToTopic))
   const createDeadLetterTopic = async (name: string): Promise<void> => {
     const tiering = tieringOf(topicOwn)
     if (
-      await create({
+      await create(call, {
         name,
         partitions: 1,
         replicationFactor,
@@ -232,7 +221,7 @@ export async function createQueue(
   }
   const wanted = settingsFrom({ ...own, ...given })
   if (deadLetterTopic !== '') await createDeadLetterTopic(deadLetterTopic)
-  await createExtraTopics(call, create, wanted, topicOwn, givenToTopic)
+  await createExtraTopics(call, wanted, topicOwn, givenToTopic)
   const hasChanged = await change(call, group, own, defaults, given)
   const { deadLetterTopic: former = '' } = settingsFrom(own)
   if (deadLetterTopic === '' && former !== '') warnOfDropping(requests.cluster, groupId, former)
@@ -245,15 +234,10 @@ export async function createQueue(
   return { groupId, topic, deadLetterTopic: final.deadLetterTopic ?? '', isNew }
 }
 
-/** Returns a function that creates a missing topic, marked as the queue's own if the cluster can store that mark. */
-async function topicCreator({ requests, groupId, options }: Call): Promise<CreateTopic> {
-  const canMark = ((await findFeatureLevel(requests, options)) ?? 0) >= OWNERS_LEVEL
-  return async (topic) => {
-    const configs = { ...topic.configs, ...(canMark && { [QUEUE_OWNER_CONFIG]: groupId }) }
-    return (
-      (await createTopics(requests, [{ ...topic, configs }], { ...options, ifNotExists: true })).length > 0
-    )
-  }
+/** Creates a topic that is marked as the queue's own. @returns False if the topic existed. */
+async function create({ requests, groupId, options }: Call, topic: NewTopic): Promise<boolean> {
+  const configs = { ...topic.configs, [QUEUE_OWNER_CONFIG]: groupId }
+  return (await createTopics(requests, [{ ...topic, configs }], { ...options, ifNotExists: true })).length > 0
 }
 
 /** Gives an existing queue these priorities and outcomes, with their topics. It changes no other setting. */
@@ -266,7 +250,6 @@ export async function extendQueue(
     readonly hasOutcomes: boolean
   },
   options: AdminOptions,
-  mergesPriorities: boolean,
 ): Promise<void> {
   const { groupId, topic, priorities, hasOutcomes: outcomes } = queue
   const call = {
@@ -274,7 +257,7 @@ export async function extendQueue(
     options,
     groupId,
     topic,
-    mergesPriorities,
+    mergesPriorities: true,
     attempted: `Cannot add priorities or outcomes to queue '${groupId}'`,
   }
   const group = { type: 'group', name: groupId } as const
@@ -284,12 +267,9 @@ export async function extendQueue(
   })
   const own = await ownConfigs(call, group)
   const dryRun = { ...call, options: { ...options, validateOnly: true } }
-  await change(dryRun, group, own, {}, given).catch((error: unknown) =>
-    explainRefusal(call, error, NEEDED.full),
-  )
+  await change(dryRun, group, own, {}, given).catch((error: unknown) => explainRefusal(call, error))
   await createExtraTopics(
     call,
-    await topicCreator(call),
     { priorities, outcomes },
     await ownConfigs(call, { type: 'topic', name: topic }),
     {},
@@ -302,7 +282,6 @@ export async function extendQueue(
 /** Creates a topic for each priority, configured like the queue's own topic, and the outcome topic. Existing ones follow its tiering. */
 async function createExtraTopics(
   call: Call,
-  create: CreateTopic,
   settings: Partial<QueueSettings>,
   topicOwn: Configs,
   givenToTopic: Configs,
@@ -327,7 +306,7 @@ async function createExtraTopics(
   )
   for (const name of names) {
     const partitions = described!.partitions.length
-    if (await create({ name, partitions, replicationFactor, configs })) continue
+    if (await create(call, { name, partitions, replicationFactor, configs })) continue
     await onceKnown(call, () => adoptTopic({ ...call, topic: name }, given))
     await followTiering(call, name, tiering)
   }
@@ -335,7 +314,7 @@ async function createExtraTopics(
     const name = outcomeTopic(groupId)
     // Leave out the local limits, which are invalid if they exceed the short retention of outcomes.
     const own = { ...OUTCOME_CONFIGS, ...(TIERED in tiering && { [TIERED]: 'true' }) }
-    if (!(await create({ name, partitions: 1, replicationFactor, configs: own })))
+    if (!(await create(call, { name, partitions: 1, replicationFactor, configs: own })))
       await followTiering(call, name, tiering)
   }
 }
@@ -349,22 +328,12 @@ async function startPriorities(call: Call, settings: Partial<QueueSettings>): Pr
     await onceKnown(call, () => storePositions({ ...call, topic }, 'beginning', true))
 }
 
-/**
- * Rewrites the error of an older broker or of Kafka, which reports only an unknown config or request, to name the feature level
- * or release that is needed.
- */
-async function explainRefusal(
-  { requests, options, attempted }: Call,
-  error: unknown,
-  [neededLevel, release]: readonly [number, string],
-): Promise<never> {
+/** Rewrites the error of Kafka, which reports only an unknown config or request. */
+async function explainRefusal({ requests, options, attempted }: Call, error: unknown): Promise<never> {
   if (!(error instanceof ClientError) || !UNSUPPORTED.has(error.code)) throw error
-  const level = await findFeatureLevel(requests, options)
-  if (level !== null && level >= neededLevel) throw error
-  const needsUpgrade = level !== null || isMillrace(await (await requests.cluster.anyLink()).connect())
-  const cause = needsUpgrade
-    ? `it needs feature level ${neededLevel}. Upgrade every node to Millrace ${release}, then run millrace cluster upgrade`
-    : "the broker is Apache Kafka or another product, which lacks Millrace's queue settings for delays, retry backoff, deduplication and retention. If it has share groups (Kafka 4.2 or later), create the topic with createTopics and use client.queue() without them"
+  if (await isMillraceCluster(requests, attempted, options)) throw error
+  const cause =
+    "the broker is Apache Kafka or another product, which lacks Millrace's queue settings for delays, retry backoff, deduplication and retention. If it has share groups (Kafka 4.2 or later), create the topic with createTopics and use client.queue() without them"
   throw new ClientError(error.code, `${attempted}: ${cause}`, { cause: error })
 }
 
@@ -404,23 +373,19 @@ async function change(
 ): Promise<boolean> {
   const forGiven = (name: string): number =>
     name === PRIORITIES && call.mergesPriorities === true ? OPERATIONS.merge : OPERATIONS.set
-  const operationsWith = (forDefaults: number): Operation[] =>
-    Object.entries({ ...defaults, ...own, ...given })
-      .filter(([name, value]) => String(own[name] ?? null) !== String(value))
-      .map(([name, value]) =>
-        value === null
-          ? { name, configOperation: OPERATIONS.delete, value }
-          : { name, configOperation: name in given ? forGiven(name) : forDefaults, value: String(value) },
-      )
-  const operations = operationsWith(OPERATIONS.setIfAbsent)
+  const operations = Object.entries({ ...defaults, ...own, ...given })
+    .filter(([name, value]) => String(own[name] ?? null) !== String(value))
+    .map(([name, value]) =>
+      value === null
+        ? { name, configOperation: OPERATIONS.delete, value }
+        : {
+            name,
+            configOperation: name in given ? forGiven(name) : OPERATIONS.setIfAbsent,
+            value: String(value),
+          },
+    )
   if (operations.length === 0) return false
-  try {
-    await alter(call, resource, operations)
-  } catch (error) {
-    // Fall back to `set`, because controllers before 0.5.0 do not support `setIfAbsent`.
-    if (!hasCode(error, 'INVALID_REQUEST')) throw error
-    await alter(call, resource, operationsWith(OPERATIONS.set))
-  }
+  await alter(call, resource, operations)
   return true
 }
 
@@ -446,11 +411,11 @@ async function alter(
 }
 
 /**
- * Replaces `setIfAbsent` with `set` for Kafka. Kafka rejects an unknown operation with UNKNOWN_SERVER_ERROR, which would hide the real
+ * Replaces Millrace's own operations with `set` for Kafka. Kafka rejects an unknown operation with UNKNOWN_SERVER_ERROR, which would hide the real
  * problem of unknown configs.
  */
 function forKafka(operation: Operation): Operation {
-  const isOwn = operation.configOperation === OPERATIONS.setIfAbsent
+  const isOwn = operation.configOperation >= OPERATIONS.setIfAbsent
   return isOwn ? { ...operation, configOperation: OPERATIONS.set } : operation
 }
 

@@ -9,7 +9,6 @@
 import { REDRIVE_GROUP_SUFFIX } from '../../records/dead-letter-marks.ts'
 import { ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import { findFeatureLevel } from './admin-features.ts'
 import { alterGroupOffsets, listGroupOffsets } from './admin-group-offsets.ts'
 import { listOffsetRanges } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'
@@ -28,12 +27,10 @@ export interface PendingRange extends TopicPartition {
 export type Progress = TopicPartition & { readonly offset: number; readonly metadata: string }
 
 const HANDLED_PREFIX = 'handled:'
-/** The default of `offset.metadata.max.bytes`, and the most that a client of 0.6.0 can continue, whatever that setting is. */
+/** The default of `offset.metadata.max.bytes`. */
 const USUAL_LENGTH_MAX = 4096
 /** The longest string that a commit can hold. */
 const METADATA_LENGTH_MAX = 32_767
-/** The feature level from which the progress may exceed `USUAL_LENGTH_MAX`. */
-const LONG_PROGRESS_LEVEL = 8
 /** The maximum number of handled offsets that one partition's metadata may list. */
 const HANDLED_MAX = 100_000
 
@@ -108,11 +105,6 @@ export async function reserveProgress(
   const { startOffset, handled } = range
   const { length } = progressOf(range, startOffset, new Set([...handled, ...chosen])).metadata
   if (length <= USUAL_LENGTH_MAX) return USUAL_LENGTH_MAX
-  if (await needsUpgrade(requests, length, range.stored.metadata, options))
-    throw tooScattered(
-      range,
-      `. Feature level ${LONG_PROGRESS_LEVEL} allows more: run millrace cluster upgrade`,
-    )
   const present = progressOf(range, startOffset, handled)
   const padded = { ...present, metadata: present.metadata.padEnd(length) }
   await alterGroupOffsets(requests, redriveGroupOf(groupId), [padded], options).catch((error: unknown) => {
@@ -142,10 +134,8 @@ export async function commitProgress(
     const handled = new Set([...decodeHandled(offset, metadata), ...decodeHandled(own.offset, own.metadata)])
     try {
       const merged = progressOf(own, Math.max(offset, own.offset), handled)
-      if (!(await needsUpgrade(requests, merged.metadata.length, metadata, options))) {
-        await alterGroupOffsets(requests, group, [merged], options)
-        return
-      }
+      await alterGroupOffsets(requests, group, [merged], options)
+      return
     } catch (error) {
       // If the merged progress is too large, commit only this call's own progress, which is known to fit.
       if (!(error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE')) throw error
@@ -174,19 +164,8 @@ export function uncheckedProgressOf(
   return { topic, partition, offset, metadata: text === '' ? '' : HANDLED_PREFIX + text }
 }
 
-/** Whether progress of this length must wait for `LONG_PROGRESS_LEVEL`. Progress that is no longer than the stored one never does. */
-async function needsUpgrade(
-  requests: AdminRequests,
-  length: number,
-  stored: string,
-  options: AdminOptions,
-): Promise<boolean> {
-  if (length <= Math.max(USUAL_LENGTH_MAX, stored.length)) return false
-  return ((await findFeatureLevel(requests, options)) ?? Infinity) < LONG_PROGRESS_LEVEL
-}
-
-function tooScattered({ topic, partition }: TopicPartition, advice = ''): ClientError {
-  const message = `Cannot record the chosen dead letters of ${topic}-${partition}: too many were handled out of turn. Redrive or discard the oldest first, or choose fewer${advice}. Nothing was changed`
+function tooScattered({ topic, partition }: TopicPartition): ClientError {
+  const message = `Cannot record the chosen dead letters of ${topic}-${partition}: too many were handled out of turn. Redrive or discard the oldest first, or choose fewer. Nothing was changed`
   return new ClientError('OFFSET_METADATA_TOO_LARGE', message, { topic, partition })
 }
 

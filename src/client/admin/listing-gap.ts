@@ -63,7 +63,7 @@ export function gapError(attempted: string, { topic, message }: ListingGap): Cli
   return new ClientError('COORDINATOR_NOT_AVAILABLE', `${attempted}: ${message}`, { retriable: true, topic })
 }
 
-/** Finds the leaderless partitions from metadata. This is for Kafka and Millrace before 0.4.0, which do not report what a listing covers. */
+/** Finds the leaderless partitions from metadata. This is for Kafka, which does not report what a listing covers. */
 async function describeLeaderless(
   requests: AdminRequests,
   topic: string,

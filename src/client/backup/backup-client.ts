@@ -63,7 +63,7 @@ export class BackupClient {
    * Takes a consistent cut: end offsets that split no transaction, and group positions that are not ahead of the output that
    * their consumers produced. Retries until the timeout.
    *
-   * @returns Null if the cluster is below `millrace.version` 3.
+   * @returns Null if the cluster is not Millrace.
    * @throws {ClientError} With the cause of the last attempt.
    */
   takeCut<Positions>(

@@ -21,7 +21,7 @@ export interface Position extends TopicPartition {
   readonly offset: number
   /** The commit metadata as stored. Empty in a share group. */
   readonly metadata: string
-  /** A share group's delivery state, from Millrace 0.4.0 on. `offset` is then the first unfinished offset. */
+  /** A share group's delivery state, which only Millrace reports. `offset` is then the first unfinished offset. */
   readonly delivery?: QueueDelivery
   /** For a share group without `delivery`: the number of unfinished records, if the broker counts them. */
   readonly depth?: number

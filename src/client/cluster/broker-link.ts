@@ -34,6 +34,7 @@ import { connectWithCertificate } from '../credential-functions.ts'
 import type { Monitor } from '../monitor.ts'
 import { checkRequestLimits, mayHaveTooManyItems } from '../request-limits.ts'
 import { checkClusterId, findOtherCluster } from './cluster-identity.ts'
+import { checkClusterLevel, mayBeTooOld, needsCurrentCluster, OWN_API_KEY_MIN } from './cluster-level.ts'
 import { isRepeatableDenial } from './denied-requests.ts'
 import { IDLE_MS, IdleCheck } from './idle-check.ts'
 import { checkSaslNotRequired, SaslLogin } from './sasl-login.ts'
@@ -69,9 +70,6 @@ const CLUSTER_ID_SINCE_VERSION = 2
  * restarting.
  */
 const EARLY_CLOSES_MAX = 3
-
-/** The lowest API key of Millrace's own APIs, which Kafka does not have. */
-const OWN_API_KEY_MIN = 1000
 
 /** The client waits out a throttle time up to this length, in ms. During a longer one, it also asks the broker when it ends. */
 const SHORT_THROTTLE_MS = 1000
@@ -418,9 +416,9 @@ export class BrokerLink {
       probe: () => this.#probe(firstVersion),
     })
     try {
-      const versions = await handshake(channel, firstVersion, connectTimeoutMs, signal)
+      const { versions, response } = await handshake(channel, firstVersion, connectTimeoutMs, signal)
       opening.hasResponse = true
-      const ready = new ReadyLink(this, channel, versions, this.#ports, this.#config)
+      const ready = new ReadyLink(this, channel, versions, this.#ports, this.#config, mayBeTooOld(response))
       if (sasl !== null) {
         const version = ready.version('SaslAuthenticate')
         login = new SaslLogin(this.#ports, channel, { sasl, label, version, timeoutMs: connectTimeoutMs })
@@ -569,6 +567,7 @@ export class ReadyLink {
   readonly #versions: ReadonlyMap<number, VersionRange>
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
+  #mayBeTooOld: boolean
   #throttledUntilMs = 0
 
   constructor(
@@ -577,7 +576,9 @@ export class ReadyLink {
     versions: ReadonlyMap<number, VersionRange>,
     ports: ClientPorts,
     config: ClientConfig,
+    mayBeTooOld: boolean,
   ) {
+    this.#mayBeTooOld = mayBeTooOld
     this.#link = link
     this.channel = channel
     this.#versions = versions
@@ -601,7 +602,7 @@ export class ReadyLink {
     const version = Math.min(ours.last, theirs?.last ?? -1, versionMax)
     if (version >= ours.first && version >= (theirs?.first ?? 0)) return version
     if (theirs === undefined && key >= OWN_API_KEY_MIN) {
-      const message = `Cannot send ${api} to ${this.#link.address.label}: this feature needs Millrace, and the broker is Apache Kafka, another product or an older release`
+      const message = `Cannot send ${api} to ${this.#link.address.label}: this feature needs Millrace, and the broker is Apache Kafka or another product`
       throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
     }
     const found = theirs === undefined ? 'none' : `${theirs.first} to ${theirs.last}`
@@ -616,12 +617,27 @@ export class ReadyLink {
     return this.#versions.has(apis[api].key)
   }
 
+  /**
+   * Rejects a Millrace cluster that is too old. The broker is asked again each time, because the cluster can be finalized while the
+   * connection stays open.
+   *
+   * @throws {ClientError} `CLIENT_CLUSTER_TOO_OLD`, and as `request`.
+   */
+  async checkLevel(attempted: string, signal?: AbortSignal): Promise<void> {
+    if (!this.#mayBeTooOld) return
+    const response = await this.request('ApiVersions', SOFTWARE, { signal })
+    checkClusterLevel(attempted, response)
+    this.#mayBeTooOld = mayBeTooOld(response)
+  }
+
   /** Like `BrokerLink.request`, but sends at once, without waiting for the throttle time. */
   async request<A extends ApiName>(
     api: A,
     body: RequestInputOf<A>,
     options: RequestOptions = {},
   ): Promise<ResponseOf<A>> {
+    if (this.#mayBeTooOld && needsCurrentCluster(api))
+      await this.checkLevel(`Cannot send ${api} to ${this.#link.address.label}`, options.signal)
     const version = this.version(api, options.versionMax)
     const timeoutMs = options.timeoutMs ?? this.#config.requestTimeoutMs
     try {
@@ -700,7 +716,7 @@ interface VersionRange {
 }
 
 /**
- * Sends ApiVersions and returns the broker's version ranges by API key. It starts with `firstVersion`, and retries with
+ * Sends ApiVersions and returns the response, with its version ranges by API key. It starts with `firstVersion`, and retries with
  * a lower version after UNSUPPORTED_VERSION.
  */
 async function handshake(
@@ -708,7 +724,7 @@ async function handshake(
   firstVersion: number,
   timeoutMs: number,
   signal: AbortSignal,
-): Promise<ReadonlyMap<number, VersionRange>> {
+): Promise<{ versions: ReadonlyMap<number, VersionRange>; response: ResponseOf<'ApiVersions'> }> {
   const { key, versions } = apis.ApiVersions
   let version = firstVersion
   for (let attempt = 1; ; attempt++) {
@@ -724,7 +740,7 @@ async function handshake(
     // because its response includes the broker's features.
     if (own !== undefined && firstVersion < versions.last)
       ranges.set(key, { ...own, last: Math.min(own.last, FALLBACK_VERSIONS[0]) })
-    if (response.errorCode === 0) return ranges
+    if (response.errorCode === 0) return { versions: ranges, response }
     const attempted = `Cannot negotiate API versions with ${channel.remote}`
     if (response.errorCode !== UNSUPPORTED_VERSION || attempt === HANDSHAKE_ATTEMPTS_MAX || version === 0) {
       throw brokerError(attempted, response.errorCode)

@@ -17,7 +17,7 @@ import { settingsOf } from '../queue-settings.ts'
 import type { ListSchedulesOptions, ScheduleDescription } from '../schedule/schedule-types.ts'
 import { RESOURCE_TYPES } from '../admin/admin-answers.ts'
 import { alterConfigs, describeConfigs } from '../admin/admin-configs.ts'
-import { findFeatureLevel } from '../admin/admin-features.ts'
+import { isMillraceCluster } from '../admin/admin-features.ts'
 import { listGroupOffsets } from '../admin/admin-group-offsets.ts'
 import type { GroupListing } from '../admin/admin-group-types.ts'
 import {
@@ -55,7 +55,7 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   const attempted = `Cannot delete queue '${groupId}'`
   // An unmarked topic has the empty owner.
   if (groupId === '') throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: its name is empty`)
-  const isMillrace = (await findFeatureLevel(requests, options)) !== null
+  const isMillrace = await isMillraceCluster(requests, attempted, options)
   if (isMillrace) await checkRights(call, attempted)
   const gaps: ListingGap[] = []
   const groups = await listGroups(requests, { ...options, onIncomplete: (gap) => void gaps.push(gap) })

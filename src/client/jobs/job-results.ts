@@ -21,9 +21,7 @@ const POLL = { share: 0.1, minMs: 5, maxMs: 500 }
 /** The poll interval for a watched job, in ms. The poll renews the watch, and covers a lost notice. */
 const WATCHED_POLL_MS = 4000
 const MISSING_QUEUE_GRACE_MS = 8000
-/**
- * How long to wait for the outcome of an ended job, in ms. A leader of 0.7.0 does not report that it is still writing one.
- */
+/** How long to wait for the outcome of an ended job, in ms. */
 const OUTCOME_GRACE_MS = 3000
 /** The tolerated clock difference between two leaders, in ms, when searching for the outcome of a job's replacement. */
 const CLOCK_SKEW_MS = 5000

@@ -44,7 +44,7 @@ export interface AddJobOptions {
   readonly id?: string | undefined
   /** The job is delivered no earlier than this: a `Date`, or ms since the Unix epoch. It needs a Millrace broker. */
   readonly notBefore?: number | Date | undefined
-  /** The attempts of this job, within the queue's `deliveryLimit`. Crashes and workers of 0.7.0 follow the queue's settings. */
+  /** The attempts of this job, within the queue's `deliveryLimit`. Crashes follow the queue's settings. */
   readonly deliveryLimit?: number | undefined
   /** The delay before this job's first retry, in ms. It doubles with each attempt. Default: the queue's. */
   readonly retryBackoffMs?: number | undefined

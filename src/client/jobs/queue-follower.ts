@@ -1,22 +1,19 @@
 /**
  * Keeps a running worker of `client.jobs` up to date with its queue's settings. Brokers report them in each ShareFetch response, so
- * a worker learns of `outcomes` no later than it gets a job. Brokers of 0.7.0 do not, and are polled. This class has no timer:
- * responses drive it.
+ * a worker learns of `outcomes` no later than it gets a job. This class has no timer: responses drive it.
  *
  * Invariants:
  * - Priorities and outcomes are only added, because a broker with older metadata may report an earlier state.
  * - The worker subscribes only to a topic that exists and that it may read. Any other could end its `run`.
  */
 import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../base/queue-topics.ts'
-import { describeSettings } from '../admin/admin-queues.ts'
-import { AdminRequests } from '../admin/admin-requests.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ReportedSettings } from '../queue/queue-options.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
-/** The interval between polls of the settings, and the longest one between checks of a topic that cannot be used yet, in ms. */
+/** The longest interval between checks of a topic that cannot be used yet, in ms. */
 const CHECK_MS = 3000
 /** The first pause before a topic is checked again, in ms. The broker that was asked may just not know it yet. */
 const FIRST_CHECK_MS = 100
@@ -43,7 +40,7 @@ export class QueueFollower implements QueueLayout {
   readonly #cluster: Cluster
   readonly #subscribe: (topic: string) => void
   readonly #closed = new AbortController()
-  /** The checks by topic. That of the settings has the empty name. */
+  /** The checks by topic. */
   readonly #checks = new Map<string, Check>()
 
   constructor(cluster: Cluster, layout: QueueLayout, subscribe: (topic: string) => void) {
@@ -55,22 +52,11 @@ export class QueueFollower implements QueueLayout {
     this.hasOutcomes = layout.hasOutcomes
   }
 
-  /** @param reported - Null if the broker's response has no settings. */
-  follow(reported: ReportedSettings | null): void {
-    if (reported === null) this.#check('', () => this.#poll())
-    else this.#apply(reported)
-  }
-
   close(): void {
     this.#closed.abort()
   }
 
-  async #poll(): Promise<void> {
-    const { signal } = this.#closed
-    this.#apply(await describeSettings(new AdminRequests(this.#cluster), this.groupId, { signal }))
-  }
-
-  #apply(settings: ReportedSettings): void {
+  follow(settings: ReportedSettings): void {
     this.settings = settings
     if (settings.outcomes === true && !this.hasOutcomes) {
       const topic = outcomeTopic(this.groupId)
@@ -131,8 +117,7 @@ export class QueueFollower implements QueueLayout {
         const isDenied = error instanceof ClientError && error.code.endsWith('_AUTHORIZATION_FAILED')
         const pauseMs = Math.min(CHECK_MS, FIRST_CHECK_MS * 2 ** check.failureCount++)
         check.dueMs = clock.monotonicMs() + (isDenied ? DENIED_MS : pauseMs)
-        // A worker need not have the right to read the settings, so only a topic is worth a warning.
-        if (topic === '' || check.hasWarned === true || this.#closed.signal.aborted) return
+        if (check.hasWarned === true || this.#closed.signal.aborted) return
         if (!isDenied && pauseMs < CHECK_MS) return
         check.hasWarned = true
         logger.warn('Cannot use a topic that was added to the queue; running without it and retrying', {

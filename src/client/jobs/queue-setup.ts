@@ -7,8 +7,7 @@ import { describePartitions, describeSettings } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import { describeTopics } from '../admin/admin-topics.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
-import { findFeatureLevel } from '../admin/admin-features.ts'
-import { createQueue, extendQueue, isMillrace, OWNERS_LEVEL } from '../admin/create-queue.ts'
+import { createQueue, extendQueue, isMillrace } from '../admin/create-queue.ts'
 import { pause } from '../abortable-waits.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -67,7 +66,7 @@ export async function setUpQueue(call: SetupCall, warns: boolean, hasWaited = fa
     partitions === undefined ? undefined : await unlessDenied(describeSettings(requests, groupId, options))
   // Only Millrace has the setting `delays`, so most setups need not ask.
   const broker = {
-    isMillrace: stored?.delays !== undefined || isMillrace(await (await cluster.anyLink()).connect()),
+    isMillrace: stored?.delays !== undefined || (await askIfMillrace(call)),
   }
   if (!broker.isMillrace) warnOfUnsupported(call, stored)
   if (partitions === undefined) return { ...broker, layout: assumed }
@@ -86,7 +85,7 @@ export async function setUpQueue(call: SetupCall, warns: boolean, hasWaited = fa
       await pause(cluster.ports.clock, RECHECK.pauseMinMs, `Cannot use queue '${groupId}'`, options.signal)
       return setUpQueue(call, warns, true)
     }
-    const merges = !replaces && (await canMerge(call))
+    const merges = !replaces
     await createQueue(requests, groupId, given, options, merges)
     return { ...broker, ...(await guardPriorities(call, layout, merges)) }
   }
@@ -103,12 +102,11 @@ export async function setUpQueue(call: SetupCall, warns: boolean, hasWaited = fa
       call,
       queueTopics(groupId, { priorities, outcomes: hasOutcomes }).map(({ name }) => name),
     ))
-  const merges = !isComplete && (await canMerge(call))
-  if (lacksMain) await storeSettings(call, layout, merges)
-  else if (!isComplete) await extendQueue(requests, layout, options, merges)
+  if (lacksMain) await storeSettings(call, layout, true)
+  else if (!isComplete) await extendQueue(requests, layout, options)
   if (warns && !lacksMain)
     await warnOfDifferences(call, layout, { ...stored, priorities, outcomes: hasOutcomes }, partitions)
-  return { ...broker, ...(isComplete ? { layout } : await guardPriorities(call, layout, merges)) }
+  return { ...broker, ...(isComplete ? { layout } : await guardPriorities(call, layout, true)) }
 }
 
 /** Stores the given settings in an existing queue. The given priorities get the given order, and the others remain. */
@@ -120,7 +118,7 @@ export async function applySettings(call: SetupCall, layout: QueueLayout): Promi
   )
   const priorities = mergePriorities(call.given.priorities ?? [], stored)
   const isReordered = String(priorities) !== String(stored)
-  await storeSettings(call, { ...layout, priorities }, !isReordered && (await canMerge(call)))
+  await storeSettings(call, { ...layout, priorities }, !isReordered)
 }
 
 async function storeSettings(
@@ -135,18 +133,23 @@ async function storeSettings(
   await createQueue(requests, groupId, { ...given, ...kept, topic }, options, merges)
 }
 
-async function canMerge({ requests, options }: SetupCall): Promise<boolean> {
-  return ((await findFeatureLevel(requests, options)) ?? 0) >= OWNERS_LEVEL
+async function askIfMillrace({ requests, groupId, options }: SetupCall): Promise<boolean> {
+  const ready = await (await requests.cluster.anyLink()).connect()
+  await ready.checkLevel(`Cannot use queue '${groupId}'`, options.signal)
+  return isMillrace(ready)
 }
 
-/** After an atomic merge, only a client of 0.7.0 can overwrite the priorities, so the caller does not wait for the check. */
+/**
+ * After an atomic merge, only a process that replaces or reorders the list can overwrite the priorities. That is rare, so the caller
+ * does not wait for the check.
+ */
 async function guardPriorities(
   call: SetupCall,
   layout: QueueLayout,
   merges: boolean,
 ): Promise<Pick<Setup, 'layout' | 'recheck'>> {
   if (layout.priorities.length === 1) return { layout }
-  const checked = keepPriorities(call, layout, merges)
+  const checked = keepPriorities(call, layout)
   if (!merges) return { layout: await checked }
   const { cluster } = call.requests
   const recheck = checked.catch((error: unknown) => {
@@ -168,7 +171,6 @@ async function guardPriorities(
 async function keepPriorities(
   { requests, groupId, options }: SetupCall,
   written: QueueLayout,
-  merges: boolean,
 ): Promise<QueueLayout> {
   const { clock, random } = requests.cluster.ports
   const attempted = `Cannot add priorities to queue '${groupId}'`
@@ -179,7 +181,7 @@ async function keepPriorities(
     const { priorities: stored = [DEFAULT_PRIORITY] } = await describeSettings(requests, groupId, options)
     layout = { ...layout, priorities: mergePriorities(stored, layout.priorities) }
     if (layout.priorities.length === stored.length) break
-    await extendQueue(requests, layout, options, merges)
+    await extendQueue(requests, layout, options)
   }
   return layout
 }

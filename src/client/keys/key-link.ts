@@ -14,7 +14,6 @@ import { ChannelError } from '../../rpc/client-channel.ts'
 import { abortable, pause } from '../abortable-waits.ts'
 import { brokerError, ClientError, throwIfAborted } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
-import type { ReadyLink } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { Purpose } from '../cluster/link-pool.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
@@ -30,7 +29,7 @@ export interface KeyCall extends KeyCallOptions {
   readonly finishesAttempt?: boolean
   /** The request is sent only after this promise resolves. The promise must never reject. */
   readonly after?: Promise<unknown> | undefined
-  /** The version of the API that the request needs. Default 0, which every broker with a key store can forward and serve. */
+  /** The version of the API that the request needs. Default 0. */
   readonly version?: number
   /** Called when an attempt has failed and the write may have been applied. */
   readonly onDoubt?: () => void
@@ -59,6 +58,9 @@ const CODES: Partial<Record<ErrorName, CoordinationErrorCode>> = {
   RESOURCE_NOT_FOUND: 'LEASE_EXPIRED',
   PRODUCER_FENCED: 'LOCK_LOST',
 }
+
+/** The errors with which the client rejects a request that it has built, instead of sending it. */
+const UNSENT: ReadonlySet<string> = new Set(['CLIENT_BAD_ARGUMENT', 'CLIENT_CLUSTER_TOO_OLD'])
 
 export class KeyLink {
   readonly cluster: Cluster
@@ -104,8 +106,7 @@ export class KeyLink {
       } catch (error) {
         if (!(error instanceof ClientError)) throw error
         const wasSent = error.cause instanceof ChannelError ? error.cause.wasSent : true
-        isInDoubt ||=
-          write !== undefined && attempt.wasSent && wasSent && error.code !== 'CLIENT_BAD_ARGUMENT'
+        isInDoubt ||= write !== undefined && attempt.wasSent && wasSent && !UNSENT.has(error.code)
         if (isInDoubt) call.onDoubt?.()
         if (isInDoubt && (write === 'once' || !error.retriable)) throw unknown(attempted, error)
         // A cluster that was never reached is reported at once, as by every other call.
@@ -149,11 +150,7 @@ export class KeyLink {
   ): Promise<ResponseOf<A>> {
     const { config, ports } = this.cluster
     let isOver = false
-    const bodyFor = (ready: ReadyLink): RequestInputOf<A> => {
-      if (ready.version(api) < version) {
-        const message = `${attempted}: the broker is too old for a token or a TTL. Upgrade the cluster`
-        throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
-      }
+    const bodyFor = (): RequestInputOf<A> => {
       if (isOver || signal?.aborted === true) throw new ClientError('CLIENT_ABORTED', `${attempted}: aborted`)
       if (generation !== undefined && generation !== this.cluster.generation)
         throw new CoordinationError('LEASE_EXPIRED', `${attempted}: the client has moved to another cluster`)

@@ -1,13 +1,8 @@
 /** The errors of a send with a condition. Each means that its records were not written. */
 import { brandErrorClass } from '../../base/error-brand.ts'
-import {
-  NO_CONDITION,
-  parseConflict,
-  parseKeyConflict,
-  parseStaleToken,
-} from '../../records/append-conditions.ts'
+import { parseConflict, parseKeyConflict, parseStaleToken } from '../../records/append-conditions.ts'
 import { ClientError, locationOf } from '../client-error.ts'
-import { conditionsUnsupported, describeBatch } from './delivery-errors.ts'
+import { describeBatch } from './delivery-errors.ts'
 import type { PartitionAnswer } from './produce-request.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 
@@ -96,13 +91,6 @@ export function conditionError(
     // conflict, such an attempt may still succeed on a leader that knows more keys.
     return isIdempotent && keyConflict.isCertain ? error : unlessInDoubt(batch, error)
   }
-  // Detect a broker of an earlier release, which rejects any check that it does not know with this message.
-  if (
-    (batch.keys !== null || batch.duplicateChecks !== 0) &&
-    batch.token === NO_CONDITION &&
-    message?.includes('with a fencing token') === true
-  )
-    return conditionsUnsupported(batch)
   const token = parseStaleToken(message ?? '')
   return token === null ? null : unlessInDoubt(batch, new FencedError(batch, token))
 }

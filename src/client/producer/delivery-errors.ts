@@ -1,7 +1,6 @@
 /**
  * The errors for a record or batch that was not delivered. Each message states whether the record may be in the log.
  */
-import { CHECKS_NAME } from '../../records/append-conditions.ts'
 import { ClientError, errorAt, locationOf, toError } from '../client-error.ts'
 import type { OutageLog } from '../outage-log.ts'
 import type { PartitionQueue } from './partition-queue.ts'
@@ -101,14 +100,6 @@ export function deliveryDenied(batch: ProducerBatch, cause: ClientError): Client
 
 /** The error for a batch with a condition that the broker does not support. That broker would append the batch without checking it. */
 export function conditionsUnsupported(batch: ProducerBatch): ClientError {
-  const [option, release] =
-    (batch.duplicateChecks & CHECKS_NAME) !== 0
-      ? ['a name', '0.7.0']
-      : batch.duplicateChecks !== 0
-        ? ['id', '0.4.0']
-        : batch.keys === null
-          ? ['expectedOffset or token', '0.2.0']
-          : ['keyUnchangedSince', '0.3.0']
-  const message = `Cannot write ${describeBatch(batch)} with ${option}: the broker does not support it. It needs Millrace ${release} or later`
+  const message = `Cannot write ${describeBatch(batch)} with an id, a name or a condition: the broker does not support it. It needs Millrace`
   return new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message, locationOf(batch))
 }

@@ -401,7 +401,7 @@ export class HandlerPool<K, V> {
       this.#report(error, record)
       if (!this.#hasWarnedOfPostponing)
         this.#warn(
-          'Cannot postpone a job without using an attempt: the broker does not support it, and counts the attempt. It needs a Millrace release after 0.7.0, and with orderByKey feature level 9',
+          'Cannot postpone a job without using an attempt: the broker does not support it, and counts the attempt. It needs Millrace',
           'client.postponement_counted',
           lease,
         )

@@ -120,8 +120,8 @@ export interface WorkerHooks {
   readonly concurrency: ConcurrencyControl | undefined
   /** The delay after a failed attempt, in ms: null for the queue's backoff, and 'never' if the attempt was the job's last. */
   retryDelayOf(record: QueueRecord): number | null | 'never'
-  /** Called for each response of a Millrace broker, before its records start. @param settings - Null from a broker of 0.7.0. */
-  onSettings(settings: ReportedSettings | null): void
+  /** Called for each response of a Millrace broker, before its records start. */
+  onSettings(settings: ReportedSettings): void
 }
 
 export interface HookedContext {

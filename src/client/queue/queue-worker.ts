@@ -137,9 +137,9 @@ export class QueueWorker<K, V> {
       demand,
       restsUntilMs: () => this.#pool.restsUntilMs,
       hasOneBroker: () => this.#brokerCount === 1,
-      onFeatures: (postpones, settings) => {
-        this.#pool.brokerPostpones = postpones
-        if (settings !== undefined) config.hooks?.onSettings(settings)
+      onSettings: (settings) => {
+        this.#pool.brokerPostpones = settings !== null
+        if (settings !== null) config.hooks?.onSettings(settings)
       },
       onFetched: (partition, leases, times, brokerTimeMs) => {
         for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record, brokerTimeMs)

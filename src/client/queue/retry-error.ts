@@ -10,8 +10,8 @@ export interface RetryErrorOptions {
   readonly afterMs?: number | undefined
   /**
    * With false, the job is postponed: this attempt does not count, even if it is the last, and the error is neither logged nor passed to
-   * `onError`. Without `afterMs`, the job then waits at least a second. Brokers of 0.7.0 and Kafka count the attempt, and the
-   * worker reports it as failed. So does a queue with `orderByKey` below feature level 9. Default true.
+   * `onError`. Without `afterMs`, the job then waits at least a second. Kafka counts the attempt, and the worker reports it as
+   * failed. Default true.
    */
   readonly usesAttempt?: boolean | undefined
   readonly cause?: unknown

@@ -63,9 +63,9 @@ export interface SessionHost {
   /**
    * Called for each response to a fetch, before `onFetched`.
    *
-   * @param settings - Null from a broker of 0.7.0, and undefined from one that is not Millrace.
+   * @param settings - Null from a broker that is not Millrace.
    */
-  onFeatures(postpones: boolean, settings: ReportedSettings | null | undefined): void
+  onSettings(settings: ReportedSettings | null): void
   /** Called for each partition that was fetched without an error. `leases` may be empty. */
   onFetched(
     partition: SharePartition,
@@ -205,8 +205,6 @@ export class ShareSession {
   #keyPollAtMs: number | null = null
   /** When to ask which priority is ready, on the monotonic clock; Infinity in a queue without priorities. */
   #urgencyPollAtMs = Infinity
-  /** Whether the broker honours the delay of a `RetryError`. */
-  #honorsRetryDelays = true
   /** Whether a retry delay that the broker ignores has been logged. */
   #hasWarnedOfDelay = false
   /** Whether the broker ends a waiting fetch for a nudge. */
@@ -473,7 +471,7 @@ export class ShareSession {
     if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)
     const times = this.#lockTimes(connection, sentMs, response.acquisitionLockTimeoutMs)
     this.#yields = (response.features & FEATURE_BITS.yields) !== 0
-    this.#host.onFeatures((response.features & FEATURE_BITS.postpones) !== 0, settingsOf(response))
+    this.#host.onSettings(settingsOf(response))
     const results = byKey(response.responses)
     let failure = this.#applyResults(due, times, (key) => {
       const result = results.get(key)
@@ -520,7 +518,6 @@ export class ShareSession {
     this.#urgencyPollAtMs = hasPriorities
       ? clock.monotonicMs() + URGENCY_POLL_MS.min + random.below(URGENCY_POLL_MS.spread)
       : Infinity
-    this.#honorsRetryDelays = has(BACKLOG_BITS.delaysRetries)
     if (this.#hasProbes) this.#expectedAtMs = has(BACKLOG_BITS.ready) ? 0 : Infinity
     else this.#expectedAtMs = this.#isProductive ? 0 : sentMs + POLL_MS
     if (failure === null) {
@@ -597,7 +594,7 @@ export class ShareSession {
     for (const [key, acknowledgements] of due) {
       const result = resultOf(key)
       if (result?.errorCode === 0) {
-        if (!this.#honorsRetryDelays) this.#warnOfIgnoredDelay(acknowledgements)
+        if (!this.#hasProbes) this.#warnOfIgnoredDelay(acknowledgements)
         this.#leases.confirm(acknowledgements, times, cluster.ports.clock.monotonicMs())
         continue
       }
@@ -623,7 +620,7 @@ export class ShareSession {
     if (this.#hasWarnedOfDelay || entries.every(({ lease }) => lease.retryAfterMs === null)) return
     this.#hasWarnedOfDelay = true
     this.#host.cluster.ports.logger.warn(
-      "Cannot delay a retry as its RetryError or its own backoff asks: the broker does not support it, and uses the queue's backoff. It needs Millrace 0.7.0 or later",
+      "Cannot delay a retry as its RetryError or its own backoff asks: the broker does not support it, and uses the queue's backoff. It needs Millrace",
       { event: 'client.retry_delay_ignored', group: this.#host.group },
     )
   }
@@ -691,9 +688,9 @@ export class ShareSession {
   }
 }
 
-function settingsOf(response: ResponseOf<'ShareFetch'>): ReportedSettings | null | undefined {
-  const { backlog, features, priorities, retryBackoffMs, retryBackoffMaxMs, retryJitterPercent } = response
-  if ((features & FEATURE_BITS.hasSettings) === 0) return backlog < 0 ? undefined : null
+function settingsOf(response: ResponseOf<'ShareFetch'>): ReportedSettings | null {
+  const { features, priorities, retryBackoffMs, retryBackoffMaxMs, retryJitterPercent } = response
+  if ((features & FEATURE_BITS.hasSettings) === 0) return null
   return {
     priorities: priorities === '' ? [] : priorities.split(','),
     outcomes: (features & FEATURE_BITS.storesOutcomes) !== 0,

@@ -105,7 +105,6 @@ export async function exportSchemas(
   }
   return {
     highestId: versions.reduce((max, { id }) => Math.max(max, id), highest?.id ?? 0),
-    ...(highest === null && { isForeign: true }),
     ...(prefix === '' ? await readSettings(requests, null, options) : { settings: {} }),
     subjects,
     versions,

@@ -11,6 +11,7 @@ import { IMPORTS_MAX } from '../../schemas/core/limits.ts'
 import { SCHEMA_ID_MAX } from '../../schemas/core/schema-types.ts'
 import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
 import { ClientError } from '../client-error.ts'
+import { clusterTooOld } from '../cluster/cluster-level.ts'
 import type { RegistryRequests } from './registry-requests.ts'
 import { hasId, HIGHEST_ID, orNull, query, subjectPath, toBody } from './rest-shapes.ts'
 import type { SchemaRegistry } from './schema-registry.ts'
@@ -25,7 +26,7 @@ import type {
 
 type Version = SchemaExport['versions'][number]
 
-/** The registry's response. Brokers of release 0.2.0 send only the ID. */
+/** The registry's response. */
 interface Verdict {
   readonly id: number
   readonly unchecked?: string
@@ -35,8 +36,6 @@ interface Verdict {
 
 interface Step {
   readonly version: Version
-  /** The version before `#toStorable` removed any fields. */
-  readonly original: Version
   /** Whether the registry already has a version with this number. */
   readonly exists: boolean
   verdict?: Verdict
@@ -59,9 +58,6 @@ export class SchemaImport {
   /** The versions that the target registry has and that are not soft-deleted. */
   readonly #live = new Set<string>()
   #highestId = 0
-  #predicts = false
-  /** Whether the cluster is at feature level 4 or higher. */
-  #hasExtensions = false
 
   constructor(
     registry: SchemaRegistry,
@@ -106,8 +102,8 @@ export class SchemaImport {
     const [registry, options] = [this.#registry, this.#options]
     const highest = await this.#requests.send('GET', `${HIGHEST_ID}?import=true`, null, options, hasId)
     this.#highestId = highest.id
-    this.#predicts = 'predictsImports' in highest
-    this.#hasExtensions = 'hasExtensions' in highest
+    // The registry may be reached over HTTP, where no handshake has shown its level.
+    if (!('hasExtensions' in highest)) throw clusterTooOld('Cannot import schemas')
     const existing = new Set<string>()
     const subjects = new Set(await registry.listSubjects({ ...options, deleted: true }))
     for (const subject of new Set(this.#contents.versions.map((one) => one.subject))) {
@@ -119,9 +115,8 @@ export class SchemaImport {
     }
     const texts = new Map<string, string>()
     let assumedBytes = 0
-    for (const original of inReferenceOrder(this.#contents.versions)) {
-      const version = this.#toStorable(original)
-      const step: Step = { version, original, exists: existing.has(keyOf(version)) }
+    for (const version of inReferenceOrder(this.#contents.versions)) {
+      const step: Step = { version, exists: existing.has(keyOf(version)) }
       const id = `${contextOf(version.subject)}:${version.id}`
       this.#steps.set(keyOf(version), step)
       if ((texts.get(id) ?? version.schema) !== version.schema)
@@ -129,25 +124,11 @@ export class SchemaImport {
       this.#blockIfOrphaned(step)
       if (step.error !== undefined) continue
       const assumed = this.#unwrittenReferences(version)
-      // An old broker cannot validate a version whose references are not written yet. Such a version can conflict only if its ID
-      // or version number is taken, so it is validated only then.
-      const isTestable =
-        this.#predicts || assumed.length === 0 || step.exists || (await this.#isTaken(version.id))
-      if (isTestable) await this.#put(step, { assumed, assumedBytes: Math.min(assumedBytes, SCHEMA_ID_MAX) })
+      await this.#put(step, { assumed, assumedBytes: Math.min(assumedBytes, SCHEMA_ID_MAX) })
       const { schemaBytes = 0, versionBytes = 0 } = step.verdict ?? {}
       assumedBytes += versionBytes + (texts.has(id) ? 0 : schemaBytes)
       texts.set(id, version.schema)
     }
-  }
-
-  /**
-   * Below feature level 4, drops `metadata` and `messageIndexes` from another product's version, as release 0.2.0 did. A version from a
-   * Millrace backup keeps them, and is rejected instead, because a restore must lose nothing.
-   */
-  #toStorable(version: Version): Version {
-    return this.#hasExtensions || this.#contents.isForeign !== true
-      ? version
-      : { ...version, metadata: undefined, messageIndexes: undefined }
   }
 
   async #write(): Promise<void> {
@@ -176,13 +157,6 @@ export class SchemaImport {
     trial: { readonly assumed: readonly Version[]; readonly assumedBytes: number } | null,
   ): Promise<void> {
     const { subject, version, id, isDeleted, messageIndexes } = step.version
-    if (!this.#predicts && messageIndexes !== undefined && mayNestAfterMap(step.version.schema)) {
-      step.error = failure(
-        step.version,
-        'the broker would number its messages otherwise; upgrade the cluster',
-      )
-      return
-    }
     const assumed = trial?.assumed.map((one) => ({
       ...toBody({ type: one.type, schema: one.schema, references: one.references }),
       subject: one.subject,
@@ -228,15 +202,10 @@ export class SchemaImport {
         ([key, value]) => value !== current[key as keyof SchemaSettings] && value !== 'IMPORT',
       ),
     )
-    if (!this.#predicts) return this.#registry.setSettings(subject, { mode, ...config }, this.#options)
     const target = `/config${subject === null ? '' : `/${subjectPath(subject)}`}?import=true`
     if (Object.keys(config).length > 0)
       await this.#requests.send('PUT', target, config, this.#options, isObject)
     return this.#registry.setSettings(subject, { mode }, this.#options)
-  }
-
-  async #isTaken(id: number): Promise<boolean> {
-    return id <= this.#highestId && (await orNull(this.#registry.getSchema(id, this.#options))) !== null
   }
 
   #blockIfOrphaned(step: Step): void {
@@ -309,15 +278,10 @@ export class SchemaImport {
     })
   }
 
-  #notesOn({ version, original, exists, verdict }: Step): string[] {
+  #notesOn({ version, exists, verdict }: Step): string[] {
     const notes = [
       verdict?.unchecked !== undefined && `is unchecked: ${verdict.unchecked}`,
       version.ruleSet !== undefined && 'has rules, which are stored but not run',
-      version.metadata !== original.metadata &&
-        'has metadata, which is left out; repeat the import after "millrace cluster upgrade"',
-      version.messageIndexes !== original.messageIndexes &&
-        mayNestAfterMap(version.schema) &&
-        'counts map entries among its nested messages, because it is stored below feature level 4',
       exists && (verdict?.schemaBytes ?? 0) > 0 && 'gets the metadata that an earlier import left out',
       version.isDeleted && this.#live.has(keyOf(version)) && 'is deleted in the source, and not here',
     ]
@@ -339,12 +303,6 @@ function failure(
     : new SchemaRegistryError(message, status, errorCode)
 }
 
-function mayNestAfterMap(text: string): boolean {
-  const position = text.search(/\bmap\s*</)
-  return position >= 0 && /\b(message|group)\b/.test(text.slice(position))
-}
-
-/** Whether an error rejects only one version. Any other error concerns the registry or the login, and ends the import. */
 function isRefusal(error: unknown): error is ClientError {
   return error instanceof SchemaRegistryError
     ? !error.retriable && error.status !== 401

@@ -88,11 +88,6 @@ export interface SchemaDiffLine {
 export interface SchemaExport {
   /** The highest schema ID of the registry. New schemas get IDs above it. */
   readonly highestId: number
-  /**
-   * Set if the source registry is not Millrace. Below feature level 4, an import then leaves out metadata and `messageIndexes`
-   * instead of failing.
-   */
-  readonly isForeign?: true | undefined
   readonly settings: SchemaSettings
   /** The names of the source's settings that Millrace does not support. */
   readonly omittedSettings?: readonly string[] | undefined

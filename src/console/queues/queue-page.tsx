@@ -85,7 +85,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
   const queue = query.data?.queue
   const deadLetterTopic = queue?.settings.deadLetterTopic ?? ''
   const isPaused = queue?.settings.paused === true
-  // Hide the controls on older brokers, which lack the pause and rate limit settings.
+  // Hide the controls if the settings are unknown, as for a user who may not read them.
   const controls = queue?.settings.paused !== undefined && (
     <>
       <Action

@@ -17,7 +17,7 @@ import { encodePayload, ENCODINGS, type Encoding } from './payload.ts'
 type Format = Encoding | 'schema'
 
 const SEND_TIMEOUT_MS = 30_000
-/** The registry's code for a cluster whose feature level is too low. */
+/** The registry's code for a cluster whose registry is unavailable, because a user's topic has the name of its own. */
 const NOT_PERMITTED = 42205
 
 export function ProduceForm({ topic }: { readonly topic: TopicDescription }): ReactNode {

@@ -11,7 +11,6 @@ import {
 } from '../../client/admin/create-queue.ts'
 import type { Client } from '../../client/client.ts'
 import { toError } from '../../client/client-error.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
@@ -21,7 +20,7 @@ import {
   queueTopics,
   type QueueTopic,
 } from '../../base/queue-topics.ts'
-import { readFeatureLevel, requestsOf } from '../cluster-queries.ts'
+import { isMillrace, requestsOf } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import {
   DeclarationError,
@@ -265,7 +264,7 @@ async function planCreation(
   const isOwned =
     declared.path[0] === 'queues' &&
     queues.length === 1 &&
-    (await readFeatureLevel(client, {})) >= VersionLevel.QUEUE_OWNERS
+    (await isMillrace(client, `Cannot create queue '${queues[0]!}'`, {}))
   const mark = isOwned ? { [QUEUE_OWNER_CONFIG]: queues[0]! } : {}
   const configs: Role['defaults'] = { ...defaults, ...mark, ...Object.fromEntries(given) }
   const creation = { name, partitions, replicationFactor, configs }

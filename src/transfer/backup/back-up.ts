@@ -1,10 +1,8 @@
 /** Backs up a running cluster to a directory, at one consistent cut (a set of end offsets that splits no transaction). */
-import { maxOf } from '../../base/arrays.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { CutRange } from '../../client/backup/take-cut.ts'
 import type { Client } from '../../client/client.ts'
-import { VersionLevel } from '../../metadata/features.ts'
-import { clockOf, readFeatureLevel } from '../cluster-queries.ts'
+import { clockOf, isMillrace } from '../cluster-queries.ts'
 import { inParallel } from '../in-parallel.ts'
 import type { Reporter } from '../reporter.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
@@ -19,11 +17,8 @@ import {
 } from './cluster-snapshot.ts'
 import { CutLease, CutLost } from './cut-lease.ts'
 import {
-  BASE_FORMAT_VERSION,
   FORMAT,
-  needsFormat4,
-  needsFormat5,
-  needsFormat6,
+  FORMAT_VERSION,
   recordFileName,
   type Manifest,
   type SavedPartition,
@@ -54,6 +49,7 @@ export async function backUp(
   options: BackupOptions,
   signal: AbortSignal,
 ): Promise<BackupOutcome> {
+  await isMillrace(client, 'Cannot back up the cluster', { signal })
   for (let attempt = 1; ; attempt++) {
     try {
       return await backUpOnce(reporter, client, directory, options, signal)
@@ -94,16 +90,7 @@ async function backUpOnce(
     const compacted = snapshot.isExact ? await findNewlyCompacted(client, snapshot, call) : null
     if (compacted !== null) throw new CutLost(`${compacted} became a compacted topic`)
     const values = Object.fromEntries(sections.map(({ section, saved }) => [section.name, saved]))
-    // Until the upgrade is finalized, the previous release must be able to restore the backup.
-    const isFormat4 =
-      needsFormat4({ topics, groups: snapshot.groups }) &&
-      (await readFeatureLevel(client, call)) >= VersionLevel.COPIED_DEFAULTS
-    const version = Math.max(
-      needsFormat6(snapshot) ? 6 : 0,
-      needsFormat5(snapshot) ? 5 : isFormat4 ? 4 : BASE_FORMAT_VERSION,
-      maxOf(sections.map(({ section, saved }) => section.formatOf?.(saved) ?? 0)),
-    )
-    await writer.finish({ format: FORMAT, version, ...snapshot, topics, sections: values })
+    await writer.finish({ format: FORMAT, version: FORMAT_VERSION, ...snapshot, topics, sections: values })
     return { topics, groups: snapshot.groups, sections }
   } catch (error) {
     // Ignore a failed cleanup and report the original error. A restore rejects any files that remain.

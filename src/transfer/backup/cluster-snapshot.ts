@@ -87,8 +87,8 @@ export async function choosePoint(
     return { ...cut, cut, positions: [...cut.positions, ...queues] }
   }
   await reporter.note(
-    'Cannot take a consistent cut below feature level 3. A transaction that commits now may be saved in part, and compaction may remove a key. ' +
-      'Stop the producers, or upgrade the cluster',
+    'Cannot take a consistent cut: that needs Millrace. A transaction that commits now may be saved in part, and compaction may remove a key. ' +
+      'Stop the producers',
   )
   const positions = [...(await sources.positions(call)), ...queues]
   const timestampMs = clockOf(client).wallTimeMs()

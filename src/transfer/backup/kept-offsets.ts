@@ -2,6 +2,7 @@
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Client } from '../../client/client.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
+import { isMillrace } from '../cluster-queries.ts'
 import type { Progress } from '../reporter.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
@@ -11,7 +12,6 @@ import { encodedSize } from './record-codec.ts'
 import type { TopicPlan } from './restore-plan.ts'
 import { isSendableTimestamp } from './verification.ts'
 
-const FEATURE_LEVEL = 3
 /** The request timeout, which is longer than a broker restart usually takes. */
 const TIMEOUT_MS = 120_000
 /** The maximum number of format 1 records per request. Each record may need a batch of its own. */
@@ -47,10 +47,7 @@ export async function checkKeptOffsets(
     partitions.some(({ endOffset }) => endOffset > BackupClient.offsetMax),
   )
   if (large !== undefined) throw failure(`${large.name} has offsets above ${BackupClient.offsetMax}`)
-  const features = await client.admin().describeFeatures({ signal })
-  const level = features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
-  if (level < FEATURE_LEVEL)
-    throw failure(`that needs feature level ${FEATURE_LEVEL}, and the cluster is at level ${level}`)
+  if (!(await isMillrace(client, 'Cannot keep the offsets', { signal }))) throw failure('that needs Millrace')
 }
 
 export async function writeAtOffsets(

@@ -4,18 +4,16 @@
  * Invariant: no text of a manifest becomes part of a path. File names are derived from array indexes.
  */
 import type { Position } from '../../client/backup/read-group-positions.ts'
-import { effectiveConfigs, type Configs } from '../../metadata/copied-configs.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
 import { configs, count, InvalidField, list, object, string } from '../state/fields.ts'
 import { parseDelivery, type GroupPositions } from '../state/positions.ts'
 import { TransferError } from '../transfer-error.ts'
 
 export const FORMAT = 'millrace-backup'
-/** The newest supported format. Raise it for any change that an older restore must not ignore, because unknown fields are ignored. */
+/** The format that a backup writes; every earlier one is read too. Raise it for any change that an older restore must not ignore, because unknown fields are ignored. */
 export const FORMAT_VERSION = 6
 /** The size limit of a manifest, which is enough for a million partitions and group positions. */
 export const MANIFEST_BYTES_MAX = 2 ** 28
-/** The format that a backup uses unless its contents need a newer one. Release 0.2.0 can restore this format. */
-export const BASE_FORMAT_VERSION = 2
 
 export interface Manifest {
   readonly format: typeof FORMAT
@@ -80,38 +78,6 @@ const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
 
 export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name)
-}
-
-/** Whether release 0.3.0 would silently lose something when it restores the backup: an inherited config, or which jobs are finished. */
-export function needsFormat4({ topics, groups }: Pick<Manifest, 'topics' | 'groups'>): boolean {
-  const builtIn = effectiveConfigs([])
-  return (
-    topics.some(({ inheritedConfigs }) =>
-      Object.entries(inheritedConfigs).some(([name, value]) => builtIn[name] !== value),
-    ) ||
-    groups.some(({ offsets }) =>
-      offsets.some(({ offset, delivery }) => (delivery?.nextOffset ?? offset) > offset),
-    )
-  )
-}
-
-/**
- * Whether release 0.4.0 would, after a restore, run cancelled jobs or run rescheduled jobs too early. Only a cluster at feature
- * level 6 has such state.
- */
-export function needsFormat5({ groups }: Pick<Manifest, 'groups'>): boolean {
-  return groups.some(({ offsets }) =>
-    offsets.some(
-      ({ delivery }) =>
-        delivery !== undefined &&
-        ((delivery.marks?.length ?? 0) > 0 || delivery.ranges.some(({ isMoved }) => isMoved)),
-    ),
-  )
-}
-
-/** Whether release 0.7.0 would lose jobs that wait for a retry. Only a cluster at feature level 9 packs them. */
-export function needsFormat6({ groups }: Pick<Manifest, 'groups'>): boolean {
-  return groups.some(({ offsets }) => offsets.some(({ delivery }) => (delivery?.retries?.length ?? 0) > 0))
 }
 
 export function formatManifest(manifest: Manifest): string {

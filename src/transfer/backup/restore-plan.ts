@@ -2,7 +2,6 @@
  * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
  * if it holds a prefix of the backup.
  */
-import { findUnpackingProblem } from '../../client/admin/admin-queues.ts'
 import { pushAll } from '../../base/arrays.ts'
 import type { NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
@@ -17,9 +16,8 @@ import {
   withInherited,
   type Configs,
 } from '../../metadata/copied-configs.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import { LEVEL_3_TOPICS } from '../../metadata/topic-name.ts'
-import { clockOf, readFeatureLevel } from '../cluster-queries.ts'
+import { clockOf, isMillrace } from '../cluster-queries.ts'
 import { readGroupConfigs } from '../described-configs.ts'
 import { inParallel } from '../in-parallel.ts'
 import { listRanges, type PartitionRange } from '../partition-ranges.ts'
@@ -202,12 +200,7 @@ async function describeRepeats(
 ): Promise<string[]> {
   const queues = groups.filter(({ type }) => type === 'share')
   if (queues.length === 0) return []
-  const level = await readFeatureLevel(client, { signal })
-  for (const { groupId, offsets } of level < VersionLevel.PACKED_RETRIES ? queues : []) {
-    const problem = findUnpackingProblem(groupId, offsets)
-    if (problem !== null) throw new TransferError('failed', problem, 'Nothing was restored')
-  }
-  const storesDelivery = level >= VersionLevel.QUEUE_TRUNCATION
+  const storesDelivery = await isMillrace(client, 'Cannot restore the queues', { signal })
   const byName = new Map(topics.map(({ name, saved }) => [name, saved.partitions]))
   return queues.flatMap(({ groupId, offsets }) => {
     const repeatCount = offsets
@@ -223,7 +216,7 @@ async function describeRepeats(
       )
     const cause = storesDelivery
       ? 'the backup has only its start offsets'
-      : 'brokers before 0.4.0 store only its start offsets'
+      : 'a broker other than Millrace stores only its start offsets'
     return repeatCount === 0
       ? []
       : `Queue ${JSON.stringify(groupId)} may repeat up to ${counted(repeatCount, 'finished job')}: ${cause}`

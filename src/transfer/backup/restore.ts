@@ -3,6 +3,7 @@ import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { Client } from '../../client/client.ts'
 import type { SchemaExport } from '../../client/schemas/schema-types.ts'
 import { withReferences } from '../../schemas/core/used-schemas.ts'
+import { isMillrace } from '../cluster-queries.ts'
 import { counted, type Reporter } from '../reporter.ts'
 import { describeNeeded } from '../../client/schemas/missing-versions.ts'
 import { planNeededSchemas } from '../state/needed-schemas.ts'
@@ -56,6 +57,7 @@ export async function restore(
 ): Promise<RestoreOutcome> {
   // Connect first, so that a wrong address or password is reported before the long verification.
   await client.connect({ signal })
+  await isMillrace(client, 'Cannot restore the backup', { signal })
   if (options.keepOffsets === true) await checkKeptOffsets(client, reader.manifest, selected, options, signal)
   const saved = await readSections(reporter, reader, options)
   const schemas = saved.find(({ section }) => section.name === schemaKind.name)

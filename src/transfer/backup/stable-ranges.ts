@@ -80,6 +80,6 @@ async function stillOpen(
   return new TransferError(
     'failed',
     `Cannot back up ${topic}-${partition}: a transaction of ${owner} is still open after ${options.timeoutMs / 1000} s`,
-    'End it with `millrace transaction abort`, raise --timeout, or upgrade the cluster to feature level 3',
+    'End it with `millrace transaction abort`, or raise --timeout',
   )
 }

@@ -76,7 +76,7 @@ export async function alterGroups(
 async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]> {
   const { signal } = round
   const source = await list(round.source, signal).catch((error: unknown) => {
-    // Older brokers have no group configs.
+    // Kafka before 4.0 has no group configs.
     if (['UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error))) return null
     throw error
   })

@@ -10,9 +10,8 @@ import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import { KEY_BYTES_MAX, KEY_RESOURCE_PREFIX, VALUE_BYTES_MAX } from '../../protocol/key-limits.ts'
-import { hasKeyStore, readFeatureLevel, readFounding } from '../cluster-queries.ts'
+import { hasKeyStore, isMillrace, readFounding } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import { TransferError } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
@@ -27,8 +26,8 @@ interface SavedKey {
 interface SavedKeys {
   readonly revision: number
   /**
-   * The cluster's founding ID (see `readFounding`), which distinguishes it from a cluster rebuilt with the same cluster ID. Absent below
-   * feature level 4, and before 0.5.0.
+   * The cluster's founding ID (see `readFounding`), which distinguishes it from a cluster rebuilt with the same cluster ID. Absent in
+   * older backups.
    */
   readonly founding?: string
   readonly keys: readonly SavedKey[]
@@ -77,11 +76,11 @@ export const keySection: BackupRules<SavedKeys> = {
   describe: ({ keys }) => counted(keys.length, 'key'),
 
   async check(client, _saved, options) {
-    if ((await readFeatureLevel(client, options)) >= VersionLevel.KEYS) return
+    if (await isMillrace(client, 'Cannot restore the keys', options)) return
     throw new TransferError(
       'failed',
       'Cannot restore the keys: the cluster has no key store',
-      'Run `millrace cluster upgrade`, or leave them out with --skip keys',
+      'Leave them out with --skip keys',
     )
   },
 

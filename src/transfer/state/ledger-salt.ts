@@ -4,7 +4,6 @@
  */
 import { MIRROR_SALT_KEY } from '../../base/mirror-keys.ts'
 import type { Client } from '../../client/client.ts'
-import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import { codeOf } from '../transfer-error.ts'
 
@@ -18,16 +17,10 @@ export async function findSalt(client: Client, signal: AbortSignal): Promise<str
   }
 }
 
-/**
- * Reads the salt, and creates it if necessary. @returns Null while the cluster may have a 0.3.0 broker, which would show the salt
- * to every user.
- */
+/** Reads the salt, and creates it if necessary. */
 export async function ensureSalt(client: Client, signal: AbortSignal): Promise<string | null> {
   const stored = await readSalt(client, signal)
   if (stored !== null) return stored
-  const features = await client.admin().describeFeatures({ signal })
-  const level = features.find(({ name }) => name === MILLRACE_VERSION)?.finalizedLevel ?? 0
-  if (level < VersionLevel.LEDGER_SALT) return null
   const [key, value] = [MIRROR_SALT_KEY, requestsOf(client).cluster.ports.random.uuid()]
   await client.keys().compareAndSet([{ key, revision: 0 }], [{ key, value }], { signal })
   return readSalt(client, signal)

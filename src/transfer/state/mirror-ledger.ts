@@ -7,7 +7,7 @@
  *   inherited  the digest of the opposite direction's ledger that was merged into this one
  *   source     the founding ID of the source that the items came from; or `doubted` while a mass removal is held (mass-removal-guard.ts)
  *
- * From feature level 5, the digests of keys and ACLs are hashed again with a secret salt, and end in `s`. Older digests are converted.
+ * The digests of keys and ACLs are hashed again with a secret salt, and end in `s`. Older digests are converted.
  *
  * A value that cannot be parsed counts as empty, so damage never causes a deletion.
  */

@@ -11,7 +11,7 @@ const RATES = {
   consumerByteRate: 'consumer_byte_rate',
   requestPercentage: 'request_percentage',
 } as const
-/** The limits that are supported from feature level 5. */
+/** The limits that are copied only to Millrace. */
 const LATER_RATES = {
   controllerMutationRate: 'controller_mutation_rate',
   connectionCreationRate: 'connection_creation_rate',

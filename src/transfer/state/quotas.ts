@@ -2,11 +2,10 @@
  * Copies client quotas. Before it copies a quota that would apply to the mirror, it gives the mirror's user and client ID an
  * unlimited quota.
  */
-import { VersionLevel } from '../../metadata/features.ts'
 import type { AdminOptions, ValidatingOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import { readFeatureLevel } from '../cluster-queries.ts'
+import { isMillrace } from '../cluster-queries.ts'
 import { counted, keptNote } from '../reporter.ts'
 import { list } from './fields.ts'
 import { notCopied, type Reconcile } from './follow.ts'
@@ -39,8 +38,6 @@ export const quotaKind: FollowedKind<Quota, readonly Quota[]> = {
     isSecurity: true,
     save: (client, options) => quotaKind.list(client, options).then(nullIfEmpty),
     parse: (value, at) => list(value, at, parseQuota),
-    // Release 0.3.0 cannot restore a quota without a user or a client ID.
-    formatOf: (saved) => (saved.some(({ ip }) => ip !== undefined) ? 4 : 2),
     describe: (saved) => counted(saved.length, 'quota'),
     check: (client, saved, options) => addQuotas(client, saved, { ...options, validateOnly: true }),
     async findConflicts(client, saved, options) {
@@ -130,7 +127,7 @@ async function fitTo(
   const hasLimit = (quota: Quota): boolean => limitsOf(quota) !== limitsOf(NONE)
   const hasLater = (quota: Quota): boolean => limitsOf(withoutLaterRates(quota)) !== limitsOf(quota)
   const lacksLater =
-    quotas.some(hasLater) && (await readFeatureLevel(target, { signal })) < VersionLevel.RATE_QUOTAS
+    quotas.some(hasLater) && !(await isMillrace(target, 'Cannot copy the quotas', { signal }))
   return {
     storable: (lacksLater ? quotas.map(withoutLaterRates) : quotas).filter(hasLimit),
     cut: quotas.filter((quota) => !hasLimit(quota) || (lacksLater && hasLater(quota))),

@@ -8,7 +8,7 @@ import type { BackupRules } from './state-kind.ts'
 
 const ID_MAX = 2 ** 31 - 1
 const TYPES: readonly SchemaType[] = ['AVRO', 'PROTOBUF', 'JSON']
-/** The registry's code for a cluster whose feature level is too low. */
+/** The registry's code for a cluster whose registry is unavailable, because a user's topic has the name of its own. */
 const NOT_PERMITTED = 42205
 const SETTINGS: Readonly<Record<keyof SchemaSettings, RegExp>> = {
   compatibility: /^"(NONE|(BACKWARD|FORWARD|FULL)(_TRANSITIVE)?)"$/,
@@ -43,16 +43,6 @@ export const schemaSection: BackupRules<SchemaExport> = {
       versions: list(versions, `${at}.versions`, parseVersion),
     }
   },
-
-  // Use format 3 for schemas with fields that a format 2 release would silently drop during a restore.
-  formatOf: ({ versions }) =>
-    versions.some(
-      (one) =>
-        (one.metadata ?? one.ruleSet ?? one.unchecked ?? one.messageIndexes) !== undefined ||
-        one.subject.startsWith(':.'),
-    )
-      ? 3
-      : 2,
 
   describe: ({ versions }) => counted(versions.length, 'schema version'),
 

@@ -102,7 +102,6 @@ export function describeVersion({ subject, version }: Version): string {
 function toImport({ contents }: RegistryPair, versions: readonly Version[]): SchemaExport {
   return {
     highestId: contents.highestId,
-    isForeign: contents.isForeign,
     settings: {},
     subjects: [],
     versions,

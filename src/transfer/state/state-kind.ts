@@ -88,8 +88,6 @@ export interface BackupRules<Saved = unknown> {
   save(client: Client, options: AdminOptions): Promise<Saved | null>
   /** Validates the saved value, because a backup is untrusted input. @throws {InvalidField} */
   parse(value: unknown, at: string): Saved
-  /** The version of the backup format that `saved` needs, if it is a later one than 2. */
-  formatOf?(saved: Saved): number
   /** For the summary, such as "3 ACLs". */
   describe(saved: Saved): string
   /** Writes nothing. @throws {TransferError} If the cluster cannot accept `saved`. */

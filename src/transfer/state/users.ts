@@ -13,7 +13,7 @@ import { cryptographyOf } from '../../env/crypto.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'
 import { deriveKeys, SCRAM, SCRAM_VARIANTS, type ScramMechanism } from '../../security/sasl/scram.ts'
-import { readAuthorizer, requestsOf } from '../cluster-queries.ts'
+import { requestsOf } from '../cluster-queries.ts'
 import { counted, keptNote, someNames } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
 import { base64, choice, count, list, object, string } from './fields.ts'
@@ -144,11 +144,7 @@ export async function readProtectedNames(
     () => ({ users: [] }),
   )
   if (errorCode !== 0) throw brokerError(attempted, errorCode, errorMessage)
-  // Brokers before 0.4.0 show only their super users.
-  return new Set(
-    configuredUsers ??
-      (await readAuthorizer(client, options)).superUsers.map((name) => name.replace(/^User:/, '')),
-  )
+  return new Set(configuredUsers)
 }
 
 /** Whether a user's credentials accept this password with every mechanism. */

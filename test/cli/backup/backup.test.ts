@@ -585,7 +585,7 @@ describe('A backup', () => {
     await transaction.send({ topic: 'waiting', value: 'x' })
     vi.spyOn(BackupClient.prototype, 'takeCut').mockResolvedValue(null)
     const { code, err } = await backup('waiting', '-t waiting --timeout 200ms')
-    expect([code, err]).toEqual([1, expect.stringMatching(/below feature level 3.*transaction of "slow"/s)])
+    expect([code, err]).toEqual([1, expect.stringMatching(/that needs Millrace.*transaction of "slow"/s)])
     await transaction.commit()
     await roundTrip('waiting')
     expect(manifestOf(join(root, 'waiting')).isExact).toBe(false)

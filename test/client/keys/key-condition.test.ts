@@ -1,8 +1,6 @@
 /** Conditions on a key, through the client and as raw batches, on three simulated brokers. */
 import { describe, expect, it } from 'vitest'
 import { KeyConflictError, text } from '../../../src/client.ts'
-import { checkConfigLevel } from '../../../src/metadata/config-levels.ts'
-import { TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import { randomFrom } from '../../records/support/samples.ts'
 import { SESSION_MS } from '../../sim/support/sim-cluster.ts'
 import { peersOf } from './support.ts'
@@ -322,16 +320,5 @@ describe('A key condition', () => {
     expect(await produce([[[HEADER, '1']]], { host })).toMatch(
       /^(NOT_ENOUGH_REPLICAS|NOT_LEADER_OR_FOLLOWER)/,
     )
-  })
-
-  it('needs level 4', () => {
-    const check = (level) => () =>
-      checkConfigLevel(
-        { features: new Map([['millrace.version', level]]) },
-        TOPIC_RESOURCE,
-        new Map(Object.entries(KEYED)),
-      )
-    expect(check(3)).toThrow('requires millrace.version 4')
-    expect(check(4)).not.toThrow()
   })
 })

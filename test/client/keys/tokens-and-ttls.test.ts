@@ -76,10 +76,8 @@ describe('A key with a TTL', () => {
     expect(lifeMs).toBeLessThan(55_000)
   })
 
-  it('is refused with a lease, out of range, or below level 4, as is a token', async () => {
+  it('is refused with a lease or out of range, as is a token', async () => {
     const cluster = new SimCluster({ brokers: 1 })
-    const [host] = cluster.hosts
-    host.features = new Map([['millrace.version', { min: 1, max: 3 }]])
     await cluster.begun()
     const keys = cluster.client('a').keys()
     const lease = await cluster.run(keys.lease())
@@ -93,8 +91,6 @@ describe('A key with a TTL', () => {
       await expect(cluster.run(keys.put('k', '', options))).rejects.toMatchObject({
         code: 'CLIENT_BAD_ARGUMENT',
       })
-    for (const options of [{ ttlMs: 1000 }, { token: 1 }])
-      await expect(cluster.run(keys.put('k', '', options))).rejects.toThrow('requires millrace.version 4')
     expect(await cluster.run(keys.get('k'))).toBeNull()
   })
 })

@@ -1,5 +1,4 @@
 /** Two simulated clusters, and the mirror's instances and commands between them. */
-import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
 import { expect } from 'vitest'
 import { Client } from '../../../src/client/client.ts'
 import { failOver } from '../../../src/mirror/fail-over.ts'
@@ -42,7 +41,6 @@ export class MirrorWorld {
     settings = {},
     hasBuckets = false,
     eventsMax = undefined,
-    level = undefined,
   } = {}) {
     const replicas = {
       'default.replication.factor': `${brokers}`,
@@ -63,9 +61,6 @@ export class MirrorWorld {
     world.east = new SimCluster({ ...optionsOf(1), ...(eventsMax && { eventsMax }) })
     world.simulation = world.east.simulation
     world.west = new SimCluster({ ...optionsOf(2), beside: { simulation: world.simulation, prefix: 'w' } })
-    if (level !== undefined)
-      for (const host of [...world.east.hosts, ...world.west.hosts])
-        host.features = new Map([[MILLRACE_VERSION, { min: 1, max: level }]])
     return world.begun()
   }
 

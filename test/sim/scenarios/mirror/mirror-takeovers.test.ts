@@ -67,30 +67,27 @@ describe('After a takeover', () => {
     expect(await world.values(east, 't')).toEqual(['0:a'])
   })
 
-  it.each([4, 5])(
-    'a return and a switch back work with a broker of each cluster down, at level %i',
-    async (level) => {
-      const world = await start({ brokers: 3, level })
-      const { east, west } = world
-      await world.send(east, 't', ['a'])
-      await followAwhile(world)
-      await world.send(east, 't', ['tail'])
-      const lost = east.leader('t')
-      east.kill(lost, 'power cut')
-      west.kill(west.leader('t'), 'power cut')
-      await world.command('failover')
-      await world.send(west, 't', ['b'])
-      const { tails } = await world.command('return', west, east)
-      expect(await world.values(east, tails[0].keptIn)).toEqual(['1:tail'])
-      await followAwhile(world, west, east)
-      await world.command('switch', west, east)
-      await world.run(east.revive(lost))
-      await east.untilWhole()
-      await world.run(world.admin(east).electLeaders(null))
-      await world.run(() => east.leader('t') === lost)
-      expect(await world.values(east, 't')).toEqual(['0:a', '1:b'])
-    },
-  )
+  it('a return and a switch back work with a broker of each cluster down', async () => {
+    const world = await start({ brokers: 3 })
+    const { east, west } = world
+    await world.send(east, 't', ['a'])
+    await followAwhile(world)
+    await world.send(east, 't', ['tail'])
+    const lost = east.leader('t')
+    east.kill(lost, 'power cut')
+    west.kill(west.leader('t'), 'power cut')
+    await world.command('failover')
+    await world.send(west, 't', ['b'])
+    const { tails } = await world.command('return', west, east)
+    expect(await world.values(east, tails[0].keptIn)).toEqual(['1:tail'])
+    await followAwhile(world, west, east)
+    await world.command('switch', west, east)
+    await world.run(east.revive(lost))
+    await east.untilWhole()
+    await world.run(world.admin(east).electLeaders(null))
+    await world.run(() => east.leader('t') === lost)
+    expect(await world.values(east, 't')).toEqual(['0:a', '1:b'])
+  })
 
   it('a deleted topic does not come back, and a new one at the old source is not copied', async () => {
     const world = await start(TWO_TOPICS)
@@ -203,8 +200,8 @@ describe('After a takeover', () => {
     expect(await world.values(east, 't'), 'MR3').toEqual(await world.values(west, 't'))
   })
 
-  it.each([4, 5])('a queue forgets what it acknowledged in the tail, at level %i', async (level) => {
-    const world = await start({ level })
+  it('a queue forgets what it acknowledged in the tail', async () => {
+    const world = await start()
     const { east, west } = world
     const work = async (hangsAt) => {
       const { node, sides } = world.process(east, west)
@@ -230,7 +227,7 @@ describe('After a takeover', () => {
     await world.command('switch', west, east)
     expect(await work(null)).toEqual(['a', 'new'])
 
-    // Brokers of 0.3.0 reset nothing at a truncation, so the mirror rewrites even a start offset that is equal.
+    // Without a delivery state to compare, as from Kafka, the mirror rewrites even a start offset that is equal.
     const { client } = world.side(east)
     const read = await world.run(readPositions(client, new Set(['t']), {}))
     const positions = JSON.parse(

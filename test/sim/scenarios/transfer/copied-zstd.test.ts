@@ -1,8 +1,6 @@
 /** A mirror or a restore copies a zstd frame whose window is smaller than its content. */
-import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { BackupClient } from '../../../../src/client/backup/backup-client.ts'
-import { BrokerLink } from '../../../../src/client/cluster/broker-link.ts'
-import { FEATURES, MILLRACE_VERSION } from '../../../../src/metadata/features.ts'
 import { readBatchHeader } from '../../../../src/records/batch-header.ts'
 import { CodecSet } from '../../../../src/records/compression/codec-set.ts'
 import { decodeRecords } from '../../../../src/records/record-reader.ts'
@@ -19,10 +17,9 @@ const decoders = new CodecSet({ canWrite: false })
 // Loading takes real time, which must not be part of a simulation.
 beforeAll(() => decoders.load('zstd'))
 
-async function start(level) {
+async function start() {
   const cluster = new SimCluster({ brokers: 1 })
   const host = cluster.host(1)
-  host.features = new Map([[MILLRACE_VERSION, { min: 1, max: level }]])
   await cluster.begun()
   await cluster.createTopic('t', { assignments: [[1]] })
   const backups = new BackupClient(cluster.client('restore'))
@@ -39,55 +36,34 @@ async function start(level) {
       const values = [...decodeRecords(records, decoders)].map(({ value }) => Buffer.from(value).toString())
       return { window: records[WINDOW_POSITION], values }
     },
-    finalize: async () => {
-      host.features = FEATURES
-      await cluster.restart(host, 'close')
-      await cluster.untilWhole()
-      const featureUpdates = [{ feature: MILLRACE_VERSION, maxVersionLevel: 7 }]
-      expect((await cluster.call(host, 'UpdateFeatures', 2, { featureUpdates })).errorCode).toBe(0)
-      await cluster.pass(1000)
+    /** Stores the batch with its small window, as a restore did before feature level 7. */
+    storeUncorrected: () => {
+      const codec = { id: 4, compress: (bytes) => rawZstdFrame(bytes, SMALL_WINDOW) }
+      const batch = rawBatch(START_MS, [{ value: VALUE }], { codec })
+      host.broker.view.partitions.lookup('t', 0).appendAsLeader(batch, readBatchHeader(batch))
+      return cluster.pass(1000)
     },
   }
 }
 
-it.each([
-  [6, SMALL_WINDOW],
-  [7, FITTING_WINDOW],
-])('at level %i, stores the batch once with the window descriptor %i', async (level, window) => {
-  const { restore, stored } = await start(level)
+it('stores the batch once, with a window that fits', async () => {
+  const { restore, stored } = await start()
   await restore()
   await restore()
   await expect(restore({ value: 'y'.repeat(100_000) })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
-  expect(await stored()).toEqual({ window, values: [VALUE] })
+  expect(await stored()).toEqual({ window: FITTING_WINDOW, values: [VALUE] })
 })
 
-it('recognizes a repeated batch that was stored before the upgrade was finalized', async () => {
-  const { restore, stored, finalize } = await start(6)
-  await restore()
-  await finalize()
+it('recognizes a repeated batch that an earlier release stored uncorrected', async () => {
+  const { restore, stored, storeUncorrected } = await start()
+  await storeUncorrected()
   await restore()
   expect(await stored()).toEqual({ window: SMALL_WINDOW, values: [VALUE] })
 })
 
-it('recognizes a corrected batch before it has seen that the upgrade is finalized', async () => {
-  const { restore, stored } = await start(6)
-  await restore({ window: FITTING_WINDOW })
-  await restore()
-  expect(await stored()).toEqual({ window: FITTING_WINDOW, values: [VALUE] })
-})
-
-it.each([
-  ['this release', true, FITTING_WINDOW],
-  ['an earlier release', false, SMALL_WINDOW],
-])('a mirror process of %s continues after such a batch when it restarts', async (_, isNew, window) => {
+it('a mirror process continues after such a batch when it restarts', async () => {
   const world = await startMirrorWorld()
   const { east, west } = world
-  const { request } = BrokerLink.prototype
-  const spy = vi.spyOn(BrokerLink.prototype, 'request').mockImplementation(function (api, body, ...rest) {
-    const isOld = api === 'MirrorBatches' && !isNew
-    return request.call(this, api, isOld ? { ...body, ignoresWindows: false } : body, ...rest)
-  })
-  onTestFinished(() => spy.mockRestore())
   const codec = { id: 4, compress: (bytes) => rawZstdFrame(bytes, SMALL_WINDOW) }
   const batch = rawBatch(START_MS, [{ value: VALUE }], { codec })
   // The batch bypasses validation, as if the source were Kafka.
@@ -101,5 +77,5 @@ it.each([
   expect(second.status.partitions).toMatchObject([{ lagRecords: 0, isStuck: false }])
   const { responses } = await west.call(west.host(1), 'Fetch', 12, fetchRequest({ name: 't' }, { offset: 0 }))
   const { records, highWatermark } = responses[0].partitions[0]
-  expect([records[WINDOW_POSITION], highWatermark]).toEqual([window, 2])
+  expect([records[WINDOW_POSITION], highWatermark]).toEqual([FITTING_WINDOW, 2])
 })
