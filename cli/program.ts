@@ -8,7 +8,6 @@ import { moveConnectFlags } from './connect-options.ts'
 import type { Context } from './context.ts'
 import { CommandError, describeError, printError } from './errors.ts'
 import { EXIT, type ExitCode } from './exit-codes.ts'
-import { adviceOnForeignFlag } from './foreign-flags.ts'
 import { packageVersion } from './version.ts'
 
 /** Commander's error codes that do not mean a failure. */
@@ -74,12 +73,9 @@ export async function run(context: Context, words: readonly string[]): Promise<E
 class UsageError extends Error {
   readonly command: string
   readonly hasShownHelp: boolean
-  /** Replaces commander's guess at a similar flag. */
-  readonly advice: string | null
 
-  constructor(message: string, command: string, hasShownHelp: boolean, advice: string | null) {
+  constructor(message: string, command: string, hasShownHelp: boolean) {
     super(message)
-    this.advice = advice
     this.command = command
     this.hasShownHelp = hasShownHelp
   }
@@ -87,16 +83,16 @@ class UsageError extends Error {
 
 async function printUsageError(
   context: Context,
-  { message, command, hasShownHelp, advice }: UsageError,
+  { message, command, hasShownHelp }: UsageError,
 ): Promise<void> {
   if (hasShownHelp) return
   const [first = '', ...rest] = message
     .replace(/^error: /, '')
     .replace(/ is invalid\. Expected (.*)\.$/, ' is invalid: expected $1')
     .split('\n')
-  const suggestion = rest.length === 0 || advice !== null ? '' : ` ${rest.join(' ')}`
+  const suggestion = rest.length === 0 ? '' : ` ${rest.join(' ')}`
   const sentence = `${first.charAt(0).toUpperCase()}${first.slice(1)}${suggestion}`
-  const next = advice ?? `See \`${command} --help\``
+  const next = `See \`${command} --help\``
   await printError(context.err, describeError(new CommandError(EXIT.usage, sentence, next)))
 }
 
@@ -107,8 +103,7 @@ function prepare(command: Command, context: Context, parents = ''): void {
     .exitOverride((error) => {
       if (HARMLESS_CODES.has(error.code)) throw error
       if (error.code === 'commander.help' && error.exitCode === 0) throw error
-      const advice = adviceOnForeignFlag(command, path, error.message)
-      throw new UsageError(error.message, path, error.code === 'commander.help', advice)
+      throw new UsageError(error.message, path, error.code === 'commander.help')
     })
     .configureOutput({
       writeOut: (text) => void context.out.write(text),

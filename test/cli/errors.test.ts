@@ -16,18 +16,10 @@ class CodedError extends Error {
 }
 
 it.each([
-  ['consume --topic orders', 'millrace consume TOPIC'],
-  ['topic describe --topic=orders', 'millrace topic describe TOPIC'],
-  ['consume orders --from-beginning', 'consume starts at the beginning'],
-  ['tail orders --from-beginning', '--from earliest'],
-  ['tail -f orders', 'tail follows the topic'],
-  ['tail orders -f', 'tail follows the topic'],
-  ['tail -f -n 5 orders', 'tail follows the topic'],
-  ['tail orders -f -%s --bogus', 'millrace tail --help'],
-  ['tail -f %k', 'millrace tail --help'],
-  ['tail', 'millrace tail --help'],
+  ['consume --topic orders', 'millrace consume --help'],
+  ['tail orders -f', 'millrace tail --help'],
   ['topic list --topic orders', 'millrace topic list --help'],
-])('names its own form of `%s`', async (line, advice) => {
+])('names the help of the command in `%s`', async (line, advice) => {
   const { code, err } = await runCommand(line.split(' '))
   expect([code, err]).toEqual([EXIT.usage, expect.stringContaining(advice)])
 })
