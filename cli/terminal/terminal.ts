@@ -8,6 +8,7 @@
 import { createRequire } from 'node:module'
 import type { Writable } from 'node:stream'
 import type stringWidth from 'string-width'
+import { escapeUnprintable } from '../../src/base/unprintable.ts'
 import { onReaderGone } from './closed-pipe.ts'
 import { whenDrained, whenFlushed } from './stalled-reader.ts'
 
@@ -95,31 +96,16 @@ export class Terminal {
   }
 }
 
-// Matches the characters to escape: C0 and C1 controls, DEL, direction marks, line and paragraph separators, direction overrides
-// and isolates, the byte order mark, and halves of surrogate pairs. Other invisible characters, such as Unicode tags, are left
-// alone, because they cannot control a terminal.
-const UNPRINTABLE =
-  /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]|[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/g
-
-const SHORT_ESCAPES: ReadonlyMap<string, string> = new Map([
-  ['\n', '\\n'],
-  ['\r', '\\r'],
-  ['\t', '\\t'],
-])
+const SHORT_ESCAPES = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }
 
 /** Makes text safe for a terminal by escaping control characters and marks that reorder text. */
 export function printable(text: string): string {
-  return text.replace(UNPRINTABLE, (character) => {
-    const short = SHORT_ESCAPES.get(character)
-    return short ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
-  })
+  return escapeUnprintable(text, SHORT_ESCAPES)
 }
 
 /** Makes JSON safe for a terminal by escaping more of its characters. The JSON's value is unchanged. */
 export function printableJson(json: string): string {
-  return json.replace(UNPRINTABLE, (character) =>
-    character === '\n' ? character : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
+  return escapeUnprintable(json, { '\n': '\n' })
 }
 
 /** The `string-width` library, loaded on first use. It takes about 10 MB, and brokers and commands that print only ASCII never need it. */
@@ -127,8 +113,7 @@ let measure: typeof stringWidth | undefined
 
 /** The number of terminal columns that a text occupies. */
 export function displayWidth(text: string): number {
-  // Node 21 to 22.11 cannot require an ES module; wide characters are misaligned there.
-  if (/^[ -~]*$/.test(text) || !process.features.require_module) return text.length
+  if (/^[ -~]*$/.test(text)) return text.length
   measure ??= (createRequire(import.meta.url)('string-width') as { default: typeof stringWidth }).default
   return measure(text)
 }

@@ -1,4 +1,5 @@
 /** A metric family in Prometheus' text format 0.0.4: its name, type, help text and samples. */
+import { escapeUnprintable } from './unprintable.ts'
 import { DURATION_BOUNDS_MS, type DurationHistogram } from './duration-histogram.ts'
 
 export interface MetricFamily {
@@ -23,14 +24,6 @@ export type Labels = Readonly<Record<string, string | number>>
 
 /** The labels of a sample that has none. */
 export const NO_LABELS = ''
-
-/**
- * Matches the characters to escape in a label: control characters other than the line feed, line separators, and marks that
- * reorder text. It also matches the backslash of a literal `\uXXXX` in a name, which could otherwise become the same series as an
- * escaped name.
- */
-const UNPRINTABLE =
-  /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]|\\(?=u[\da-f]{4})/g
 
 export function labelsOf(labels: Labels): string {
   const pairs = Object.entries(labels).map(([label, value]) => `${label}="${escapeLabel(value)}"`)
@@ -82,7 +75,9 @@ export function renderFamily({ name, type, help, samples }: MetricFamily): strin
  */
 function escapeLabel(value: string | number): string {
   if (typeof value === 'number') return String(value)
-  return value
-    .replace(UNPRINTABLE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
-    .replace(/[\\"\n]/g, (character) => (character === '\n' ? '\\n' : `\\${character}`))
+  // The backslash of a literal `\uXXXX` is escaped too. Otherwise that name would be the same series as an escaped name.
+  return escapeUnprintable(value.replace(/\\(?=u[\da-f]{4})/g, '\\u005c'), { '\n': '\n' }).replace(
+    /[\\"\n]/g,
+    (character) => (character === '\n' ? '\\n' : `\\${character}`),
+  )
 }

@@ -2,8 +2,8 @@
  * Generates IDs for the randomness port: 128 bits in Kafka's text form, 22 characters of unpadded base64url.
  * The bits are uniform; unlike RFC 9562 no version bits are set, which Kafka does not look at either.
  */
+import { toBase64 } from '../base/base64.ts'
 
-const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 /** Kafka keeps these for "no id" and for the metadata topic. */
 const RESERVED: ReadonlySet<string> = new Set(['AAAAAAAAAAAAAAAAAAAAAA', 'AAAAAAAAAAAAAAAAAAAAAQ'])
 
@@ -15,17 +15,7 @@ export function drawUuid(fill: (bytes: Uint8Array) => void): string {
   const bytes = new Uint8Array(16)
   for (;;) {
     fill(bytes)
-    const text = base64url(bytes)
+    const text = toBase64(bytes).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
     if (!text.startsWith('-') && !RESERVED.has(text)) return text
   }
-}
-
-function base64url(bytes: Uint8Array): string {
-  let text = ''
-  for (let index = 0; index < bytes.length; index += 3) {
-    const group = (bytes[index]! << 16) | ((bytes[index + 1] ?? 0) << 8) | (bytes[index + 2] ?? 0)
-    const characters = Math.min(4, bytes.length - index + 1)
-    for (let place = 0; place < characters; place++) text += ALPHABET[(group >> (18 - 6 * place)) & 63]!
-  }
-  return text
 }

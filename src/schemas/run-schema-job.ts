@@ -1,12 +1,12 @@
 /** Runs a job of the registry. A format and its library are loaded by the first job that needs them. */
 import { sha256 } from '@noble/hashes/sha2.js'
+import { toBase64 } from '../base/base64.ts'
 import { loadModule } from '../base/module-loads.ts'
 import { parseJson, stringifyJson } from './core/exact-json.ts'
 import type { FormatRules } from './core/format.ts'
 import { FINDINGS_MAX, VALUE_DEPTH_MAX } from './core/limits.ts'
 import { SchemaFault, shorten } from './core/schema-fault.ts'
 import type { SchemaSource, SchemaType } from './core/schema-types.ts'
-import { toBase64 } from './core/values.ts'
 import type {
   CompareJob,
   DigestJob,

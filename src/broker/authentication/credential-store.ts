@@ -4,9 +4,10 @@
  * An unknown user gets a decoy credential that no password matches. Its login therefore takes the same steps and the same
  * work as a wrong password (docs/development/faults.md X7).
  */
+import { toBase64 } from '../../base/base64.ts'
 import { HASH_BYTES, type Cryptography } from '../../env/crypto.ts'
 import type { ScramCredentialImage } from '../../metadata/security-image.ts'
-import { toBase64, toBytes } from '../../security/sasl/mechanism.ts'
+import { toBytes } from '../../security/sasl/mechanism.ts'
 import {
   deriveKeys,
   formatSalt,

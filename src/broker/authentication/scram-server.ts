@@ -1,6 +1,7 @@
 /** The broker's side of SCRAM (RFC 5802), without channel binding. */
+import { toBase64 } from '../../base/base64.ts'
 import type { Cryptography } from '../../env/crypto.ts'
-import { invalidCredentials, SaslError, toBase64, toBytes } from '../../security/sasl/mechanism.ts'
+import { invalidCredentials, SaslError, toBytes } from '../../security/sasl/mechanism.ts'
 import { parseClientFinal, parseClientFirst } from '../../security/sasl/messages.ts'
 import { xor, type ScramVariant } from '../../security/sasl/scram.ts'
 import type { CredentialStore } from './credential-store.ts'

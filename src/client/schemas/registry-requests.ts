@@ -2,6 +2,7 @@
  * Sends REST requests to a schema registry: to the cluster's own inside Kafka requests, and to another over HTTP. A request is
  * retried until its deadline, except for a deletion that may have been applied. Control plane.
  */
+import { toBase64 } from '../../base/base64.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { abortable, pause } from '../abortable-waits.ts'
@@ -210,7 +211,7 @@ async function authorizationOf({
   }
   if (username === undefined) return {}
   const login = new TextEncoder().encode(`${username}:${password}`)
-  return { authorization: `Basic ${btoa(Array.from(login, (byte) => String.fromCharCode(byte)).join(''))}` }
+  return { authorization: `Basic ${toBase64(login)}` }
 }
 
 function parseReply<T>(request: string, { status, body }: Reply, check: (value: unknown) => value is T): T {

@@ -1,5 +1,6 @@
 /** Converts keys, values and header values between bytes and what the console shows, reads and saves. */
 import { latin1Of } from '../../base/arrays.ts'
+import { toBase64 } from '../../base/base64.ts'
 import type { ConsumerRecord } from '../../browser.ts'
 import { visible } from '../ui/format.ts'
 
@@ -110,8 +111,7 @@ function jsonFields(name: string, bytes: Uint8Array | null): Record<string, stri
   try {
     return { [name]: strict.decode(bytes) }
   } catch {
-    const binary = Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')
-    return { [name]: btoa(binary), [`${name}Encoding`]: 'base64' }
+    return { [name]: toBase64(bytes), [`${name}Encoding`]: 'base64' }
   }
 }
 

@@ -1,15 +1,11 @@
 /** Formats numbers, times and untrusted text. Null is an unknown value. */
+import { escapeUnprintable } from '../../base/unprintable.ts'
 
 const UNKNOWN = '–'
-/** Controls, and characters that are invisible or reorder the text around them. Joiners stay, since emoji need them. */
-const HIDDEN = /[\p{Cc}\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/gu
 
 /** Shows hidden characters as escapes, so that a name cannot pass for another. */
 export function visible(text: string, keepsLayout = false): string {
-  return text.replace(HIDDEN, (character) => {
-    if (keepsLayout && (character === '\n' || character === '\t')) return character
-    return character === '\n' ? '\\n' : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
-  })
+  return escapeUnprintable(text, keepsLayout ? { '\n': '\n', '\t': '\t' } : { '\n': '\\n' })
 }
 
 export function formatCount(value: number | null): string {

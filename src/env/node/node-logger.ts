@@ -7,6 +7,7 @@
  * Nothing in a line can end it or move a terminal's cursor: control characters, line separators and marks that
  * reverse text are written as escapes, whatever a peer sent (faults.md X27).
  */
+import { escapeUnprintable } from '../../base/unprintable.ts'
 import { stackOf } from '../../base/stack-text.ts'
 import { LogLevels, type AdjustableLogger } from '../log-levels.ts'
 import type { LogFields } from '../logger.ts'
@@ -132,15 +133,8 @@ function quote(text: string): string {
   return `"${escape(text.replace(/[\\"]/g, '\\$&'))}"`
 }
 
-// The characters to escape: C0 and C1 controls, DEL, line and paragraph separators, text direction marks and the byte order mark.
-
-const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g
-
 function escape(text: string): string {
-  return text.replace(UNPRINTABLE, (character) => {
-    if (character === '\n') return '\\n'
-    return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
-  })
+  return escapeUnprintable(text, { '\n': '\\n' })
 }
 
 export function writeToStandardError(line: string): void {

@@ -1,4 +1,5 @@
 /** The JavaScript and JSON forms of the scalars that Avro and Protobuf share. */
+import { toBase64 } from '../../base/base64.ts'
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { hidesContents, isPlain, isThenable } from '../../base/object-contents.ts'
 import { isObject, stringifyJson, type JsonObject } from './exact-json.ts'
@@ -132,10 +133,6 @@ export function deeper(depth: number): number {
   throw new SchemaFault('', `the value is nested more than ${VALUE_DEPTH_MAX} levels deep`)
 }
 
-export function toBase64(bytes: Uint8Array): string {
-  return btoa(toLatin1(bytes))
-}
-
 /** Null if the text is not base64. */
 export function fromBase64(text: string): Uint8Array | null {
   try {
@@ -157,12 +154,6 @@ export function fromExactBase64(text: string): Uint8Array | null {
   const words = lines.join('').split(/\s+/)
   const isGrouped = words.slice(0, -1).every(({ length }) => length % 4 === 0)
   return isGrouped && toBase64(bytes).startsWith(words.join('')) ? bytes : null
-}
-
-export function toLatin1(bytes: Uint8Array): string {
-  let text = ''
-  for (const byte of bytes) text += String.fromCharCode(byte)
-  return text
 }
 
 export function fromLatin1(text: string): Uint8Array {

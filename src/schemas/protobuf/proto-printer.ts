@@ -4,9 +4,10 @@
  * Invariant: messages keep their indexes, because records identify their message by index. The entry types of maps count as
  * nested messages.
  */
+import { latin1Of } from '../../base/arrays.ts'
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { isList, isObject } from '../core/exact-json.ts'
-import { fromLatin1, shortestFloat, toLatin1 } from '../core/values.ts'
+import { fromLatin1, shortestFloat } from '../core/values.ts'
 import {
   candidates,
   FIELD_NUMBER_MAX,
@@ -240,7 +241,7 @@ function typeName({ type = '', type_name: name }: FieldDescriptor): string {
 
 function literal(value: unknown, field?: ProtoField): string {
   const escape = (character: string): string => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`
-  if (isBytes(value)) return `"${toLatin1(value).replace(/[^ !#-[\]-~]/g, escape)}"`
+  if (isBytes(value)) return `"${latin1Of(value).replace(/[^ !#-[\]-~]/g, escape)}"`
   if (typeof value !== 'string') return String(value).replace('Infinity', 'inf').replace('NaN', 'nan')
   return field?.type.kind === 'enum' && /^\w+$/.test(value)
     ? value

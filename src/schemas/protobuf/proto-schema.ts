@@ -1,10 +1,11 @@
 /** Parses a Protobuf schema and its imports from `.proto` text or a base64 FileDescriptorProto, and serializes it as such a descriptor. */
+import { toBase64 } from '../../base/base64.ts'
 import { isList, isObject } from '../core/exact-json.ts'
 import { inImport, quote, SchemaFault } from '../core/schema-fault.ts'
 import type { SchemaSource } from '../core/schema-types.ts'
 import { ValueReader } from '../core/value-reader.ts'
 import { ValueWriter } from '../core/value-writer.ts'
-import { fromBase64, toBase64 } from '../core/values.ts'
+import { fromBase64 } from '../core/values.ts'
 import { DESCRIPTOR_FILE, findBuiltInFile, findFeaturesFile } from './built-in-files.ts'
 import type { FileDescriptor, MessageDescriptor } from './descriptor.ts'
 import { readMessage } from './proto-decoder.ts'

@@ -1,6 +1,7 @@
 /** The client's side of each SASL mechanism. */
+import { toBase64 } from '../../base/base64.ts'
 import type { Cryptography, HashName } from '../../env/crypto.ts'
-import { SaslError, toBase64, toBytes, toText } from './mechanism.ts'
+import { SaslError, toBytes, toText } from './mechanism.ts'
 import { escapeName, parseServerFinal, parseServerFirst } from './messages.ts'
 import { deriveKeys, ITERATIONS_MIN, xor } from './scram.ts'
 

@@ -47,10 +47,6 @@ export function toText(bytes: Uint8Array): string {
   }
 }
 
-export function toBase64(bytes: Uint8Array): string {
-  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
-}
-
 /** @throws {SaslError} */
 export function fromBase64(text: string): Uint8Array {
   try {

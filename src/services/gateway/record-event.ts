@@ -5,7 +5,7 @@
  * Invariant: the event's data is one line of JSON, in which CR and LF are escaped. A record's content
  * therefore cannot inject a field or an event into the stream.
  */
-import { latin1Of } from '../../base/arrays.ts'
+import { toBase64 } from '../../base/base64.ts'
 import type { RecordView } from '../../records/record-reader.ts'
 
 /**
@@ -141,5 +141,5 @@ function sizeOf({
 function field(name: string, bytes: Uint8Array | null): Record<string, string | null> {
   const text = bytes && findText(bytes)
   if (bytes === null || text !== null) return { [name]: text }
-  return { [`${name}Base64`]: btoa(latin1Of(bytes)) }
+  return { [`${name}Base64`]: toBase64(bytes) }
 }

@@ -1,0 +1,6 @@
+/** Encodes bytes as base64 (RFC 4648, with padding) in any runtime. */
+import { latin1Of } from './arrays.ts'
+
+export function toBase64(bytes: Uint8Array): string {
+  return btoa(latin1Of(bytes))
+}
