@@ -43,6 +43,8 @@ export interface SocketOwner {
 
 const lastResponses = new WeakMap<Socket, ServerResponse>()
 const closings = new WeakMap<Socket, Promise<void>>()
+/** The connections that take no further request. */
+const ending = new WeakSet<Socket>()
 const streaming = new WeakSet<Socket>()
 
 export function hasExchanged(socket: Socket): boolean {
@@ -52,7 +54,7 @@ export function hasExchanged(socket: Socket): boolean {
 /** Whether the connection has sent all its responses, and may take another request. */
 export function isIdle(socket: Socket): boolean {
   const previous = lastResponses.get(socket)
-  return previous === undefined || (previous.writableFinished && previous.shouldKeepAlive)
+  return previous === undefined || (previous.writableFinished && !ending.has(socket))
 }
 
 export function hasBody({ headers }: IncomingMessage): boolean {
@@ -71,8 +73,8 @@ export async function exchange(
 ): Promise<void> {
   const { socket } = request
   const previous = lastResponses.get(socket)
-  if (previous !== undefined && !(previous.writableEnded && previous.shouldKeepAlive)) {
-    previous.shouldKeepAlive = false
+  if (previous !== undefined && (!previous.writableEnded || ending.has(socket))) {
+    ending.add(socket)
     // Close a connection that sends another request while a response is streaming. Node would queue such requests without limit,
     // because the connection has no deadline.
     if (streaming.has(socket)) socket.destroy()
@@ -99,9 +101,11 @@ export async function exchange(
     whenClosed: () => whenClosed(socket),
   })
   if (response.destroyed) return
+  const hasUnreadBody = hasBody(request) && !request.complete
+  if (!keepsAlive || hasUnreadBody || stream !== undefined) ending.add(socket)
+  if (ending.has(socket)) response.setHeader('Connection', 'close')
   if (stream !== undefined) {
     // The body ends with the connection. Without chunk headers, one buffer can be written to many sockets as it is.
-    response.shouldKeepAlive = response.useChunkedEncodingByDefault = false
     response.removeHeader('transfer-encoding')
     streaming.add(socket)
     response.writeHead(status, headers).flushHeaders()
@@ -109,8 +113,6 @@ export async function exchange(
     else new SocketSink(socket, owner).start(body, stream)
     return
   }
-  const hasUnreadBody = hasBody(request) && !request.complete
-  response.shouldKeepAlive &&= keepsAlive && !hasUnreadBody
   response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
   const content = request.method === 'HEAD' ? '' : body
   if (hasUnreadBody) {
@@ -119,7 +121,7 @@ export async function exchange(
     request.resume().once('end', () => response.end())
     return
   }
-  if (response.shouldKeepAlive) owner.setDeadline(socket, idleMs + IDLE_GRACE_MS, UNUSED_AFTER_MS)
+  if (!ending.has(socket)) owner.setDeadline(socket, idleMs + IDLE_GRACE_MS, UNUSED_AFTER_MS)
   response.end(content)
 }
 

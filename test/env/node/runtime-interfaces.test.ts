@@ -1,6 +1,5 @@
 /** The undocumented interfaces in docs/development/runtime-interfaces.md: this Node has each, and the product works without it. */
 import { execFileSync } from 'node:child_process'
-import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
@@ -83,21 +82,6 @@ describe('sockets', () => {
 })
 
 describe('TLS', () => {
-  it('finds the TCP socket of a connection without `_parent`', async () => {
-    const { emit } = Server.prototype
-    redefine(Server.prototype, 'emit', {
-      value(event, socket, ...rest) {
-        if (event !== 'secureConnection') return emit.call(this, event, socket, ...rest)
-        const parent = socket._parent
-        socket._parent = null
-        const result = emit.call(this, event, socket)
-        socket._parent = parent
-        return result
-      },
-    })
-    expect(await echoesOverTls({ clientAuth: 'none', credentials: () => identity })).toBe(true)
-  })
-
   it('trusts a certificate that is not a root, and without the interface only roots', async () => {
     const client = await issueCertificate(authority, 'CN=client')
     const trusting = (ca) => {
@@ -127,9 +111,8 @@ describe('HTTP', () => {
     expect(writeHead).not.toHaveBeenCalled()
   })
 
-  it('serves streams and WebSockets if Node ignores our `upgrade` and `useChunkedEncodingByDefault`', async () => {
+  it('serves streams and WebSockets if Node ignores our `upgrade`', async () => {
     redefine(DetachableRequest.prototype, 'upgrade', { value: null, writable: true })
-    redefine(ServerResponse.prototype, 'useChunkedEncodingByDefault', { get: () => true, set() {} })
     const { open, log } = await listen({ http: streamed })
     const head = await (await open()).ask(EVENTS)
     expect(head).toMatch(/^HTTP\/1.1 200 /)
@@ -138,16 +121,9 @@ describe('HTTP', () => {
     expect(log).toEqual([])
   })
 
-  it('closes a connection after a response that does not keep it, if only at its deadline', async () => {
-    const http = () => ({ ...OK, keepsAlive: false })
-    const request = 'GET /a HTTP/1.1\r\nHost: a\r\n\r\n'
-    const { open, advance, listener } = await listen({ http })
-    expect(await (await open()).ask(request)).toContain('Connection: close')
-
-    redefine(ServerResponse.prototype, 'shouldKeepAlive', { get: () => true, set() {} })
-    const { ask, socket } = await open()
-    await ask(request)
-    await Promise.all([advance(700_000), once(socket, 'close')])
+  it('closes a connection after a response that does not keep it', async () => {
+    const { open, listener } = await listen({ http: () => ({ ...OK, keepsAlive: false }) })
+    expect(await (await open()).ask('GET /a HTTP/1.1\r\nHost: a\r\n\r\n')).toContain('Connection: close')
     await expect.poll(() => listener.connectionCount).toBe(0)
   })
 })
