@@ -11,7 +11,6 @@ import { CommandError, codeOf } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import { nearestName } from './nearest.ts'
 import { ProfileStore, type Profile } from './profile/profile-store.ts'
-import { withAcceptedPassword } from './security/latin1-password.ts'
 import { Notices } from './terminal/notices.ts'
 import type { OutputFormat } from './terminal/output.ts'
 
@@ -64,16 +63,6 @@ export async function resolveConnection(
   context: Context,
   options: ConnectOptions,
   mayPrompt = false,
-): Promise<Connection> {
-  const connection = await readConnection(context, options, mayPrompt)
-  if (options.passwordFile === undefined) return connection
-  return withAcceptedPassword(context, connection, options.passwordFile)
-}
-
-async function readConnection(
-  context: Context,
-  options: ConnectOptions,
-  mayPrompt: boolean,
 ): Promise<Connection> {
   if (options.commandConfig !== undefined) {
     const { readCommandConfig } = await import('./command-config.ts')

@@ -124,36 +124,6 @@ it('does not choose among the clusters of a file with sections', async () => {
   await expect(readCommandConfig(file, true)).resolves.toBeDefined()
 })
 
-it('logs in with a Latin-1 password file, whichever release set the password from it', async () => {
-  await using broker = await startBroker({ secure: true })
-  const { ca, username, password } = broker.security
-  await using client = new Client({
-    bootstrap: broker.bootstrap,
-    tls: { ca },
-    sasl: { mechanism: 'PLAIN', username, password },
-  })
-  const passwords = { earlier: 'caf\uFFFD-secret', later: 'café-secret', other: 'cafe-secret' }
-  const flags = [
-    '-b',
-    String(broker.bootstrap),
-    '--tls-ca',
-    fileOf(ca),
-    '--password-file',
-    fileOf(Buffer.from('café-secret\n', 'latin1')),
-  ]
-  const results = []
-  for (const [user, secret] of Object.entries(passwords)) {
-    await client.admin().setUser(user, { password: secret })
-    const { code, err } = await runCommand(['topic', 'list', ...flags, '--username', user])
-    results.push([code === 0, err.includes('Set it again')])
-  }
-  expect(results).toEqual([
-    [true, true],
-    [true, false],
-    [false, false],
-  ])
-})
-
 it('trusts the stores that the properties name, and no others', async () => {
   const broker = await startBroker({ secure: true })
   try {
