@@ -69,7 +69,12 @@ export default tseslint.config(
     },
   },
   {
-    files: ['**/*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**', 'scripts/jsdom-inject.ts'],
+    files: [
+      '**/*.config.ts',
+      '**/*.{js,mjs,cjs}',
+      'examples/**',
+      'scripts/{jsdom-inject,platform-decoder}.ts',
+    ],
     extends: [tseslint.configs.disableTypeChecked],
   },
   {

@@ -1,12 +1,13 @@
 /** `--command-config`: the connection settings in a properties file of Kafka's Java tools or of librdkafka. Other keys are ignored. */
 import { Properties } from 'properties-file/parser'
+import { findTextFault } from '../src/base/decode-text.ts'
 import { parseJaasEntry } from '../src/base/jaas.ts'
 import type { TlsOptions } from '../src/index.ts'
 import { SASL_MECHANISMS } from './connect-options.ts'
 import { CommandError } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import type { ProfileSecurity } from './profile/profile-store.ts'
-import { readSecretFile } from './security/secret-input.ts'
+import { readTextFile, refuseFault } from './security/secret-input.ts'
 
 export interface CommandConfig extends ProfileSecurity {
   readonly bootstrap: string | undefined
@@ -29,8 +30,6 @@ const ADDRESS_KEY = /bootstrap.?(server|controller)|broker.?list|brokers\W*$/i
  * an HTTP URL.
  */
 const VAGUE_ADDRESS_KEY = /bootstrap|broker|server|host|^-b\b/i
-const ZERO_WIDTH = /[\u00ad\u200b\u2060\ufeff]/g
-const KEY_AND_SEPARATOR = /^[^\S\r\n]*[\w.\u00ad\u200b\u2060-]*[^\S\r\n]*/gm
 const SECTION_LINE = /^\s*\[.+\]\s*$/m
 const ADDRESS_LINES = /^\s*(?:bootstrap\.servers|metadata\.broker\.list)\s*[=:](.*)/gm
 const LIBRDKAFKA_LINE =
@@ -47,8 +46,9 @@ const JAVA_LINE =
 export async function readCommandConfig(path: string, hasAddress = false): Promise<CommandConfig> {
   const invalid = (cause: string): CommandError =>
     new CommandError(EXIT.usage, `Cannot use ${path}: ${cause}`)
-  const text = withPlainKeys(await readSecretFile('client properties', path))
-  const entries = parseEntries(text)
+  const text = await readTextFile('client properties', path)
+  if (text.trim() === '') throw invalid('it is empty')
+  const entries = parseEntries(path, text)
   if (entries === null) throw invalid('it has a malformed escape. Write each backslash twice')
   const bootstrap = entries.get('bootstrap.servers')
   if (bootstrap === undefined && !hasAddress) {
@@ -84,21 +84,11 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
     if (entries.has(`sasl.${name}`) || jaas === '') return entries.get(`sasl.${name}`)
     // Also accept an entry without the final semicolon, which Java requires but is easy to forget.
     const entry = parseJaasEntry(jaas) ?? parseJaasEntry(`${jaas}\n;`)
-    if (entry === undefined && jaas.includes('\u00a0'))
-      throw invalid('sasl.jaas.config has a no-break space. Replace it with a normal space')
     if (entry === undefined)
       throw invalid('sasl.jaas.config must have the form MODULE required username="…" password="…";')
     return entry.options.get(name)
   }
   return { ...common, saslMechanism, username: credential('username'), password: credential('password') }
-}
-
-/**
- * Normalizes no-break and zero-width spaces around keys. Lines copied from a web page may have them, and they would become part
- * of the key.
- */
-function withPlainKeys(text: string): string {
-  return text.replace(KEY_AND_SEPARATOR, (start) => start.replace(ZERO_WIDTH, '').replace(/\s/g, ' '))
 }
 
 function isDamagedProtocolKey(key: string): boolean {
@@ -114,20 +104,33 @@ function seemsToNameBrokers([key, value]: readonly [string, string]): boolean {
 }
 
 /** @returns Null if Java would reject an escape. */
-function parseEntries(text: string): Entries | null {
+function parseEntries(path: string, text: string): Entries | null {
   const entries = new Map<string, string>()
   const set = (key: string, value: string): void => void entries.set(ALIASES.get(key) ?? key, value.trim())
+  const check = (key: string, source: string, line: number): void =>
+    refuseFault(path, findTextFault(source, 'value') ?? findTextFault(key, 'name'), line)
   if (LIBRDKAFKA_LINE.test(text) && !JAVA_LINE.test(text)) {
     // Read the file as librdkafka does, without escapes. The exception is a value in which every backslash is doubled, which was
     // evidently escaped for Java.
-    for (const [, key, value] of text.matchAll(/^[ \t]*([^#!\s=:]+)[ \t]*[=: \t](.*)/gm))
-      set(key!, /^([^\\]|\\\\)*$/.test(value!) ? value!.replaceAll('\\\\', '\\') : value!)
+    for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
+      const [, key, value] = /^[ \t]*([^#! \t=:]+)(?:[ \t]*[=: \t](.*))?/s.exec(line) ?? []
+      if (key === undefined) continue
+      check(key, line, index + 1)
+      if (value !== undefined)
+        set(key, /^([^\\]|\\\\)*$/.test(value) ? value.replaceAll('\\\\', '\\') : value)
+    }
     return entries
   }
+  let nodes: Properties['nodes']
   try {
-    for (const node of new Properties(text).nodes) if (node.type === 'property') set(node.key, node.value)
+    nodes = new Properties(text).nodes
   } catch {
     return null
+  }
+  for (const node of nodes) {
+    if (node.type !== 'property') continue
+    check(node.key, node.rawLines.join('\n'), node.startingLineNumber)
+    set(node.key, node.value)
   }
   return entries
 }

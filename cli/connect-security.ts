@@ -1,13 +1,13 @@
 /** Turns the TLS and SASL flags, a profile and the environment into client options. */
 import { X509Certificate } from 'node:crypto'
 import { resolve } from 'node:path'
-import { findPemBlocks } from '../src/base/pem.ts'
+import { findPemBlocks, findPemFault } from '../src/base/pem.ts'
 import type { ClientOptions, SaslOptions } from '../src/index.ts'
 import type { Context } from './context.ts'
 import { CommandError } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import type { ProfileSecurity } from './profile/profile-store.ts'
-import { promptPassword, readSecretFile } from './security/secret-input.ts'
+import { promptPassword, readSecretFile, readTextFile, refuseFault } from './security/secret-input.ts'
 import { canAsk } from './terminal/confirm.ts'
 
 export interface SecurityFlags extends Omit<ProfileSecurity, 'password'> {
@@ -81,7 +81,9 @@ async function tlsOptions({ tls, tlsCa, tlsCert, tlsKey }: ProfileSecurity): Pro
 
 /** Reads and validates a PEM file. Node would silently ignore an invalid CA file, and then report the broker's certificate as the problem. */
 async function readPemFile(what: 'CA' | 'certificate' | 'key', path: string): Promise<string> {
-  const blocks = findPemBlocks(await readSecretFile(what, path))
+  const text = await readTextFile(what, path)
+  refuseFault(`the ${what} file ${path}`, findPemFault(text))
+  const blocks = findPemBlocks(text)
   if (blocks.some(what === 'key' ? (block) => block.includes('PRIVATE KEY-----') : isCertificate))
     return blocks.join('')
   const wanted = what === 'key' ? 'private key' : 'certificate'

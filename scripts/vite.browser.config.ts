@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { defineConfig, mergeConfig, type Plugin, type UserConfig } from 'vite'
 import { JSDOM_GLOBALS } from './jsdom-inject.ts'
+import { PLATFORM_DECODER } from './platform-decoder.ts'
 
 /** Pages may forbid to compile strings, and report even the attempt: their bundle is built without what would. */
 const INTERPRETED = join(import.meta.dirname, '../src/protocol/schema/engine-interpreted.ts')
@@ -36,6 +37,7 @@ const common: UserConfig = {
 }
 
 const modules: UserConfig = {
+  resolve: { alias: [PLATFORM_DECODER] },
   build: {
     lib: { entry: 'src/browser.ts', formats: ['es'], fileName: () => 'millrace.js' },
     outDir: 'dist/browser',

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defineConfig, type Plugin } from 'vite'
+import { PLATFORM_DECODER } from './platform-decoder.ts'
 
 /** The page's policy forbids compiling strings. */
 const INTERPRETED = join(import.meta.dirname, '../src/protocol/schema/engine-interpreted.ts')
@@ -25,7 +26,7 @@ export default defineConfig({
   base: './',
   publicDir: false,
   plugins: [copyFiles],
-  resolve: { alias: [{ find: /^\.\/engine\.ts$/, replacement: INTERPRETED }] },
+  resolve: { alias: [{ find: /^\.\/engine\.ts$/, replacement: INTERPRETED }, PLATFORM_DECODER] },
   // A test runner's NODE_ENV must not select React's development build.
   define: { 'process.env.NODE_ENV': '"production"' },
   oxc: { jsx: { development: false } },

@@ -7,6 +7,7 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { defineConfig, esmExternalRequirePlugin, mergeConfig, normalizePath, type UserConfig } from 'vite'
 import { JSDOM_GLOBALS } from './jsdom-inject.ts'
+import { PLATFORM_DECODER } from './platform-decoder.ts'
 
 const LIBRARY = ['index', 'client', 'node', 'testing', 'kafkajs', 'opentelemetry', 'protocol']
 const CLIENT_LIBRARY = ['node', 'kafkajs', 'opentelemetry']
@@ -121,6 +122,7 @@ function chunkOf(id: string, graph: ModuleGraph): string | null {
 }
 
 const modules: UserConfig = {
+  resolve: { alias: [PLATFORM_DECODER] },
   // npx sets the executable bit only the first time it sees a checkout.
   plugins: [{ name: 'executable', writeBundle: () => chmodSync('dist/cli/main.js', 0o755) }],
   // Resolving these small packages at every start takes longer than running them.
@@ -161,6 +163,7 @@ const modules: UserConfig = {
 const commonjs: UserConfig = {
   ssr: {
     noExternal: [
+      '@exodus/bytes',
       '@noble/hashes',
       'jose',
       '@hpcc-js/wasm-zstd',

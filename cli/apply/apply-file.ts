@@ -31,7 +31,6 @@ export async function applyFile(context: Context, flags: ApplyFlags): Promise<vo
   const declaration = await readDeclaration(source.content, dirname(flags.file), context.environment).catch(
     withLine,
   )
-  if (source.warning !== null) await err.note(source.warning)
   if (flags.checkFile === true) return err.line('The file is well formed')
 
   await withClient(context, flags, async (client, _notices, username) => {

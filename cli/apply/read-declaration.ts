@@ -1,5 +1,6 @@
 /** Turns the content of a file into a declaration, and reads the passwords that it names. */
 import { resolve } from 'node:path'
+import { findTextFault } from '../../src/base/decode-text.ts'
 import {
   DeclarationError,
   located,
@@ -153,10 +154,13 @@ async function passwordOf(
       : await located({ path: [...entry.path, field] }, readSecretFile('password', resolve(directory, file)))
   if (password === '')
     throw entry.error(field, `the variable of user ${entry.name()} is not set, or is empty`)
-  if (/[\r\n\0]/.test(password))
+  if (/[\r\n]/.test(password))
+    throw entry.error(field, `the password of user ${entry.name()} has more than one line`)
+  const fault = findTextFault(password, 'value')
+  if (fault !== null)
     throw entry.error(
       field,
-      `the password of user ${entry.name()} has more than one line, or a NUL character`,
+      `cannot use the variable of user ${entry.name()}: ${fault.cause}. ${fault.remedy}`,
     )
   return password
 }

@@ -3,11 +3,11 @@ import { createReadStream } from 'node:fs'
 import { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument, type Document } from 'yaml'
 import type { Path } from '../../src/transfer/apply/declaration.ts'
 import type { Context } from '../context.ts'
-import { decodeText } from '../../src/base/decode-text.ts'
+import { decodeText, findTextFault } from '../../src/base/decode-text.ts'
 import { CommandError, describeError } from '../errors.ts'
 import { EXIT, type ExitCode } from '../exit-codes.ts'
 import { readAtMost } from '../read-at-most.ts'
-import { findLookalikes, findOverexpansion, type Lookalike } from './yaml-faults.ts'
+import { findOverexpansion, findScalarFault } from './yaml-faults.ts'
 
 const BYTES_MAX = 16 * 1_048_576
 /** The limit on YAML aliases, which guards against exponential expansion. */
@@ -21,7 +21,6 @@ export class SourceFile {
   readonly #name: string
   readonly #lines = new LineCounter()
   readonly #document: Document
-  readonly #lookalikes: readonly Lookalike[]
 
   /** @param path - `-` for stdin. */
   static async read({ input }: Context, path: string): Promise<SourceFile> {
@@ -35,17 +34,9 @@ export class SourceFile {
       },
     )
     if (bytes === null) throw new CommandError(EXIT.usage, `Cannot read ${name}: it has more than 16 MiB`)
-    let text: string
-    try {
-      text = decodeText(bytes)
-    } catch {
-      throw new CommandError(EXIT.usage, `Cannot read ${name}: it is not valid UTF-16`, 'Save it as UTF-8')
-    }
     return new SourceFile(
       name,
-      text
-        .replace(/^\uFEFF+/, '')
-        .replace(/\r+\n?/g, (end) => (end.endsWith('\n') ? '\n' : '\n'.repeat(end.length))),
+      decodeText(bytes).replace(/\r+\n?/g, (end) => (end.endsWith('\n') ? '\n' : '\n'.repeat(end.length))),
     )
   }
 
@@ -60,12 +51,20 @@ export class SourceFile {
       logLevel: 'error',
     } as const
     this.#document = parseDocument(text, options)
-    this.#lookalikes = findLookalikes(this.#document, text)
     const [problem] = [...this.#document.errors, ...this.#document.warnings]
+    const fault =
+      findScalarFault(this.#document, text, (offset) => this.#lineOf(offset)) ??
+      (problem === undefined ? null : findTextFault(text, 'name', ...problem.pos))
+    if (fault !== null)
+      throw new CommandError(
+        EXIT.usage,
+        `Cannot apply ${name}, line ${fault.line}: ${fault.cause}`,
+        fault.remedy,
+      )
     if (problem !== undefined) {
       const cause =
         problem.code === 'MULTIPLE_DOCS' ? 'a second document starts here' : withoutText(problem.message)
-      throw this.#explain(problem.pos[0], 1) ?? this.#error(problem.pos[0], cause)
+      throw this.#error(problem.pos[0], cause)
     }
     const excess = findOverexpansion(this.#document, text.length, EXPANDED_LENGTH_MAX)
     if (excess !== null)
@@ -96,30 +95,7 @@ export class SourceFile {
       if (!isNode(start)) break
       offset = start.range?.[0] ?? offset
     }
-    const isOfForm = advice === null && (exitCode ?? EXIT.usage) === EXIT.usage
-    return (isOfForm ? this.#explain(offset, 0, cause) : null) ?? this.#error(offset, cause, advice, exitCode)
-  }
-
-  /** A warning about a value that is valid YAML but probably a mistake, or null. */
-  get warning(): string | null {
-    const [first] = this.#lookalikes
-    return first === undefined ? null : `${this.#name}, line ${this.#lineOf(first.offset)}: ${first.cause}`
-  }
-
-  /**
-   * Returns a more helpful error if a YAML problem was probably caused by text on the same line that only looks like a space or a
-   * comment, such as a no-break space.
-   *
-   * @param slack - How many lines away that text may be, because the parser may notice a mistake only on the next line.
-   */
-  #explain(offset: number, slack: number, effect?: string): CommandError | null {
-    const line = this.#lineOf(offset)
-    const found = this.#lookalikes.find(
-      ({ startOffset, endOffset }) =>
-        this.#lineOf(startOffset) - slack <= line && line <= this.#lineOf(endOffset) + slack,
-    )
-    if (found === undefined) return null
-    return this.#error(found.offset, effect === undefined ? found.cause : `${found.cause} (${effect})`)
+    return this.#error(offset, cause, advice, exitCode)
   }
 
   #lineOf(offset: number): number {

@@ -1,51 +1,33 @@
-/**
- * Finds YAML mistakes for which the parser gives no useful error: text that only looks like a space or a comment, and aliases
- * that expand to too much text.
- */
-import { isAlias, isCollection, isNode, isPair, visit, type Document } from 'yaml'
+/** Finds YAML mistakes that the parser accepts: names that differ from how they look, and aliases that expand to too much text. */
+import { isAlias, isCollection, isNode, isPair, isScalar, visit, type Document } from 'yaml'
+import { findTextFault, type TextFault } from '../../src/base/decode-text.ts'
 
-export interface Fault {
-  readonly offset: number
-  readonly cause: string
-}
+/** YAML would make such a comment part of the unquoted name before it. */
+const FOREIGN_COMMENT = /(?<=^|\s)\/[/*]/
 
-/** An unquoted value that YAML probably interprets differently than the author intended. */
-export interface Lookalike extends Fault {
-  readonly startOffset: number
-  readonly endOffset: number
-}
-
-const ODD_SPACE = /[\u00a0\u2000-\u200b\u202f\u205f\u3000\ufeff]/.source
-/** Matches an unusual space at the start or end of a word. Between two words, such a character is accepted as part of a name. */
-const MISPLACED_SPACE = new RegExp(`(?<=^|[\\s:-])${ODD_SPACE}|${ODD_SPACE}(?=$|[\\s#])`)
-const FOREIGN_COMMENT = /(?<=^|\s)\/\/|(?<=^|\s)\/\*/
-
-export function findLookalikes(document: Document, text: string): Lookalike[] {
-  const found: Lookalike[] = []
+/** Every scalar of a declaration counts as a key or a name. Its source is checked, so an escape in double quotes is accepted. */
+export function findScalarFault(
+  document: Document,
+  text: string,
+  lineOf: (offset: number) => number,
+): TextFault | null {
+  let fault: TextFault | null = null
   visit(document, {
-    Scalar(_key, { type, range }) {
-      if (type !== 'PLAIN' || !range) return
-      const [startOffset, endOffset] = range
-      const source = text.slice(startOffset, endOffset)
-      if (source.startsWith('```'))
-        found.push({
-          offset: startOffset,
-          cause: 'a Markdown fence is not YAML. Remove it',
-          startOffset,
-          endOffset,
-        })
-      const space = MISPLACED_SPACE.exec(source)
-      const match = space ?? FOREIGN_COMMENT.exec(source)
-      if (match === null) return
-      const code = match[0].charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')
-      const cause =
-        space === null
-          ? `${match[0]} does not start a comment in YAML or JSON. Remove it, or use #`
-          : `${code === '00A0' ? 'a non-breaking' : 'a special'} space (U+${code}) is not a space in YAML or JSON. Replace it with a plain space`
-      found.push({ offset: startOffset + match.index, cause, startOffset, endOffset })
+    Node(_key, node) {
+      if (isCollection(node) || !node.range) return undefined
+      const [start, end] = node.range
+      fault = findTextFault(text, 'name', start, end)
+      const comment = isScalar(node) && node.type === 'PLAIN' && FOREIGN_COMMENT.exec(text.slice(start, end))
+      if (comment)
+        fault ??= {
+          line: lineOf(start + comment.index),
+          cause: `${comment[0]} does not start a comment in YAML or JSON`,
+          remedy: 'Use # for a comment, or put the value in quotes',
+        }
+      return fault === null ? undefined : visit.BREAK
     },
   })
-  return found
+  return fault
 }
 
 /** The offset of the alias with which the document would exceed `lengthMax` characters, if every alias were written out. */

@@ -1,34 +1,32 @@
-/** Detects UTF-16 input and converts it to UTF-8. Any other input passes through unchanged. */
+/** Converts UTF-16 input, which a byte order mark or `--encoding` announces, to UTF-8. Any other input passes through unchanged. */
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { inputError } from './input-error.ts'
 
 export const ENCODINGS = ['utf-16le', 'utf-16be'] as const
 export type Encoding = (typeof ENCODINGS)[number]
 
-/** Three UTF-16 characters: enough to recognize text without a byte order mark. */
-const HEAD_BYTES = 6
-const KEEP_BYTES = 'use --input raw to keep the bytes'
+export const KEEP_BYTES = 'use --input raw to keep the bytes'
+const UTF16_MARK_BYTES = 2
 
-/** @param acceptsBinary - If true, input that only resembles UTF-16 is kept unchanged with a note. If false, it is an error. */
 export async function* toUtf8(
   chunks: AsyncIterable<Buffer>,
   given: Encoding | undefined,
   note: (text: string) => void,
-  acceptsBinary = false,
 ): AsyncGenerator<Buffer> {
   let convert: Converter | null | undefined
-  for await (const chunk of withWholeHead(chunks)) {
+  for await (const chunk of withWholeMark(chunks)) {
     if (convert === undefined) {
-      const encoding = given ?? detect(chunk, acceptsBinary ? note : null)
-      if (encoding !== given) note(`converting UTF-16 to UTF-8; ${KEEP_BYTES}`)
-      convert = encoding === undefined ? null : converter(encoding)
+      const encoding = given ?? getBOMEncoding(chunk) ?? 'utf-8'
+      convert = encoding === 'utf-8' ? null : converter(encoding)
+      if (convert !== null && given === undefined) note(`converting UTF-16 to UTF-8; ${KEEP_BYTES}`)
     }
     yield convert === null ? chunk : convert(chunk)
   }
   if (convert) yield convert()
 }
 
-/** Merges leading chunks until the first has `HEAD_BYTES`. A complete line is never delayed, because a user may be typing. */
-async function* withWholeHead(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+/** Merges leading chunks until the first can hold a mark. A complete line is never delayed, because a user may be typing. */
+async function* withWholeMark(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let head: Buffer | null = Buffer.alloc(0)
   for await (const chunk of chunks) {
     if (head === null) {
@@ -36,25 +34,11 @@ async function* withWholeHead(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buf
       continue
     }
     head = Buffer.concat([head, chunk])
-    if (head.length < HEAD_BYTES && !head.includes('\n')) continue
+    if (head.length < UTF16_MARK_BYTES && !head.includes('\n')) continue
     yield head
     head = null
   }
   if (head !== null) yield head
-}
-
-function detect(chunk: Buffer, note: ((text: string) => void) | null): Encoding | undefined {
-  const head = chunk.toString('latin1', 0, HEAD_BYTES)
-  if (head.startsWith('\xff\xfe\0\0') || head.startsWith('\0\0\xfe\xff'))
-    throw inputError('the input is UTF-32', `Save it as UTF-8, or ${KEEP_BYTES}`)
-  if (head.startsWith('\xff\xfe')) return 'utf-16le'
-  if (head.startsWith('\xfe\xff')) return 'utf-16be'
-  if (!/^(?:[\t\n\r -~]\0){3}|^(?:\0[\t\n\r -~]){3}/.test(head)) return undefined
-  const finding = 'the input looks like UTF-16 without a byte order mark'
-  const flag = `--encoding ${chunk[0] === 0 ? 'utf-16be' : 'utf-16le'}`
-  if (note === null) throw inputError(finding, `Use ${flag}, or ${KEEP_BYTES}`)
-  note(`${finding}; keeping its bytes; use ${flag} to convert it`)
-  return undefined
 }
 
 /** Converts a chunk to UTF-8. Call it without a chunk at the end of the input. */
@@ -62,14 +46,20 @@ type Converter = (chunk?: Buffer) => Buffer
 
 function converter(encoding: Encoding): Converter {
   const decoder = new TextDecoder(encoding, { fatal: true })
+  const invalid = (): Error =>
+    inputError(
+      `this or a later line is not valid ${encoding.toUpperCase()} text`,
+      `Save it as UTF-8, or ${KEEP_BYTES}`,
+    )
   return (chunk) => {
+    let text: string
     try {
-      return Buffer.from(decoder.decode(chunk, { stream: chunk !== undefined }))
+      text = decoder.decode(chunk, { stream: chunk !== undefined })
     } catch {
-      throw inputError(
-        `this or a later line is not valid ${encoding.toUpperCase()}`,
-        `Correct the input, or ${KEEP_BYTES}`,
-      )
+      throw invalid()
     }
+    // The mark of UTF-32 starts like that of UTF-16, and its text then decodes with NULs.
+    if (text.includes('\0')) throw invalid()
+    return Buffer.from(text)
   }
 }

@@ -2,7 +2,7 @@
  * Splits one input of `produce` into the byte strings that become records.
  *
  *   auto     lines; the first line decides whether CRs and byte order marks are part of the format or of the data
- *   text     lines that end in LF, CRLF or CR, without byte order marks
+ *   text     lines that end in LF, CRLF or CR, without byte order marks; a line that is not text is an error
  *   ndjson   as text
  *   jsonl    as text
  *   raw      lines that end in LF, byte for byte
@@ -10,8 +10,9 @@
  *
  * In `auto`, every conversion and every suspicious byte that is kept produces a note.
  */
+import { isUtf8 } from 'node:buffer'
 import { humanBytes } from '../terminal/format.ts'
-import { toUtf8, type Encoding } from './input-encoding.ts'
+import { KEEP_BYTES, toUtf8, type Encoding } from './input-encoding.ts'
 import { inputError } from './input-error.ts'
 import { LINE_BYTES_MAX, LineSplitter } from './lines.ts'
 
@@ -24,6 +25,7 @@ export interface InputOptions {
 
 const CR = 13
 const BOM_BYTES = 3
+const NAME_ENCODING = 'for UTF-16 without a BOM, use --encoding utf-16le or --encoding utf-16be'
 
 /** Yields the complete lines of each chunk. `note` receives warnings for the user, and may get the same warning many times. */
 export async function* readLines(
@@ -35,13 +37,22 @@ export async function* readLines(
   else if (input === 'raw') yield* split(chunks)
   else if (input === 'auto') {
     const clean = autoCleaner(note)
-    for await (const lines of split(toUtf8(chunks, encoding, note, true), note)) yield lines.map(clean)
+    for await (const lines of split(toUtf8(chunks, encoding, note), note)) yield lines.map(clean)
   } else {
     for await (const lines of split(
       withLineFeeds(toUtf8(chunks, encoding, () => undefined)),
       () => undefined,
-    ))
-      yield lines.map((line) => (hasBom(line) ? line.subarray(BOM_BYTES) : line))
+    )) {
+      // The JSON formats check the encoding of each value themselves.
+      const bad = lines.find((line) => line.includes(0) || (input === 'text' && !isUtf8(line)))
+      const good = bad === undefined ? lines : lines.slice(0, lines.indexOf(bad))
+      yield good.map((line) => (hasBom(line) ? line.subarray(BOM_BYTES) : line))
+      if (bad !== undefined)
+        throw inputError(
+          bad.includes(0) ? 'it has a NUL character' : 'it is not valid UTF-8',
+          `Save it as UTF-8, or ${KEEP_BYTES}; ${NAME_ENCODING}`,
+        )
+    }
   }
 }
 
@@ -70,12 +81,13 @@ function autoCleaner(note: (text: string) => void): (line: Uint8Array) => Uint8A
   const report = (removes: boolean, what: string): void =>
     note(
       removes
-        ? `removing ${what}; use --input raw to keep the bytes`
+        ? `removing ${what}; ${KEEP_BYTES}`
         : `keeping ${what}, because the first line has none; use --input text to remove them`,
     )
   return (line) => {
     const startsWithBom = hasBom(line)
     const endsWithCr = line.at(-1) === CR
+    if (removesBom === undefined && line.includes(0)) note(`keeping NUL bytes; ${NAME_ENCODING}`)
     removesBom ??= startsWithBom
     removesCr ??= endsWithCr
     if (!startsWithBom && !endsWithCr) return line

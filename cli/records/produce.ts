@@ -30,7 +30,7 @@ const OPENING_BRACKET = 0x5b
 const INPUT_HELP = `
 Input formats:
   auto    one record per line; detects a BOM, CRLF and UTF-16 in the first line
-  text    one record per line; LF, CRLF and CR all end a line, BOMs are removed
+  text    one record per line of valid text; LF, CRLF and CR end a line, BOMs are removed
   raw     one record per line, byte for byte; only LF ends a line
   jsonl   JSON Lines: each line is a value and must be JSON; blank lines are skipped
   ndjson  the output of \`consume -o ndjson\`: keys, values, headers, timestamps

@@ -1,10 +1,12 @@
 /** Reads the schema that `register` and `check` are given. */
 import { createReadStream } from 'node:fs'
 import { InvalidArgumentError, Option, type Command } from 'commander'
+import { decodeText, findCodeFault } from '../../src/base/decode-text.ts'
 import type { SchemaDefinition, SchemaReference, SchemaType } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
+import { refuseFault } from '../security/secret-input.ts'
 import { parseId } from './registry-flags.ts'
 
 export interface SchemaFileFlags {
@@ -64,10 +66,10 @@ export async function readSchemaFile(
       `Cannot read ${file}: a schema may have 1 MiB`,
       'Split it with references',
     )
-  const schema = Buffer.concat(chunks)
-  const type =
-    (flags.type?.toUpperCase() as SchemaType | undefined) ??
-    guessType(file, schema.toString('latin1').replaceAll('\0', ''))
+  const bytes = Buffer.concat(chunks)
+  refuseFault(file === '-' ? 'stdin' : file, findCodeFault(bytes))
+  const schema = decodeText(bytes)
+  const type = (flags.type?.toUpperCase() as SchemaType | undefined) ?? guessType(file, schema)
   return { type, schema, references: flags.reference, normalize: flags.normalize }
 }
 

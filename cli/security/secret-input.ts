@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs'
 import { createInterface } from 'node:readline/promises'
 import type { Context } from '../context.ts'
-import { decodeText } from '../../src/base/decode-text.ts'
+import { decodeText, findTextFault, type TextFault } from '../../src/base/decode-text.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { readAtMost } from '../read-at-most.ts'
@@ -13,6 +13,11 @@ const SECRET_BYTES_MAX = 16 * 1_048_576
 
 /** Returns the file's text without a byte order mark or final newline. */
 export async function readSecretFile(what: string, path: string): Promise<string> {
+  return secretOf(`${what} file ${path}`, await readTextFile(what, path))
+}
+
+/** Reads a file that may have comments. The caller checks the parts that it uses, and passes the result to `refuseFault`. */
+export async function readTextFile(what: string, path: string): Promise<string> {
   const bytes = await readAtMost(createReadStream(path), SECRET_BYTES_MAX).catch((error: unknown) => {
     const exitCode =
       codeOf(error) === 'ENOENT'
@@ -24,14 +29,21 @@ export async function readSecretFile(what: string, path: string): Promise<string
   })
   if (bytes === null)
     throw new CommandError(EXIT.usage, `Cannot read the ${what} file: ${path} has more than 16 MiB`)
-  return secretOf(`${what} file ${path}`, bytes)
+  return decodeText(bytes)
+}
+
+/** @param firstLine - The line of the file at which the checked text starts. */
+export function refuseFault(source: string, fault: TextFault | null, firstLine = 1): void {
+  if (fault === null) return
+  const line = firstLine + fault.line - 1
+  throw new CommandError(EXIT.usage, `Cannot use ${source}, line ${line}: ${fault.cause}`, fault.remedy)
 }
 
 export async function readPasswordFromStdin({ input }: Context): Promise<string> {
   const bytes = await readAtMost(input, SECRET_BYTES_MAX)
   if (bytes === null)
     throw new CommandError(EXIT.usage, 'Cannot read the password from stdin: it has more than 16 MiB')
-  const password = secretOf('password from stdin', bytes)
+  const password = secretOf('password from stdin', decodeText(bytes))
   if (/[\r\n]/.test(password))
     throw new CommandError(EXIT.usage, 'Cannot use the password from stdin: it has more than one line')
   return password
@@ -50,14 +62,9 @@ export async function promptPassword({ input, err }: Context, prompt: string): P
   return nonEmpty('password', password)
 }
 
-/** Removes a byte order mark, the last line ending and blank lines after it. Spaces on the line are part of the secret. */
-function secretOf(what: string, bytes: Buffer): string {
-  let text: string
-  try {
-    text = decodeText(bytes).replace(/^\uFEFF/, '')
-  } catch {
-    throw new CommandError(EXIT.usage, `Cannot use the ${what}: it is not valid UTF-16`, 'Save it as UTF-8')
-  }
+/** Removes the last line ending and blank lines after it. Spaces on the line are part of the secret. */
+function secretOf(what: string, text: string): string {
+  refuseFault(`the ${what}`, findTextFault(text, 'value'))
   const content = text.trimEnd()
   return nonEmpty(what, content + text.slice(content.length).split(/[\r\n]/, 1)[0]!)
 }

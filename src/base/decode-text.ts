@@ -1,22 +1,83 @@
-/** Decodes small text files as editors and shells save them. */
+/**
+ * Decodes text files, and holds the one rule for which text may be used. No encoding is guessed: a byte order mark selects UTF-16,
+ * and all other input is UTF-8. Decoding never fails, so that a stray byte in a comment is harmless. Instead, each reader passes
+ * the parts that it uses to `findTextFault`.
+ */
+import { getBOMEncoding, legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
+
+/** Why text cannot be used. It quotes none of the text, which may be a secret. */
+export interface TextFault {
+  /** Counted from 1. */
+  readonly line: number
+  readonly cause: string
+  readonly remedy: string
+}
+
+const FORBIDDEN = {
+  /** A value whose bytes are known to be valid, so that a U+FFFD in it was written on purpose. */
+  decodedValue: /\0/,
+  value: /[\0\ufffd]/,
+  /** A key or a name. With an invisible character, it would differ from the one that its author sees. */
+  name: /(?![ \t\r\n])[\ufffd\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}]/u,
+}
+const STRING_OR_COMMENT = /(["'])(?:(?!\1)[^\\\r\n]|\\.)*\1?|(\/\/[^\r\n]*|\/\*[^]*?(?:\*\/|$))/g
+
+/** Removes a byte order mark. An undecodable byte becomes U+FFFD, and UTF-16 without a mark becomes text with NULs. */
+export function decodeText(bytes: Uint8Array): string {
+  return legacyHookDecode(bytes)
+}
+
+/** Finds the first forbidden character from `start` up to `end`. */
+export function findTextFault(
+  text: string,
+  kind: keyof typeof FORBIDDEN,
+  start = 0,
+  end = text.length,
+): TextFault | null {
+  const match = FORBIDDEN[kind].exec(text.slice(start, end))
+  if (match === null) return null
+  const line = text.slice(0, start + match.index).split(/\r\n?|\n/).length
+  const remedy = 'Save it as UTF-8'
+  if (match[0] === '\ufffd') return { line, cause: 'it has a character that cannot be decoded', remedy }
+  if (match[0] === '\0')
+    return { line, cause: 'it has a NUL character, as in UTF-16 without a byte order mark', remedy }
+  const code = match[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')
+  return {
+    line,
+    cause: `a key or name has the invisible character U+${code}`,
+    remedy: 'Delete it, or replace it with a plain space',
+  }
+}
 
 /**
- * UTF-16 with or without a byte order mark, UTF-8, or else ISO 8859-1, the encoding in which Kafka reads its files.
- *
- * @throws {TypeError} If the content starts like UTF-16 and is not valid UTF-16.
+ * Checks a file with C's comments, such as a schema. A correctly encoded U+FFFD is accepted, because a stored schema may have one
+ * and must still be found by its text.
  */
-export function decodeText(content: Uint8Array): string {
-  const [first, second] = content
-  if ((first === 0xff && second === 0xfe) || second === 0)
-    return new TextDecoder('utf-16le', { fatal: true }).decode(content)
-  if ((first === 0xfe && second === 0xff) || first === 0)
-    return new TextDecoder('utf-16be', { fatal: true }).decode(content)
+export function findCodeFault(bytes: Uint8Array): TextFault | null {
+  const text = decodeText(bytes)
+  const kind = isDecodable(bytes) ? 'decodedValue' : 'value'
+  return findTextFault(text, kind) && findTextFault(withoutComments(text), kind)
+}
+
+/** Whether every byte is valid. For input in which U+FFFD must remain usable. */
+export function isDecodable(bytes: Uint8Array): boolean {
   try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(content)
+    new TextDecoder(getBOMEncoding(bytes) ?? 'utf-8', { fatal: true }).decode(bytes)
+    return true
   } catch {
-    // Decode ISO 8859-1 by hand, because TextDecoder's `latin1` is really windows-1252. Each byte is its own code point.
-    const units = new Uint8Array(2 * content.length)
-    for (let index = 0; index < content.length; index++) units[2 * index] = content[index]!
-    return new TextDecoder('utf-16le').decode(units)
+    return false
   }
+}
+
+/** Empties the comments of a language with C's syntax, such as Protobuf or JAAS. Every line keeps its number. */
+export function withoutComments(text: string): string {
+  return text.replace(
+    STRING_OR_COMMENT,
+    (match, _quote, comment?: string) => comment?.replace(/[^\r\n]+/g, ' ') ?? match,
+  )
+}
+
+/** The message for a fault in `source`, for errors that have no separate field for the remedy. */
+export function describeTextFault(source: string, { line, cause, remedy }: TextFault): string {
+  return `Cannot read ${source}, line ${line}: ${cause}. ${remedy}`
 }

@@ -2,8 +2,20 @@
  * Repairs PEM text that was pasted from YAML, a web page, a properties file or a variable. OpenSSL silently skips blocks that
  * such pasting has reformatted.
  */
+import { findTextFault, type TextFault } from './decode-text.ts'
 
 const PEM_BLOCK = /-----BEGIN ([A-Z\d ]+)-----(.*?)-----END \1-----/gs
+/** Also matches a block that is incomplete, or has NULs between its letters. */
+const DAMAGED_BLOCK = /-\0*B\0*E\0*G\0*I\0*N.*?(?:-END [^\r\n]*?-----|$)/gs
+
+/** Checks only the blocks, because the text around them is a comment. */
+export function findPemFault(text: string): TextFault | null {
+  for (const { 0: block, index } of text.matchAll(DAMAGED_BLOCK)) {
+    const fault = findTextFault(text, 'value', index, index + block.length)
+    if (fault !== null) return fault
+  }
+  return null
+}
 
 /** The complete blocks, each without indentation and with its line breaks. */
 export function findPemBlocks(text: string): string[] {

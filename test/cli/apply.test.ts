@@ -38,7 +38,13 @@ function apply(
   return runCommand(
     ['apply', '-f', join(directory, 'cluster.yaml'), ...connection, ...flags.split(' ').filter(Boolean)],
     '',
-    { XDG_CONFIG_HOME: directory, MILLRACE_PASSWORD: password, SHOP_PASSWORD: 'river', ...variables },
+    {
+      XDG_CONFIG_HOME: directory,
+      MILLRACE_PASSWORD: password,
+      SHOP_PASSWORD: 'river',
+      MANGLED: 'caf\ufffd',
+      ...variables,
+    },
   )
 }
 
@@ -114,7 +120,7 @@ it('reads the same from every form of the file', async () => {
       `\uFEFF${text}`,
       ...['\r\n', '\r', '\r\r\n'].map((end) => text.replaceAll('\n', end)),
       Buffer.from(`\uFEFF${text}`, 'utf16le'),
-      Buffer.from(text, 'utf16le').swap16(),
+      Buffer.from(`\uFEFF${text}`, 'utf16le').swap16(),
     ]),
     `---\n${SAMPLE.replace('1209600000', '1.2096e+09')}`,
     `x-wide: &wide { partitions: 6 }\n${SAMPLE.replace('partitions: 6', '<<: *wide')}`,
@@ -292,11 +298,11 @@ it('changes nothing for a bad file, and names its line', async () => {
     ['  - name: old\n    partitions: 1', 4, 'none can be removed'],
     ['  - name: old\n    replicationFactor: 2', 4, 'topic reassign'],
     ['  - *absent', 3, 'alias'],
-    ['```', 3, 'Markdown fence'],
+    ['```', 3, 'reserved character'],
     ['  - name: a\n    partitions: "six"', 4, 'must be a number'],
-    ['  - name: a\n    partitions:\u00a06', 4, 'non-breaking space'],
-    ['  - name: a\n\u00a0\u00a0\u00a0\u00a0partitions: 6', 4, 'non-breaking space'],
-    ['  -\u00a0name: a', 3, 'non-breaking space'],
+    ['  - name: a\n    partitions:\u00a06', 4, 'U+00A0'],
+    ['  - name: a\n\u00a0\u00a0\u00a0\u00a0partitions: 6', 4, 'U+00A0'],
+    ['  -\u00a0name: a', 3, 'U+00A0'],
     ['  - name:\u3000a', 3, 'U+3000'],
     ['  // the orders\n  - name: a', 3, '// does not start a comment'],
     ['  - name: a\n    // six\n    partitions: 6', 4, '// does not start a comment'],
@@ -314,6 +320,7 @@ it('changes nothing for a bad file, and names its line', async () => {
     ['users:\n  - name: a\n    password: hunter2', 5, 'passwordFile'],
     ['users:\n  - name: a\n    passwordEnv: UNSET', 5, 'not set'],
     ['users:\n  - name: a\n    passwordFile: absent', 5, 'Cannot read', 5],
+    ['users:\n  - name: a\n    passwordEnv: MANGLED', 5, 'cannot be decoded'],
     ['users:\n  - name: a', 4, 'needs one password'],
     ['acls:\n  - { user: a, topic: "a*", operations: read }', 4, 'prefixed'],
     ['acls:\n  - user: a\n    topic: a\n    operations: [raed]', 6, 'raed'],
@@ -358,12 +365,12 @@ acls:
   expect((await apply(withRetention(1000), '', shop)).err).toContain('--shorten-retention')
 })
 
-it('warns of a comment that becomes part of a name', async () => {
+it('refuses a comment that would become part of a name', async () => {
   const { code, err } = await apply(
     'quotas:\n  - user: a // the shop\n    producerByteRate: 1',
     '--check-file',
   )
-  expect([code, err]).toEqual([0, expect.stringContaining('line 2: // does not start a comment')])
+  expect([code, err]).toEqual([2, expect.stringContaining('line 2: // does not start a comment')])
 })
 
 it('refuses a file that is huge, or expands to something huge', async () => {

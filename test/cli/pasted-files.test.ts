@@ -34,7 +34,7 @@ it.each([
   ['with escaped and continued lines', (text) => text.replaceAll('\n', '\\n\\\n')],
   ['with no-break spaces', (text) => text.replace(/^/gm, ' ').replaceAll(' ', '\u00a0')],
   ['in UTF-16', (text) => utf16(`\ufeff${text}`)],
-  ['in big-endian UTF-16 without a mark', (text) => utf16(text).swap16()],
+  ['in big-endian UTF-16', (text) => utf16(`\ufeff${text}`).swap16()],
 ])('PEM %s gives the same as a clean file', async (_, change) => {
   const flagsOf = (save) => ({ tlsCa: save(authority.cert), tlsCert: save(cert), tlsKey: save(key) })
 
@@ -52,6 +52,11 @@ it('the library refuses a certificate chain that ends within a block', () => {
   expect(() => clientOptions({ cert: cert + authority.cert.slice(0, 200), key }, 'localhost')).toThrow()
 })
 
+it('the library refuses a CA with an undecodable byte, which OpenSSL would skip', () => {
+  const ca = Buffer.from(authority.cert.replace('\n', '\né'), 'latin1')
+  expect(() => contextOptions({ ca })).toThrow('line 2: it has a character that cannot be decoded')
+})
+
 it('a file without usable PEM is named as the cause', async () => {
   for (const content of [key, cert.slice(0, 200), cert.replace(/\n.*\n/, '\n')])
     await expect(tlsOf({ tlsCa: fileOf(content) })).rejects.toThrow(/CA file .* no complete certificate/)
@@ -63,9 +68,9 @@ it.each([
   '\u00a0\u00a0security.protocol=SSL',
   'security.protocol\u202fSSL',
   '\u200bsecurity.protocol \u00a0= SSL',
-])('--command-config with %j uses TLS', async (line) => {
+])('--command-config with %j is refused, because ignoring it would connect without TLS', async (line) => {
   for (const address of ['bootstrap.servers=a:1', 'metadata.broker.list=a:1'])
-    expect((await readCommandConfig(fileOf(`${address}\n${line}\n`))).tlsOptions).toBeDefined()
+    await expect(readCommandConfig(fileOf(`${address}\n${line}\n`))).rejects.toThrow(/line 2: .* invisible/)
 })
 
 it('--command-config keeps a no-break space in a password, and refuses a protocol line that it cannot read', async () => {

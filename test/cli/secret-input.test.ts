@@ -15,8 +15,6 @@ it.each([
   ['a BOM, CRLF and an indented blank line', Buffer.from(`\ufeff${PASSWORD}\r\n \r\n`)],
   ['UTF-16LE', utf16(`\ufeff${PASSWORD}\r\n`)],
   ['UTF-16BE', utf16(`\ufeff${PASSWORD}\r\n`).swap16()],
-  ['UTF-16 without a BOM', utf16(PASSWORD)],
-  ['ISO 8859-1', Buffer.from(PASSWORD, 'latin1')],
 ])('reads a password with %s from a file and from stdin', async (_, bytes) => {
   const path = join(temporaryDirectory('secret'), 'password.txt')
   writeFileSync(path, bytes)
@@ -25,6 +23,8 @@ it.each([
 
 it.each([
   ['it is empty', Buffer.from('\n\n')],
-  ['not valid UTF-16', utf16('\ufeffabc').subarray(0, -1)],
+  ['line 1: it has a NUL', utf16(PASSWORD)],
+  ['cannot be decoded', Buffer.from(PASSWORD, 'latin1')],
+  ['cannot be decoded', utf16('\ufeffabc').subarray(0, -1)],
   ['more than one line', Buffer.from('user\npassword\n')],
 ])('rejects a new password: %s', (message, bytes) => expect(fromStdin(bytes)).rejects.toThrow(message))

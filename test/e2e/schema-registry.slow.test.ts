@@ -365,7 +365,8 @@ describe('the command', () => {
       text,
       windows,
       Buffer.from(windows, 'utf16le'),
-      Buffer.from(text, 'utf16le').swap16(),
+      Buffer.from(windows, 'utf16le').swap16(),
+      Buffer.from(`// René\n${text}`, 'latin1'),
     ])
       expect(
         JSON.parse((await run(`schema register t-value ${file('o.proto', content)} -o json`)).out),

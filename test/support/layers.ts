@@ -377,6 +377,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   'reflect-metadata': ['src/env/node/'],
   '@peculiar/x509': ['src/env/node/'],
   'properties-file': ['src/broker/config/', 'cli/server/', 'cli/command-config.ts'],
+  '@exodus/bytes': ['src/base/decode-text.ts', 'cli/records/input-encoding.ts'],
   'string-width': ['cli/terminal/'],
   yaml: ['cli/apply/source-file.ts', 'cli/apply/yaml-faults.ts'],
   re2js: ['src/services/groups/state/subscription-pattern.ts'],

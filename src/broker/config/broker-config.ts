@@ -4,6 +4,7 @@
  * Sources, highest precedence first: flags, `MILLRACE_*` variables, `KAFKA_*` variables if enabled, the properties file,
  * defaults. Every source is checked against one table, and all errors are reported together.
  */
+import { findTextFault } from '../../base/decode-text.ts'
 import { brokerConfigTable, clusterConfigShape, type ClusterConfig } from '../../metadata/broker-config.ts'
 import { findLockout } from '../../metadata/config-limits.ts'
 import { multiplied, resolveConfigs } from '../../metadata/config-resolution.ts'
@@ -224,6 +225,9 @@ function merge(
           key === 'log.dir'
             ? directoryOf(setting, sources, report)
             : intendedValue(setting, brokerTable.get(baseKey(key)), report)
+        const fault = setting.javaValue === undefined ? null : findTextFault(value, 'value')
+        if (fault !== null)
+          throw new ConfigError('CONFIG_INVALID', key, `Cannot read ${name}: ${fault.cause}. ${fault.remedy}`)
         brokerTable.check(baseKey(key), value)
         given.set(key, { ...setting, value })
         if (key === 'log.dir')

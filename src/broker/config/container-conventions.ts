@@ -2,8 +2,10 @@
  * Derives settings from environment variables and volumes, as the start scripts of Kafka's container images (Apache, Confluent,
  * Bitnami, wurstmeister) do. An explicit setting takes precedence over a derived one.
  */
+import { describeTextFault, findTextFault, withoutComments } from '../../base/decode-text.ts'
 import { shellWord } from '../../base/shell-command.ts'
 import { parseJaasFile } from '../../base/jaas.ts'
+import { ConfigError } from '../../metadata/config-table.ts'
 import {
   readText,
   type ConfigReport,
@@ -214,7 +216,10 @@ function* keystores({ environment, given, files, report }: Container): Generator
     const text =
       credentials === undefined ? environment.get(source) : readText(files, `${SECRETS}/${credentials}`)
     if (text === null) report.advise(`Ignoring ${source}: it names no readable file in ${SECRETS}`)
-    else if (text !== undefined) yield { name: password, value: text.trim(), source }
+    else if (text !== undefined) {
+      if (credentials !== undefined) checkText(`${SECRETS}/${credentials}`, text, report)
+      yield { name: password, value: text.trim(), source }
+    }
   }
 }
 
@@ -234,6 +239,7 @@ function* users({ environment, given, files, report }: Container): Generator<Giv
     )
   if (path !== undefined) {
     const text = readText(files, path)
+    if (text !== null && definedBy === undefined) checkText(path, withoutComments(text), report)
     const sections = text === null ? undefined : parseJaasFile(text)
     const servers = [...(sections ?? [])].filter(([section]) => /(^|\.)KafkaServer$/.test(section))
     const ignore = (cause: string): void => report.advise(`Ignoring the JAAS file ${path}: ${cause}`)
@@ -289,4 +295,9 @@ function formatUsers(pairs: readonly (readonly [string, string])[]): string {
     .filter(([, password]) => password !== '')
     .map((pair) => pair.map((text) => `"${text.replace(/["\\]/g, '\\$&')}"`).join('='))
     .join(' ')
+}
+
+function checkText(path: string, text: string, report: ConfigReport): void {
+  const fault = findTextFault(text, 'value')
+  if (fault !== null) report.add(new ConfigError('CONFIG_INVALID', '', describeTextFault(path, fault)))
 }

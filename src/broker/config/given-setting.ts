@@ -1,4 +1,5 @@
 /** The types that the readers of the broker configuration return, and the report that collects their problems. */
+import { decodeText } from '../../base/decode-text.ts'
 import { ConfigError } from '../../metadata/config-table.ts'
 
 export interface GivenSetting {
@@ -25,7 +26,7 @@ export interface LocalFiles {
 
 export function readText(files: LocalFiles | undefined, path: string): string | null {
   const bytes = files?.read(path) ?? null
-  return bytes && new TextDecoder().decode(bytes)
+  return bytes && decodeText(bytes)
 }
 
 /** Collects problems, so that one start reports all of them. */

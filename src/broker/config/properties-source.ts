@@ -4,6 +4,7 @@
  * (`C:\users`). setting-value.ts decides about the other escapes.
  */
 import { Properties } from 'properties-file/parser'
+import { describeTextFault, findTextFault, type TextFault } from '../../base/decode-text.ts'
 import { ConfigError, quote } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 
@@ -26,16 +27,27 @@ export function readProperties(
   isKnownKey: (name: string) => boolean,
   report: ConfigReport,
 ): GivenSetting[] {
-  if (text.includes(MASK)) {
-    const cause =
-      'it contains NUL characters, so it is binary or was decoded with the wrong encoding. Save it as UTF-8'
-    report.add(new ConfigError('CONFIG_INVALID', '', `Cannot read ${path}: ${cause}`))
+  const refuse = (fault: TextFault, firstLine = 1): void => {
+    const message = describeTextFault(path, { ...fault, line: firstLine + fault.line - 1 })
+    report.add(new ConfigError('CONFIG_INVALID', '', message))
+  }
+  const nul = findTextFault(text, 'decodedValue')
+  if (nul !== null) {
+    refuse(nul)
     return []
   }
   const settings: GivenSetting[] = []
   for (const node of new Properties(maskLiteralBackslashes(text, isKnownKey)).nodes) {
     if (node.type !== 'property') continue
     const name = unmask(node.key)
+    // A trailing comment is checked later, and only if it turns out to be part of the value.
+    const written = unmask(node.rawLines.join('\n')).replace(/\s#.*$/, '')
+    const fault = findTextFault(written, 'value') ?? findTextFault(name, 'name')
+    if (fault !== null) {
+      refuse(fault, node.startingLineNumber)
+      // Stop here. The next line may continue a secret on this one, and must not be quoted as an unknown key.
+      return []
+    }
     const source = `${path}:${node.startingLineNumber}`
     const previous = settings.at(-1)?.name ?? ''
     const isLone = node.separatorChar === undefined && node.escapedValue === ''

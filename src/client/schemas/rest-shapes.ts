@@ -1,7 +1,8 @@
 /** Converts between the client's types and the JSON of the REST API. Another registry's responses are untrusted. */
+import { decodeText, describeTextFault, findCodeFault } from '../../base/decode-text.ts'
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { isList, isObject, stringifyJson, type JsonObject } from '../../schemas/core/exact-json.ts'
-import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
+import { cleanText } from '../../schemas/core/schema-text.ts'
 import { SCHEMA_TYPES, type SchemaReference, type SchemaType } from '../../schemas/core/schema-types.ts'
 import { checkObject, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
@@ -45,6 +46,8 @@ export function query(flags: Readonly<Record<string, boolean | undefined>>): str
 export function toBody(definition: SchemaDefinition): SchemaBody {
   checkObject('a schema definition', definition)
   const { type = 'AVRO', schema, references = [], metadata, ruleSet } = definition
+  const fault = isBytes(schema) ? findCodeFault(schema) : null
+  if (fault !== null) throw new ClientError('CLIENT_BAD_ARGUMENT', describeTextFault('the schema', fault))
   const isDocument = type !== 'PROTOBUF' && (isObject(schema) || isList(schema))
   const text = isBytes(schema) ? decodeText(schema) : isDocument ? stringifyJson(schema) : schema
   if (typeof text !== 'string')

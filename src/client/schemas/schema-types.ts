@@ -36,7 +36,7 @@ export interface SchemaReadOptions extends SchemaCallOptions {
 export interface SchemaDefinition {
   /** Default `AVRO`. */
   readonly type?: SchemaType | undefined
-  /** Its text, the bytes of its file in UTF-8 or UTF-16, or an object for Avro and JSON Schema. */
+  /** Its text, the bytes of its file in UTF-8 or in UTF-16 with a byte order mark, or an object for Avro and JSON Schema. */
   readonly schema: string | Uint8Array | object
   readonly references?: readonly SchemaReference[] | undefined
   /** Ignores the order of attributes, Protobuf fields and references. Default: as the subject is configured. */

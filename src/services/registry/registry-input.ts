@@ -1,4 +1,5 @@
 /** Reads the parameters and the body of a request to the registry. Invalid input throws a `RegistryError`. */
+import { decodeText, describeTextFault, findTextFault, isDecodable } from '../../base/decode-text.ts'
 import type { AssumedVersion, VersionSelector } from './state/registry-queries.ts'
 import { invalidSchema, type SchemaInput } from './state/candidate.ts'
 import { isList, isObject, parseJson, stringifyJson, type JsonObject } from '../../schemas/core/exact-json.ts'
@@ -10,7 +11,7 @@ import {
 } from '../../schemas/core/limits.ts'
 import { RegistryError, type REGISTRY_ERRORS } from '../../schemas/core/registry-error.ts'
 import { quote, SchemaFault } from '../../schemas/core/schema-fault.ts'
-import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
+import { cleanText } from '../../schemas/core/schema-text.ts'
 import { SCHEMA_ID_MAX, SCHEMA_TYPES, type SchemaReference } from '../../schemas/core/schema-types.ts'
 import { contextOf, inContext, withoutContext } from '../../schemas/core/subject-contexts.ts'
 
@@ -214,7 +215,7 @@ export class RegistryInput {
 
   #exactField(name: string): unknown {
     try {
-      return (parseJson(decodeText(this.#bytes)!, SCHEMA_DEPTH_MAX, { numbers: 'exact' }) as JsonObject)[name]
+      return (parseJson(decodeText(this.#bytes), SCHEMA_DEPTH_MAX, { numbers: 'exact' }) as JsonObject)[name]
     } catch (error) {
       if (!(error instanceof SchemaFault)) throw error
       throw new RegistryError('BAD_REQUEST', `Cannot read the request body: ${error.message}`)
@@ -281,7 +282,8 @@ function parseBody(bytes: Uint8Array): JsonObject {
   const invalid = (cause: string): RegistryError =>
     new RegistryError('BAD_REQUEST', `Cannot read the request body: ${cause}`)
   const text = decodeText(bytes)
-  if (text === null) throw invalid('it is neither UTF-8 nor UTF-16')
+  const fault = findTextFault(text, isDecodable(bytes) ? 'decodedValue' : 'value')
+  if (fault !== null) throw new RegistryError('BAD_REQUEST', describeTextFault('the request body', fault))
   if (countValues(text) > BODY_VALUES_MAX)
     throw invalid(`it has more than ${BODY_VALUES_MAX} values; "schema" must be a string`)
   let body: unknown

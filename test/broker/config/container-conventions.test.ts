@@ -140,6 +140,17 @@ describe('the conventions of images', () => {
     expect(config.saslBootstrapUsers.has('ada')).toBe(true)
   })
 
+  it('accept Latin-1 in a comment of a JAAS file, but not in a password', () => {
+    expect(load(OPTS, { '/jaas': `// René\n${JAAS}` }).saslBootstrapUsers.has('ada')).toBe(true)
+    expect(() => load(OPTS, { '/jaas': JAAS.replace('p;', 'é') })).toThrow(
+      '/jaas, line 2: it has a character',
+    )
+    const variables = { KAFKA_SSL_KEYSTORE_FILENAME: 'k', KAFKA_SSL_KEYSTORE_CREDENTIALS: 'c' }
+    expect(() => load(variables, { '/etc/kafka/secrets/c': 'é' })).toThrow(
+      'secrets/c, line 1: it has a character',
+    )
+  })
+
   it('keep PLAIN users off a listener with only SCRAM', () => {
     const config = load(
       {

@@ -63,7 +63,7 @@ describe('text input', () => {
   })
 
   it.each([
-    ['UTF-32', Buffer.from('fffe000061000000', 'hex')],
+    ['not valid UTF-16LE text', Buffer.from('fffe000061000000', 'hex')],
     ['not valid UTF-16LE', Buffer.from('fffe610062', 'hex')],
   ])('writes nothing and reports "%s"', async (message, input) => {
     expect(await produce('-q', input)).toMatchObject({
@@ -71,6 +71,13 @@ describe('text input', () => {
       values: [],
       err: expect.stringContaining(message),
     })
+  })
+
+  it('stops at a line in Latin-1 with --input text, and otherwise keeps its bytes', async () => {
+    const input = Buffer.concat([Buffer.from('\ufffd\n'), Buffer.from('Zoë\nb\n', 'latin1')])
+    const err = expect.stringMatching(/line 2: it is not valid UTF-8.*Save it as UTF-8/s)
+    expect(await produce('-i text', input)).toMatchObject({ code: 1, values: ['\xef\xbf\xbd'], err })
+    expect(await produce('-q', input)).toMatchObject({ values: ['\xef\xbf\xbd', 'Zoë', 'b'], err: '' })
   })
 
   it('keeps every byte with --input raw and --input whole', async () => {

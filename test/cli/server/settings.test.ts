@@ -28,8 +28,7 @@ const RACK = 'broker.rack=zürich\r\n'
 it.each([
   ['UTF-16LE', Buffer.from(`\ufeff${RACK}`, 'utf16le')],
   ['UTF-16BE', Buffer.from(`\ufeff${RACK}`, 'utf16le').swap16()],
-  ['UTF-16 without a byte order mark', Buffer.from(RACK, 'utf16le')],
-  ['ISO 8859-1', Buffer.from(RACK, 'latin1')],
+  ['ISO 8859-1 as Java writes it', Buffer.from('# Zürich\nbroker.rack=z\\u00fcrich', 'latin1')],
 ])('reads %s', async (_name, content) => expect(await explain(content)).toEqual({ 'broker.rack': 'zürich' }))
 
 it('moves the advertised port of a server.properties with --port', async () => {

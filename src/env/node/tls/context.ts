@@ -8,8 +8,8 @@ import {
   type SecureContextOptions,
 } from 'node:tls'
 import { types } from 'node:util'
-import { decodeText } from '../../../base/decode-text.ts'
-import { findPemBlocks } from '../../../base/pem.ts'
+import { decodeText, describeTextFault } from '../../../base/decode-text.ts'
+import { findPemBlocks, findPemFault } from '../../../base/pem.ts'
 import type { ServerIdentityCheck, TlsOptions } from '../../tls.ts'
 import { IDENTITY_REFUSED } from './errors.ts'
 
@@ -83,12 +83,10 @@ export function checkValidity({ validFrom, validTo }: X509Certificate): void {
 
 /** Repairs PEM text that was mangled by pasting. Content without a PEM block, or with an incomplete one, is passed to OpenSSL unchanged. */
 function toPem(content: string | Uint8Array): Buffer {
-  try {
-    const text = typeof content === 'string' ? content : decodeText(content)
-    const blocks = findPemBlocks(text)
-    const isComplete = blocks.length > 0 && blocks.length === text.split('-----BEGIN').length - 1
-    return Buffer.from(isComplete ? blocks.join('') : content)
-  } catch {
-    return Buffer.from(content) // The content is not text, so pass it to OpenSSL unchanged.
-  }
+  const text = typeof content === 'string' ? content : decodeText(content)
+  const fault = findPemFault(text)
+  if (fault !== null) throw new Error(describeTextFault('the PEM text', fault))
+  const blocks = findPemBlocks(text)
+  const isComplete = blocks.length > 0 && blocks.length === text.split('-----BEGIN').length - 1
+  return Buffer.from(isComplete ? blocks.join('') : content)
 }

@@ -4,7 +4,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext } from 'node:tls'
 import { minOf } from '../../../base/arrays.ts'
 import { decodeText } from '../../../base/decode-text.ts'
-import { findPemBlocks } from '../../../base/pem.ts'
+import { findPemBlocks, findPemFault } from '../../../base/pem.ts'
 import type { Keystore, KeystoreSources, LoadedKeystores } from '../../tls.ts'
 import { errnoOf } from '../file-errors.ts'
 import { checkValidity, contextOptions } from './context.ts'
@@ -95,21 +95,15 @@ async function pemBlocks(store: Keystore, bytes: Buffer): Promise<string[]> {
     const { pkcs12ToPem } = await import('./pkcs12.ts')
     return pkcs12ToPem(bytes, store.password)
   }
-  const text = textOf(bytes)
+  const text = decodeText(bytes)
+  const fault = findPemFault(text)
+  if (fault !== null) throw new Error(`in line ${fault.line}, ${fault.cause}. ${fault.remedy}`)
   const begunCount = text.split('-----BEGIN').length - 1
   if (begunCount === 0 && /^(fffe|feff)/.test(bytes.toString('hex', 0, 2)))
     throw new Error('it is UTF-16 text without PEM. If it was PKCS#12, copy it again as a binary file')
   const blocks = findPemBlocks(text)
   if (blocks.length < begunCount) throw new Error('a PEM block is incomplete')
   return blocks
-}
-
-function textOf(bytes: Buffer): string {
-  try {
-    return decodeText(bytes)
-  } catch (error) {
-    throw new Error('it starts like UTF-16 but is not valid UTF-16. Save it as UTF-8', { cause: error })
-  }
 }
 
 function certificatesOf(blocks: readonly string[]): X509Certificate[] {
