@@ -2,7 +2,6 @@
 import { writeFileSync } from 'node:fs'
 import { afterAll, expect, it } from 'vitest'
 import { readCommandConfig } from '../../cli/command-config.ts'
-import { Client } from '../../src/index.ts'
 import { startBroker } from '../../src/testing.ts'
 import { runCommand } from '../support/run-command.ts'
 import { removeTemporaryDirectories, temporaryDirectory } from '../support/temp-directory.ts'
