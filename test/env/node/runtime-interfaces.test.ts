@@ -82,6 +82,27 @@ describe('sockets', () => {
 })
 
 describe('TLS', () => {
+  it('logs the address of a client that leaves during the handshake', async () => {
+    const { listener, log } = await listen({ tls: { clientAuth: 'none', credentials: () => identity } })
+    connect({ host: '127.0.0.1', port: listener.port }).on('error', () => undefined)
+    await expect.poll(() => JSON.stringify(log)).toMatch(/"remote":"127\.0\.0\.1:/)
+  })
+
+  it('finds the TCP socket of a connection without `_parent`', async () => {
+    const { emit } = Server.prototype
+    redefine(Server.prototype, 'emit', {
+      value(event, socket, ...rest) {
+        if (event !== 'secureConnection') return emit.call(this, event, socket, ...rest)
+        const parent = socket._parent
+        socket._parent = null
+        const result = emit.call(this, event, socket)
+        socket._parent = parent
+        return result
+      },
+    })
+    expect(await echoesOverTls({ clientAuth: 'none', credentials: () => identity })).toBe(true)
+  })
+
   it('trusts a certificate that is not a root, and without the interface only roots', async () => {
     const client = await issueCertificate(authority, 'CN=client')
     const trusting = (ca) => {

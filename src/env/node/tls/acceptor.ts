@@ -99,9 +99,12 @@ export class TlsAcceptor {
     socket.destroy()
   }
 
-  /** The TCP socket below a TLS socket. After a reset, the TLS socket no longer knows its endpoints, and stands for both. */
-  #rawSocketOf(socket: TLSSocket): Socket {
-    return this.#accepted.get(endpointsOf(socket)) ?? socket
+  /**
+   * The TCP socket below a TLS socket. `_parent` is tried first, because it also works after a reset, when the socket no longer
+   * knows its endpoints.
+   */
+  #rawSocketOf(socket: TLSSocket & { _parent?: Socket | null }): Socket {
+    return socket._parent ?? this.#accepted.get(endpointsOf(socket)) ?? socket
   }
 }
 
