@@ -85,7 +85,7 @@ describe('TLS', () => {
   it('logs the address of a client that leaves during the handshake', async () => {
     const { listener, log } = await listen({ tls: { clientAuth: 'none', credentials: () => identity } })
     connect({ host: '127.0.0.1', port: listener.port }).on('error', () => undefined)
-    await expect.poll(() => JSON.stringify(log)).toMatch(/"remote":"127\.0\.0\.1:/)
+    await expect.poll(() => log.join()).toContain('remote=127.0.0.1:')
   })
 
   it('finds the TCP socket of a connection without `_parent`', async () => {
