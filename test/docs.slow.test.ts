@@ -85,7 +85,6 @@ describe('the documents', () => {
       /^(README|docs\/(concepts|applications|operations))/.test(path),
     )
     expect(guides.filter(([, text]) => history.test(text)).map(([path]) => path)).toEqual([
-      'docs/operations/older-releases.md',
       'docs/operations/upgrade.md',
     ])
   })

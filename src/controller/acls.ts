@@ -1,5 +1,4 @@
 /** CreateAcls and DeleteAcls. Creating an existing ACL succeeds and changes nothing. */
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import { ITEMS_PER_REQUEST_MAX, SECURITY_ENTRIES_MAX, SECURITY_TEXT_LENGTH_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
@@ -27,8 +26,6 @@ export const createAcls: Operation<RequestOf<'CreateAcls'>, ResponseOf<'CreateAc
       records: [],
       response: createAcls.reject(request, error, `Cannot create ACLs: ${cause}`),
     })
-    if (!isVersionFinalized(image, VersionLevel.SECURITY))
-      return reject('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.SECURITY))
     if (request.creations.length > ITEMS_PER_REQUEST_MAX)
       return reject('POLICY_VIOLATION', `a request can have at most ${ITEMS_PER_REQUEST_MAX}`)
     const created = new Map<string, MetadataRecordInput>()

@@ -26,7 +26,7 @@ import {
 } from '../metadata/cluster-image.ts'
 import { isInMemory } from '../metadata/config-resolution.ts'
 import { excludedConfig, isExcluded } from '../metadata/config-runtime.ts'
-import { FEATURES, isVersionFinalized, VersionLevel } from '../metadata/features.ts'
+import { FEATURES } from '../metadata/features.ts'
 import { REGISTRATION_ITEMS_MAX, REGISTRATION_TEXT_LENGTH_MAX } from '../metadata/limits.ts'
 import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
@@ -246,7 +246,7 @@ function registerController(request: RegisterBroker, context: DecisionContext): 
   const { image } = context
   const { brokerId: nodeId } = request
   checkFeatures(request, context)
-  if (!isVersionFinalized(image, VersionLevel.BALANCER) || replicaCountOf(nodeId, context) > 0)
+  if (replicaCountOf(nodeId, context) > 0)
     throw new Rejection('INVALID_REGISTRATION', `Cannot register node ${nodeId} as a dedicated controller`)
   const broker = image.brokers.get(nodeId)
   if (broker !== undefined && !broker.isFenced && !isSameDisk(broker, request))
@@ -374,7 +374,7 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
         : unfence(broker, context)
   // Report a broker whose metadata has stalled as not caught up. It cannot detect that itself, and shows this flag in /readyz.
   const isFollowing = isCaughtUp && !context.isMetadataStalled(broker.id)
-  const isSlow = isVersionFinalized(context.image, VersionLevel.SLOW_DISKS) && isFarSlower(broker, disks)
+  const isSlow = isFarSlower(broker, disks)
   if (isSlow !== (broker.isDiskSlow === true)) {
     const { id: brokerId, epoch: brokerEpoch } = broker
     records.push({ kind: 'brokerRegistrationChange', brokerId, brokerEpoch, diskSlow: isSlow ? 1 : -1 })

@@ -16,16 +16,15 @@ import {
   type TopicImage,
 } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
-import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
 import {
   encodeMetadataRecord,
   type MetadataRecordInput,
   type MetadataRecordKind,
 } from '../metadata/records.ts'
-import { VERSIONS_PER_WRITER_EPOCH, newClaim, type RemoteLogImage } from '../metadata/remote-logs.ts'
+import { newClaim, type RemoteLogImage } from '../metadata/remote-logs.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
-import { isInternalTopic } from '../metadata/topic-name.ts'
+import { isInternal } from '../metadata/topic-name.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { METADATA_BATCH_BYTES_MAX } from '../raft/metadata-quorum.ts'
@@ -140,13 +139,12 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     )
   // A claim records which cluster owns the bucket. Only a dry run can get here without one, so use a placeholder.
   const claim = image.bucketClaim ?? newClaim(ZERO_UUID)
-  const hasWriterEpochs = isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
-  const writerEpochs = hasWriterEpochs ? new WriterEpochs(claim, request.saved.bucketClaim?.era ?? 0) : null
+  const writerEpochs = new WriterEpochs(claim, request.saved.bucketClaim?.era ?? 0)
   for (const topic of request.topics) {
     const { saved, name, logs } = topic
     const existing = image.topicsByName.get(name)
     if (existing === undefined) names.check(name)
-    else if (isInternalTopic(name) && request.isForced) yield { kind: 'removeTopic', topicId: existing.id }
+    else if (isInternal(existing) && request.isForced) yield { kind: 'removeTopic', topicId: existing.id }
     else throw existsAlready(existing, request)
     names.add(name)
     const replicationFactor = replicationFactorOf(saved, request)
@@ -157,7 +155,7 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
         `Cannot restore ${quote(saved.name)}: it needs ${replicationFactor} replicas, but ${cause}. Start more brokers, or set --replication-factor`,
     )
     const topicId = topic.keepsId && !image.topicsById.has(saved.id) ? saved.id : random.uuid()
-    yield { kind: 'topic', name, topicId }
+    yield { kind: 'topic', name, topicId, isUserTopic: saved.isUserTopic === true && name === saved.name }
     for (const [key, value] of Object.entries(topic.configs))
       yield { kind: 'config', resourceType: TOPIC_RESOURCE, resourceName: name, name: key, value }
     const start = tally.pickLeader(live, random)
@@ -175,7 +173,7 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     for (const [partitionId, log] of logs.entries()) {
       const leaderEpoch = saved.partitions[partitionId]!.leaderEpoch + PARTITION_EPOCH_STEP
       yield newPartitionRecord(image, topicId, partitionId, assignments[partitionId]!, leaderEpoch)
-      if (isVersionFinalized(image, VersionLevel.COPY_ORIGINS) && !isInternalTopic(name))
+      if (!isInternal({ ...saved, name }))
         yield {
           kind: 'partitionChange',
           topicId,
@@ -184,22 +182,20 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
         }
       if (log.directory === '' && log.endOffset === 0) continue
       const directory = log.directory || `empty-${partitionId}-0-0`
-      const version = writerEpochs?.firstVersionOf(log) ?? log.version + VERSIONS_PER_WRITER_EPOCH
+      const version = writerEpochs.firstVersionOf(log)
       yield { kind: 'remoteLog', topicId, partitionId, ...log, directory, version, isLoading: !log.isTiered }
     }
   }
-  if (writerEpochs !== null) yield { kind: 'bucketClaim', ...writerEpochs.claim }
+  yield { kind: 'bucketClaim', ...writerEpochs.claim }
 }
 
-function existsAlready(
-  { name, partitions }: TopicImage,
-  { isWholeCluster, pointId }: BucketRestore,
-): Rejection {
+function existsAlready(topic: TopicImage, { isWholeCluster, pointId }: BucketRestore): Rejection {
+  const { name, partitions } = topic
   const forOneTopic =
     partitions[0]?.origin === undefined
       ? `Restore it with --prefix. Or stop its producers, delete it with its records, and repeat the restore with --point ${pointId}`
       : 'It is itself a restored copy or a mirror. To restore another beside it, add --prefix'
-  const remedy = isInternalTopic(name)
+  const remedy = isInternal(topic)
     ? 'Clients or an earlier restore have used this cluster. Stop the clients; --force replaces the state in internal topics'
     : isWholeCluster
       ? 'Delete it, or restore single topics, if necessary under a prefix'

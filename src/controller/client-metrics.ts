@@ -7,7 +7,6 @@ import {
   type ConfigResource,
 } from '../metadata/cluster-image.ts'
 import type { ConfigEntries } from '../metadata/config-table.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import { Rejection } from './operation.ts'
 
 const NAME_LENGTH_MAX = 255
@@ -19,11 +18,6 @@ const counts = new WeakMap<ClusterImage, number>()
 /** @throws {Rejection} `INVALID_REQUEST`, or `POLICY_VIOLATION` if there are too many. */
 export function checkSubscription(image: ClusterImage, resource: ConfigResource, after: ConfigEntries): void {
   const failure = 'Cannot alter client metrics'
-  if (!isVersionFinalized(image, VersionLevel.CLIENT_METRICS))
-    throw new Rejection(
-      'INVALID_REQUEST',
-      `${failure}: ${upgradeRequired(image, VersionLevel.CLIENT_METRICS)}`,
-    )
   if (resource.name === '' || resource.name.length > NAME_LENGTH_MAX)
     throw new Rejection(
       'INVALID_REQUEST',

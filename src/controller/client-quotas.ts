@@ -1,5 +1,4 @@
 /** AlterClientQuotas. The changes of one entity apply together or not at all. */
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import { ITEMS_PER_REQUEST_MAX, SECURITY_ENTRIES_MAX, SECURITY_TEXT_LENGTH_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
@@ -26,8 +25,6 @@ export const alterClientQuotas: Operation<Request, Response> = {
       records: [],
       response: alterClientQuotas.reject(request, error, `Cannot alter quotas: ${cause}`),
     })
-    if (!isVersionFinalized(image, VersionLevel.SECURITY))
-      return reject('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.SECURITY))
     if (request.entries.length > ITEMS_PER_REQUEST_MAX)
       return reject('POLICY_VIOLATION', `a request can have at most ${ITEMS_PER_REQUEST_MAX} entities`)
     const duplicates = repeated(request.entries.map(({ entity }) => entityKey(entity)))
@@ -39,15 +36,6 @@ export const alterClientQuotas: Operation<Request, Response> = {
         ? 'the request lists the entity twice'
         : (findEntityProblem(entity) ?? findValueProblem(entity, ops))
       if (problem !== null) return { entity, ...outcomeOf('INVALID_REQUEST', `Invalid quota: ${problem}`) }
-      const isLevel5 = ops.some((op) => !op.remove && [CONNECTION_RATE, MUTATION_RATE].includes(op.key))
-      if (isLevel5 && !isVersionFinalized(image, VersionLevel.RATE_QUOTAS))
-        return {
-          entity,
-          ...outcomeOf(
-            'INVALID_REQUEST',
-            `Cannot set the quota: ${upgradeRequired(image, VersionLevel.RATE_QUOTAS)}`,
-          ),
-        }
       const current = image.quotas.get(key)?.values
       const changes = ops.filter((op) => current?.get(op.key) !== (op.remove ? undefined : op.value))
       if (current === undefined && changes.length > 0) entityCount++

@@ -20,6 +20,7 @@
 import { within } from '../base/wait.ts'
 import type { Clock, Logger, Random } from '../env/index.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
+import { finalizedVersion, needsMigration } from '../metadata/features.ts'
 import { ImageBuilder } from '../metadata/image-builder.ts'
 import { decodeMetadataRecord, encodeMetadataRecord } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -156,6 +157,12 @@ export class CommandProcessor {
     }
     if (!this.mayDecide()) return operation.reject(request, 'NOT_CONTROLLER', NOT_ACTIVE)
     const image = this.tip
+    if (needsMigration(finalizedVersion(image)) && operation.precedesMigration !== true)
+      return operation.reject(
+        request,
+        'NOT_CONTROLLER',
+        'The cluster has not been migrated to this release yet',
+      )
     if (image.endOffset > this.#quorum.logEndOffset) {
       // The quorum is rolling back an append on a full disk, and has not reported the offset yet.
       return operation.reject(request, 'KAFKA_STORAGE_ERROR', STORAGE_FULL)

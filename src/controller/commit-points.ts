@@ -6,7 +6,6 @@
  * a later partition epoch, so a report for the current epoch is always recorded, even if the ISR is large enough again by now.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -16,8 +15,6 @@ export const recordCommitPoints: Operation<RequestOf<'ResignReplicas'>, ErrorNam
   decide({ brokerId, brokerEpoch, commitPoints }, { image }) {
     if (image.brokers.get(brokerId)?.epoch !== brokerEpoch)
       return { records: [], response: 'STALE_BROKER_EPOCH' }
-    if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS))
-      return { records: [], response: 'UNSUPPORTED_VERSION' }
     const records: MetadataRecordInput[] = []
     const seen = new Set<PartitionImage>()
     for (const { topicId, partitionId, partitionEpoch, endOffset, epoch, startOffset } of commitPoints) {

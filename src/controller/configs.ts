@@ -27,7 +27,6 @@ import {
 } from '../metadata/cluster-image.ts'
 import { checkGroupConstraints, groupConfigs } from '../metadata/config-groups.ts'
 import { checkKeystoreEntry, isKeystoreKey } from '../metadata/config-keystores.ts'
-import { checkConfigLevel } from '../metadata/config-levels.ts'
 import { clientMetricsConfigs } from '../metadata/config-client-metrics.ts'
 import { connectionLimitShape, findLockout } from '../metadata/config-limits.ts'
 import {
@@ -314,7 +313,7 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
   const changed = changedEntries(before, after)
   for (const [name, value] of changed) {
     if (resource.type === BROKER_RESOURCE && isKeystoreKey(name)) {
-      checkKeystoreEntry(context.image, resource.name, after, name)
+      checkKeystoreEntry(resource.name, after, name)
       continue
     }
     if (resource.type === BROKER_RESOURCE && table.find(name) === undefined) {
@@ -334,7 +333,6 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
     }
   }
   if (resource.type === CLIENT_METRICS_RESOURCE) checkSubscription(context.image, resource, after)
-  checkConfigLevel(context.image, resource.type, changed)
   if (resource.type === TOPIC_RESOURCE) checkTopic(resource.name, before, after, context)
   else if (resource.type === BROKER_RESOURCE) checkBroker(resource.name, before, after, context)
   else if (resource.type === GROUP_RESOURCE) checkGroup(before, after, context)

@@ -12,7 +12,7 @@
  * - A new cluster's first active controller writes the bootstrap records before any others.
  */
 import type { ClusterImage } from '../metadata/cluster-image.ts'
-import { MILLRACE_VERSION } from '../metadata/features.ts'
+import { FLOOR_LEVEL, isVersionFinalized } from '../metadata/features.ts'
 import type { ImageDelta } from '../metadata/image-delta.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -377,10 +377,22 @@ export class Controller {
     if (lastLeader !== null && lastLeader.id !== nodeId)
       this.#sessions.recordEarlierContact(lastLeader.id, lastLeader.lastContactMs)
     // Start the bootstrap command synchronously, so that it precedes any other command. If the disk is full, the next round retries it.
-    void this.#processor.run(formatCluster, null)
+    void this.#format()
     void this.fenceExitedBrokers()
     this.#periodicTasks.start()
     this.onActive(epoch)
+  }
+
+  async #format(): Promise<void> {
+    const migration = await this.#processor.run(formatCluster, null)
+    if (migration === null) return
+    this.#ports.logger.info(
+      'Migrated the cluster to this release; earlier releases can no longer open its data',
+      {
+        event: 'controller.cluster_migrated',
+        ...migration,
+      },
+    )
   }
 
   #isAppliedByLiveBrokers(endOffset: number, withLogs = false): boolean {
@@ -411,7 +423,7 @@ export class Controller {
         paused: (ms) => this.#sessions.recordPause(ms),
         round: async () => {
           if (!this.#processor.mayDecide()) return
-          if (!this.image.features.has(MILLRACE_VERSION)) await this.#processor.run(formatCluster, null)
+          if (!isVersionFinalized(this.image, FLOOR_LEVEL)) await this.#format()
           await this.fenceExitedBrokers()
           await this.#fenceExpiredBrokers()
           if (this.resignsIfUnreachable()) return

@@ -6,7 +6,6 @@
  * Invariant: no candidate is added. A dispute therefore never lets a replica decide an election that it could not decide before.
  */
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf } from '../protocol/apis.ts'
@@ -19,8 +18,6 @@ export const disputeLeaders: Operation<RequestOf<'ResignReplicas'>, ErrorName> =
   decide({ brokerId, brokerEpoch, disputes }, { image }) {
     if (image.brokers.get(brokerId)?.epoch !== brokerEpoch)
       return { records: [], response: 'STALE_BROKER_EPOCH' }
-    if (!isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS))
-      return { records: [], response: 'UNSUPPORTED_VERSION' }
     const records: MetadataRecordInput[] = []
     const seen = new Set<PartitionImage>()
     for (const { topicId, partitionId, leaderEpoch } of disputes) {

@@ -6,7 +6,6 @@ import { isBalancing } from '../metadata/balanced-partitions.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
 import { explainConfig, topicEntries, type ConfigLayer } from '../metadata/config-resolution.ts'
 import { parseConfig } from '../metadata/config-table.ts'
-import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
@@ -86,14 +85,13 @@ export function electionRules(
   const below = withoutOutvoted(layersBelowTopic(context), context)
   const { durability, minInsyncReplicas, uncleanLeaderElectionEnable } = topicConfigs.shape
   const { image, isResponsive = (): boolean => false } = context
-  const comparison: ComparisonRules | undefined = isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
-    ? { isResponsive, machineOf: (id) => (image.brokers.has(id) ? machineOf(image.brokers.get(id)!) : '') }
-    : undefined
+  const comparison: ComparisonRules = {
+    isResponsive,
+    machineOf: (id) => (image.brokers.has(id) ? machineOf(image.brokers.get(id)!) : ''),
+  }
   const rulesOf = (layers: readonly ConfigLayer[]): ElectionRules => ({
     mayLead,
-    recordsLoss: isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS),
     awaitsCandidates: context.isNewController?.() === true,
-    flagsLoss: isVersionFinalized(image, VersionLevel.COMMIT_POINTS),
     isBalancing: (partition) => isBalancing(image, partition),
     comparison:
       parseConfig(durability, explainConfig(durability, layers).value) === 'memory' ? undefined : comparison,
@@ -133,13 +131,7 @@ export function removeFromPartitions(
   found: { readonly areLogsVerified?: boolean; readonly missingLogs?: readonly string[] } = {},
 ): MetadataRecordInput[] {
   const mayLead = (id: number): boolean => id !== brokerId && isAvailable(context.image, id)
-  const comparesLogs = isVersionFinalized(context.image, VersionLevel.LOG_COMPARISON)
-  const { areLogsVerified = false, missingLogs = [] } = isVersionFinalized(
-    context.image,
-    VersionLevel.COMMIT_POINTS,
-  )
-    ? found
-    : {}
+  const { areLogsVerified = false, missingLogs = [] } = found
   const missing = new Set(missingLogs)
   return changesIn(context, mayLead, (partition, topic, partitionId) => {
     const { isr: before, eligibleLeaderReplicas: elr, lastKnownEligibleLeaders: lastKnown } = partition
@@ -151,8 +143,7 @@ export function removeFromPartitions(
     const loss = startsEmpty ? 'log' : lossOf(topic)
     const isVerified = loss === 'unverified' && areLogsVerified
     const isr = before.filter((id) => id !== brokerId)
-    const isTrusted =
-      loss === 'nothing' || (loss === 'unverified' && (!comparesLogs || candidatesOf(partition).length === 1))
+    const isTrusted = loss === 'nothing' || (loss === 'unverified' && candidatesOf(partition).length === 1)
     if (!isTrusted) return { isr, uncleanId: brokerId, hasLostLog: loss === 'log', isVerified }
     return isInSync ? { isr } : null
   })

@@ -5,6 +5,9 @@
  * Invariant M12: a level is finalized only if every registered broker (running or not), every voter and every connected
  * node supports it. It never decreases, because records of that level may already be stored.
  *
+ * A cluster that is stored below `FLOOR_LEVEL` is migrated instead, in one batch, before the controller decides anything else, and
+ * only while no node of an earlier release is known to run. Such a node is refused when it returns.
+ *
  * The bootstrap records also set the cluster default of `min.insync.replicas`, which cannot be removed (configs.ts).
  * ELR membership depends on that value, so the controller and all leaders must see the same one, ordered with the ISR
  * changes. Static broker configurations could differ (KIP-966).
@@ -14,22 +17,30 @@ import { ALL_BROKERS, BROKER_RESOURCE, configsOf, type ClusterImage } from '../m
 import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
 import {
-  derivedLevels,
   FEATURES,
+  finalizedVersion,
+  findOlderNodes,
+  FIXED_LEVELS,
+  FormerLevel,
+  needsMigration,
   isVersionFinalized,
+  LATEST_VERSION_LEVEL,
   MILLRACE_VERSION,
-  SHARE_VERSION,
-  TRANSACTION_VERSION,
-  VersionLevel,
   type FeatureRange,
   type NodeFeatures,
   type SupportedFeature,
 } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
-import { LEVEL_3_TOPICS } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { layersBelowTopic, outcomeOf, SUCCESS, type Operation, type DecisionContext } from './operation.ts'
+import {
+  layersBelowTopic,
+  outcomeOf,
+  SUCCESS,
+  type Decision,
+  type Operation,
+  type DecisionContext,
+} from './operation.ts'
 
 type FeatureUpdate = RequestOf<'UpdateFeatures'>['featureUpdates'][number]
 
@@ -38,16 +49,25 @@ const UPGRADE = 1
 const UNSAFE_DOWNGRADE = 3
 
 /** The level at which a new cluster starts. */
-export function initialLevel(name: string, nodes: readonly NodeFeatures[]): number {
+function initialLevel(name: string, nodes: readonly NodeFeatures[]): number {
   const maxima = nodes.flatMap(({ features }) => (features === null ? [] : rangeOf(features, name).max))
   return Math.min(FEATURES.get(name)?.max ?? 0, minOf(maxima))
 }
 
-/** Writes the bootstrap records of a new metadata log, unless it already has them. */
-export const formatCluster: Operation<null, null> = {
+/** A migration that has been committed. */
+export interface Migration {
+  readonly fromLevel: number
+  readonly toLevel: number
+}
+
+/** Writes the bootstrap records of a new metadata log unless it already has them, or migrates an old one. */
+export const formatCluster: Operation<null, Migration | null> = {
+  precedesMigration: true,
   decide(_request, context) {
     const { image } = context
     const nodes = context.settings.nodes?.() ?? []
+    if (needsMigration(finalizedVersion(image)))
+      return findOlderNodes(nodes).length > 0 ? { records: [], response: null } : migrate(image)
     // A disabled feature gets no record: a node that does not know the feature could not replay it.
     const features = [...FEATURES.keys()]
       .map((name) => ({ kind: 'featureLevel' as const, name, featureLevel: initialLevel(name, nodes) }))
@@ -72,6 +92,19 @@ export const formatCluster: Operation<null, null> = {
   reject: () => null,
 }
 
+/**
+ * Raises an old cluster to the latest level, and not just to the floor: the last release must not open the result, because it would
+ * take a user's topic with the name of an internal topic for its own.
+ */
+function migrate(image: ClusterImage): Decision<Migration> {
+  const records: MetadataRecordInput[] = [
+    { kind: 'featureLevel', name: MILLRACE_VERSION, featureLevel: LATEST_VERSION_LEVEL },
+    ...dropStaleCandidates(image),
+    ...acceptEarlierLosses(image),
+  ]
+  return { records, response: { fromLevel: finalizedVersion(image), toLevel: LATEST_VERSION_LEVEL } }
+}
+
 /** Applies all updates of a request, or none. */
 export const updateFeatures: Operation<RequestOf<'UpdateFeatures'>, ResponseOf<'UpdateFeatures'>> = {
   decide(request, context) {
@@ -87,10 +120,6 @@ export const updateFeatures: Operation<RequestOf<'UpdateFeatures'>, ResponseOf<'
       }
       if (FEATURES.has(name) && level !== (context.image.features.get(name) ?? 0))
         records.push({ kind: 'featureLevel', name, featureLevel: level })
-      if (name === MILLRACE_VERSION && level >= VersionLevel.LOG_COMPARISON)
-        for (const record of dropStaleCandidates(context.image)) records.push(record)
-      if (name === MILLRACE_VERSION && level >= VersionLevel.ACCEPTED_LOSS)
-        for (const record of acceptEarlierLosses(context.image)) records.push(record)
     }
     const results = request.featureUpdates.map(({ feature }) => ({ feature, ...SUCCESS }))
     return {
@@ -103,11 +132,11 @@ export const updateFeatures: Operation<RequestOf<'UpdateFeatures'>, ResponseOf<'
 }
 
 /**
- * Trims the last known ELR on the upgrade to feature level 3. Below that level it can hold stale and empty replicas, which must
+ * Trims the last known ELR of a cluster below feature level 3. There it can hold stale and empty replicas, which must
  * not count when logs are compared. Only the replica that the earlier rules would elect stays.
  */
 function* dropStaleCandidates(image: ClusterImage): IterableIterator<MetadataRecordInput> {
-  if (isVersionFinalized(image, VersionLevel.LOG_COMPARISON)) return
+  if (isVersionFinalized(image, FormerLevel.LOG_COMPARISON)) return
   for (const { id: topicId, partitions } of image.topicsById.values()) {
     for (const [partitionId, partition] of partitions.entries()) {
       const { isr, eligibleLeaderReplicas: elr, lastKnownEligibleLeaders: known } = partition
@@ -119,11 +148,11 @@ function* dropStaleCandidates(image: ClusterImage): IterableIterator<MetadataRec
 }
 
 /**
- * Sets `lossEpoch` on the upgrade to feature level 4. Losses of committed records were not recorded before that level, and a
+ * Sets `lossEpoch` in a cluster below feature level 4. Losses of committed records were not recorded before that level, and a
  * replica that is outside the ISR or was moved away may still hold the lost records.
  */
 function* acceptEarlierLosses(image: ClusterImage): IterableIterator<MetadataRecordInput> {
-  if (isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)) return
+  if (isVersionFinalized(image, FormerLevel.ACCEPTED_LOSS)) return
   for (const { id: topicId, partitions } of image.topicsById.values()) {
     for (const [partitionId, { isr, replicas, leaderEpoch, recoveryEpoch = 0 }] of partitions.entries()) {
       const lossEpoch = isr.length < replicas.length ? leaderEpoch : recoveryEpoch
@@ -135,10 +164,8 @@ function* acceptEarlierLosses(image: ClusterImage): IterableIterator<MetadataRec
 function findProblem(update: FeatureUpdate, context: DecisionContext): string | null {
   const { feature: name, maxVersionLevel: level, upgradeType, allowDowngrade } = update
   if (upgradeType < UPGRADE || upgradeType > UNSAFE_DOWNGRADE) return `unknown upgrade type ${upgradeType}`
-  if (name === TRANSACTION_VERSION || name === SHARE_VERSION) {
-    const isInEffect = new Map(derivedLevels(context.image)).get(name) === level
-    return isInEffect ? null : `it follows ${MILLRACE_VERSION} and cannot be set separately`
-  }
+  const fixed = FIXED_LEVELS.get(name)
+  if (fixed !== undefined) return fixed === level ? null : `it is always at level ${fixed}`
   const current = context.image.features.get(name) ?? 0
   const supported = FEATURES.get(name)
   if (supported === undefined)
@@ -148,14 +175,6 @@ function findProblem(update: FeatureUpdate, context: DecisionContext): string | 
   if (allowDowngrade || upgradeType !== UPGRADE)
     return `the request is a downgrade, but the cluster is at level ${current}`
   if (!includes(supported, level)) return `the controller supports ${describeRange(supported)}`
-  const taken = LEVEL_3_TOPICS.find((topic) => context.image.topicsByName.has(topic))
-  if (
-    name === MILLRACE_VERSION &&
-    current < VersionLevel.KEYS &&
-    level >= VersionLevel.KEYS &&
-    taken !== undefined
-  )
-    return `topic ${quote(taken)} has the name of an internal topic of that level. Copy it to another name, then delete it`
   const blockers = findBlockers(name, level, context)
   if (blockers.length === 0) return null
   return `${blockers.join('; ')}. Start every node on the new release, or remove it from the cluster`

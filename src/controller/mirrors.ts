@@ -7,7 +7,6 @@
  * - No truncated record remains part of the log's copy in the bucket.
  */
 import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
 import { isTruncating } from '../metadata/mirrored-topics.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
@@ -48,8 +47,6 @@ export const manageMirrors: Operation<RequestOf<'ManageMirrors'>, ResponseOf<'Ma
     const { image } = context
     const { changes } = request
     try {
-      if (!isVersionFinalized(image, VersionLevel.MIRRORS))
-        throw new Rejection('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.MIRRORS))
       if (repeated(changes.map(({ topicId }) => topicId)).size > 0)
         throw new Rejection('INVALID_REQUEST', 'a topic appears more than once')
       if (changes.reduce((sum, { partitions }) => sum + partitions.length, 0) > PARTITIONS_TOTAL_MAX)
@@ -100,8 +97,7 @@ function decideOne(
   const { generation, enteredMs } = entry
   const next = { ...change, version: nextOffset, generation, enteredMs, partitions }
   records.push({ kind: 'mirroredTopic', ...next })
-  if (isVersionFinalized(image, VersionLevel.COPY_ORIGINS))
-    for (const record of originRecords(change, current, topic)) records.push(record)
+  for (const record of originRecords(change, current, topic)) records.push(record)
   return next
 }
 

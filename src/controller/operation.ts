@@ -17,6 +17,8 @@ import type { Reach } from './unreachable-leaders.ts'
 
 export interface Operation<Request, Response> {
   decide(request: Request, context: DecisionContext): Decision<Response>
+  /** Set for the one operation that may be decided on an image below the floor of feature levels. */
+  readonly precedesMigration?: true
   /** Builds the error response for a request that was not decided, or whose records are not known to be committed. */
   reject(request: Request, error: ErrorName, message: string): Response
 }

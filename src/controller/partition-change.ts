@@ -4,13 +4,13 @@
  *
  *   leader from the ISR ─► from the eligible leader replicas (ELR) ─► by comparing logs ─► unclean, where allowed ─► none
  *
- * Below feature level 3, and for topics in memory, logs are not compared; the last known leader is elected instead.
+ * For topics in memory, logs are not compared; the last known leader is elected instead.
  *
  * Invariants (KIP-966; docs/development/faults.md R2, R15, RP-11, RP-12):
  * - The high watermark advances only while the ISR has `min.insync.replicas` members. A replica whose removal leaves
  *   the ISR below that therefore has every committed record, and stays eligible until the ISR is large enough again.
  * - A replica that may have lost data in a restart is in neither the ISR nor the ELR.
- * - From feature level 4, an election that may lose committed records notes that in its record (R22).
+ * - An election that may lose committed records notes that in its record (R22).
  * - A leader from outside both sets is flagged as recovering. After an unclean election no other replica stays a
  *   candidate, because its log may have nothing in common with the leader's.
  * - Where logs are compared, the high watermark does not move while the last known ELR has members, so each of them has
@@ -49,10 +49,6 @@ export interface ElectionRules {
   readonly isBalancing?: (partition: PartitionImage) => boolean
   /** `unclean.leader.election.enable` of the topic. */
   readonly allowsUnclean: boolean
-  /** Whether the finalized feature level allows `lossEpoch`, which records an election that may have lost committed records. */
-  readonly recordsLoss?: boolean
-  /** Whether the finalized feature level allows `hasUnacceptedLoss`, which flags a partition whose only replica has lost its log. */
-  readonly flagsLoss?: boolean
   /**
    * True while other candidates for leader may still be starting. The election then waits for them, because their logs may have
    * more `acks=1` records than the one log that is available.
@@ -129,15 +125,14 @@ export function changeOf(
   // A sole replica that has lost its log leads again with an empty one, because there is no other replica to wait for.
   const startsEmpty = target.hasLostLog === true && replicas.length === 1
   const mayLoseRecords = startsEmpty || (isUnclean && (elected.verdict?.mayLoseRecords ?? true))
-  const acceptsLoss = mayLoseRecords && rules.recordsLoss === true
   const canCommit =
     leader !== null && !isRecovering && isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
   const voidsPoint = before.commitPoint !== undefined && (canCommit || target.resumesCommits === true)
   const change: PartitionChange = {
     ...verificationOf(before, lastKnown, target),
     ...(voidsPoint ? { commitPoints: [] } : {}),
-    ...(startsEmpty && rules.flagsLoss === true ? { unacceptedLoss: 1 } : {}),
-    ...(acceptsLoss ? { lossEpoch: before.leaderEpoch + 1 } : {}),
+    ...(startsEmpty ? { unacceptedLoss: 1 } : {}),
+    ...(mayLoseRecords ? { lossEpoch: before.leaderEpoch + 1 } : {}),
     ...(raisesEpoch ? { leader: leader ?? NO_LEADER } : {}),
     ...(isSame(isr, before.isr) ? {} : { isr }),
     ...(isSame(replicas, before.replicas) ? {} : { replicas }),

@@ -16,7 +16,6 @@ import {
   PARTITIONS_TOTAL_MAX,
   REPLICAS_PER_PARTITION_MAX,
 } from '../metadata/limits.ts'
-import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { Rejection, type DecisionContext } from './operation.ts'
 import { electionRules, isAvailable } from './elections.ts'
@@ -311,15 +310,8 @@ export function newPartitionRecord(
     addingReplicas: [],
     // Store the first leader epoch as `recoveryEpoch` and `lossEpoch`, so that a replica that still has an older log of this
     // partition sets its records aside.
-    ...(leaderEpoch > 0 && isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
-      ? { recoveryEpoch: leaderEpoch }
-      : {}),
-    ...(leaderEpoch > 0 && isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)
-      ? { lossEpoch: leaderEpoch }
-      : {}),
-    ...(needsPoint && isVersionFinalized(image, VersionLevel.COMMIT_POINTS)
-      ? { commitPoints: [{ endOffset: 0, epoch: -1, startOffset: 0 }] }
-      : {}),
+    ...(leaderEpoch > 0 ? { recoveryEpoch: leaderEpoch, lossEpoch: leaderEpoch } : {}),
+    ...(needsPoint ? { commitPoints: [{ endOffset: 0, epoch: -1, startOffset: 0 }] } : {}),
     leader: isr[0]!,
     leaderEpoch,
     partitionEpoch: 0,

@@ -5,7 +5,7 @@
  * is therefore advanced far past any value that they can have issued, and no replica is assumed to be in sync.
  */
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
+import { isVersionFinalized, FormerLevel } from '../metadata/features.ts'
 import { NO_LEADER } from '../metadata/partition-replay.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
@@ -90,7 +90,7 @@ export function* recoveredRecords(
         commitPoints: [],
         verifiedReplicas: [],
         lastKnownElr: recoveredCandidates(image, partition, survivor),
-        ...(isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)
+        ...(isVersionFinalized(image, FormerLevel.ACCEPTED_LOSS)
           ? { lossEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP, isDisputed: false }
           : {}),
       }
@@ -109,7 +109,7 @@ export function recoveredCandidates(
 ): readonly number[] {
   const inSync = [...partition.isr, ...partition.eligibleLeaderReplicas]
   // Below feature level 3, the last known ELR may hold stale replicas.
-  const isExact = isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
+  const isExact = isVersionFinalized(image, FormerLevel.LOG_COMPARISON)
   const candidates = isExact || inSync.length === 0 ? candidatesOf(partition) : inSync
   if (!candidates.includes(nodeId)) return candidates
   return [nodeId, ...candidates.filter((id) => id !== nodeId && !lostIds.includes(id))]

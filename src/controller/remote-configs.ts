@@ -1,6 +1,5 @@
 /** The rules for the tiered storage settings of a topic, which are Kafka's (KIP-405, KIP-950). */
 import { ConfigError } from '../metadata/config-table.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import { REMOTE_STORAGE_ENABLE } from '../metadata/remote-logs.ts'
 import type { TopicConfig } from '../metadata/topic-config.ts'
 import type { DecisionContext } from './operation.ts'
@@ -20,11 +19,10 @@ export function checkRemoteConfigs(config: TopicConfig, wasTiered: boolean, cont
   if (cause !== null) throw invalid(`Cannot use tiered storage: ${cause}`)
 }
 
-function findMissingSupport({ image, settings }: DecisionContext): string | null {
+function findMissingSupport({ settings }: DecisionContext): string | null {
   if (settings.staticEntries.get(SYSTEM_ENABLE)?.toLowerCase() !== 'true')
     return `the active controller has no bucket. Set ${SYSTEM_ENABLE}=true and remote.log.storage.url on every broker and controller`
-  if (isVersionFinalized(image, VersionLevel.TIERED_STORAGE)) return null
-  return upgradeRequired(image, VersionLevel.TIERED_STORAGE)
+  return null
 }
 
 function findConflict(config: TopicConfig): string | null {

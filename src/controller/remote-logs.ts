@@ -6,7 +6,6 @@
  * - The start and end offsets of a tiered copy never decrease.
  */
 import { configsOf, TOPIC_RESOURCE, type ClusterImage } from '../metadata/cluster-image.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import {
   enablesTiering,
@@ -50,8 +49,6 @@ export const commitRemoteLog: Operation<Request, ResponseOf<'CommitRemoteLog'>> 
 
 function nextState(request: Request, { image, nextOffset }: DecisionContext): RemoteLogImage {
   const { topicId, partition: index, step, log } = request
-  if (!isVersionFinalized(image, VersionLevel.TIERED_STORAGE))
-    throw new Rejection('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.TIERED_STORAGE))
   const topic = image.topicsById.get(topicId)
   const partition = topic?.partitions[index]
   if (topic === undefined || partition === undefined)
@@ -130,20 +127,17 @@ export interface Tick {
 
 /**
  * Increments the `tick` counter in the cluster's claim (its record of owning the bucket). The controller does so before each
- * bucket heartbeat and restore point, because the commit proves that it is still active. Below feature level 4 the claim is
- * written unchanged.
+ * bucket heartbeat and restore point, because the commit proves that it is still active.
  */
 export const advanceClaim: Operation<{ readonly runId: string; readonly generation: number }, Tick | null> = {
   decide({ runId, generation }, { image, nextOffset: offset }) {
     let claim = image.bucketClaim
     if (claim?.generation !== generation) return { records: [], response: null }
-    if (isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)) {
-      const tick = (claim.tick ?? 0) + 1
-      const earlier = claim.runs ?? []
-      const isNew = earlier.at(-1)?.id !== runId
-      const runs = isNew ? [...earlier, { id: runId, firstTick: tick }].slice(-RUNS_MAX) : earlier
-      claim = { ...claim, runs, tick }
-    }
+    const tick = (claim.tick ?? 0) + 1
+    const earlier = claim.runs ?? []
+    const isNew = earlier.at(-1)?.id !== runId
+    const runs = isNew ? [...earlier, { id: runId, firstTick: tick }].slice(-RUNS_MAX) : earlier
+    claim = { ...claim, runs, tick }
     return { records: [{ kind: 'bucketClaim', ...claim }], response: { claim, offset } }
   },
   reject: () => null,

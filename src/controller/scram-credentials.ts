@@ -1,10 +1,9 @@
 /**
  * AlterUserScramCredentials (KIP-554). The metadata log stores the salt and two derived keys. It never stores the salted
- * password, which would be sufficient to log in. From feature level 3, deleting a user's last credential also revokes its tokens.
+ * password, which would be sufficient to log in. Deleting a user's last credential also revokes its tokens.
  */
 import { HASH_BYTES, type Cryptography } from '../env/crypto.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -68,10 +67,6 @@ export function rejectCredentialChanges(
 export const alterScramCredentials: Operation<CredentialChanges, Response> = {
   decide(request, { image }) {
     const changes: Change[] = [...request.deletions, ...request.upsertions]
-    if (!isVersionFinalized(image, VersionLevel.SECURITY)) {
-      const message = `Cannot store a SCRAM credential: ${upgradeRequired(image, VersionLevel.SECURITY)}`
-      return { records: [], response: rejectCredentialChanges(request, 'UNSUPPORTED_VERSION', message) }
-    }
     if (changes.length > CHANGES_PER_REQUEST_MAX) {
       const message = `A request may change at most ${CHANGES_PER_REQUEST_MAX} credentials`
       return { records: [], response: rejectCredentialChanges(request, 'POLICY_VIOLATION', message) }
@@ -94,8 +89,7 @@ export const alterScramCredentials: Operation<CredentialChanges, Response> = {
       records.push(record)
       const isDeleted =
         record.kind === 'removeUserScramCredential' && image.scramCredentials.get(user)?.size === 1
-      if (isDeleted && isVersionFinalized(image, VersionLevel.TOKEN_REVOCATION))
-        records.push({ kind: 'tokenRevocation', name: user, revokedAtMs: request.nowMs })
+      if (isDeleted) records.push({ kind: 'tokenRevocation', name: user, revokedAtMs: request.nowMs })
       return { user, ...SUCCESS }
     })
     return { records, response: { throttleTimeMs: 0, results } }
@@ -121,14 +115,8 @@ function recordFor(
   const unacceptable = (message: string): Rejection => new Rejection('UNACCEPTABLE_CREDENTIAL', message)
   if (name === '' || name.length > NAME_LENGTH_MAX)
     return unacceptable(`A user name must have 1 to ${NAME_LENGTH_MAX} characters`)
-  if (mechanism === TOKENS_MECHANISM && !('salt' in change)) {
-    return isVersionFinalized(image, VersionLevel.TOKEN_REVOCATION)
-      ? { kind: 'tokenRevocation', name, revokedAtMs: nowMs }
-      : new Rejection(
-          'UNSUPPORTED_VERSION',
-          `Cannot revoke tokens: ${upgradeRequired(image, VersionLevel.TOKEN_REVOCATION)}`,
-        )
-  }
+  if (mechanism === TOKENS_MECHANISM && !('salt' in change))
+    return { kind: 'tokenRevocation', name, revokedAtMs: nowMs }
   if (findScramVariant(mechanism) === undefined)
     return new Rejection('UNSUPPORTED_SASL_MECHANISM', `Unknown SCRAM mechanism ${mechanism}`)
   if (!('salt' in change)) {

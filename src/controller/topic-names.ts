@@ -3,17 +3,13 @@ import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
 import {
   CLUSTER_METADATA_TOPIC,
-  CONSUMER_OFFSETS_TOPIC,
-  KEYS_TOPIC,
-  SCHEMAS_TOPIC,
-  TRANSACTION_STATE_TOPIC,
+  isInternalTopic,
   findTopicNameProblem,
   RESERVED_TOPIC_NAMES,
   topicCollisionKey,
 } from '../metadata/topic-name.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { Rejection } from './operation.ts'
-import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 
 /** The names in use while one CreateTopics request is decided. */
 export class TopicNames {
@@ -47,10 +43,7 @@ export class TopicNames {
       )
     // Exempt the internal topics from the collision check. Brokers create them through CreateTopics, and a colliding topic from
     // an earlier release must not prevent that.
-    if (name === CONSUMER_OFFSETS_TOPIC) return
-    if (name === TRANSACTION_STATE_TOPIC && isVersionFinalized(this.#image, VersionLevel.TRANSACTIONS)) return
-    if (name === KEYS_TOPIC && isVersionFinalized(this.#image, VersionLevel.KEYS)) return
-    if (name === SCHEMAS_TOPIC && isVersionFinalized(this.#image, VersionLevel.SCHEMA_REGISTRY)) return
+    if (isInternalTopic(name)) return
 
     const key = topicCollisionKey(name)
     if (RESERVED_TOPIC_NAMES.includes(key))

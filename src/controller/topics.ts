@@ -8,7 +8,6 @@
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import { TOPIC_RESOURCE, type ClusterImage } from '../metadata/cluster-image.ts'
 import { describeConfig } from '../metadata/config-codes.ts'
-import { checkConfigLevel } from '../metadata/config-levels.ts'
 import { checkTopicConfig, explainConfig } from '../metadata/config-resolution.ts'
 import { ConfigError, quote, type ConfigEntries } from '../metadata/config-table.ts'
 import {
@@ -187,7 +186,6 @@ function checkedConfigs(topic: CreatableTopic, context: DecisionContext): Config
     entries.set(name, value)
   }
   checkRemoteConfigs(checkTopicConfig(entries, layersBelowTopic(context)), false, context)
-  checkConfigLevel(context.image, TOPIC_RESOURCE, entries)
   return entries
 }
 

@@ -423,7 +423,7 @@ function unresponsiveVoters(quorum: QuorumDescription): readonly Finding[] {
       advice: [
         ...replaced.map(
           (id) =>
-            `Broker ${id} runs with a new data directory. From feature level 5, the controller renews its vote if its address is unchanged. Otherwise remove the old voter with \`millrace cluster quorum remove ${id}\`, then \`millrace cluster quorum add ${id}\``,
+            `Broker ${id} runs with a new data directory. The controller renews its vote if its address is unchanged. Otherwise remove the old voter with \`millrace cluster quorum remove ${id}\`, then \`millrace cluster quorum add ${id}\``,
         ),
         ...(gone.length === 0
           ? []

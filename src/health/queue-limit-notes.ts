@@ -15,7 +15,7 @@ export function findLimitNotes({
 }: QueueDescription): Omit<Finding, 'status' | 'name'>[] {
   const list = `\`${millraceCommand('queue jobs', nameOrPlaceholder(groupId))}\``
   const advice = {
-    retries: `Below feature level 9, run \`millrace cluster upgrade\`, which raises the limit on retries from 10,000 to over a million. Otherwise find the failing jobs with ${list}, and fix or cancel them`,
+    retries: `Find the failing jobs with ${list}, and fix or cancel them`,
     keys: `Find the oldest jobs with ${list}, and cancel those that keep failing. Otherwise use finer keys`,
   }
   return (['retries', 'keys'] as const).flatMap((limit) => {

@@ -78,6 +78,8 @@ export interface TopicImage {
   readonly id: string
   /** By partition index. */
   readonly partitions: readonly PartitionImage[]
+  /** Set if a user created the topic before its name became that of an internal topic. */
+  readonly isUserTopic?: true
 }
 
 export interface PartitionImage {

@@ -1,7 +1,6 @@
 /** The keystore and truststore of one listener as dynamic configs of one broker (KIP-226): `listener.name.NAME.ssl.…`. */
 import { ALL_BROKERS, BROKER_RESOURCE, resourceOfKey, type ClusterImage } from './cluster-image.ts'
 import { ConfigError, defineConfig, type ConfigDefinition, type ConfigEntries } from './config-table.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel, type FinalizedFeatures } from './features.ts'
 import { ImageBuilder } from './image-builder.ts'
 
 const KEY =
@@ -38,17 +37,10 @@ export function keystoreDefinition(name: string): ConfigDefinition<string> {
 }
 
 /** Checks the entry `name` among a broker's new `entries`. @throws {ConfigError} `CONFIG_INVALID`. The message never includes the value. */
-export function checkKeystoreEntry(
-  image: FinalizedFeatures,
-  broker: string,
-  entries: ConfigEntries,
-  name: string,
-): void {
+export function checkKeystoreEntry(broker: string, entries: ConfigEntries, name: string): void {
   const invalid = (cause: string): ConfigError =>
     new ConfigError('CONFIG_INVALID', name, `Cannot set ${name}: ${cause}`)
   const value = entries.get(name) ?? ''
-  if (!isVersionFinalized(image, VersionLevel.DYNAMIC_KEYSTORES))
-    throw invalid(upgradeRequired(image, VersionLevel.DYNAMIC_KEYSTORES))
   if (broker === ALL_BROKERS) throw invalid('it has no cluster default. Name one broker')
   if (value.length > VALUE_LENGTH_MAX) throw invalid(`it exceeds ${VALUE_LENGTH_MAX} characters. Use a file`)
   if (name.endsWith('.type') && !/^(PEM|PKCS12|JKS)$/i.test(value.trim()))

@@ -27,7 +27,6 @@ import {
   type ConfigShape,
   type ConfigSource,
 } from './config-table.ts'
-import { isVersionFinalized, VersionLevel } from './features.ts'
 import { protectedEntries, withKeyStoreDefaults } from './internal-configs.ts'
 import { topicConfigs, type TopicConfig } from './topic-config.ts'
 import { isInternalIn, KEYS_TOPIC } from './topic-name.ts'
@@ -151,9 +150,9 @@ export function checkTopicConstraints(config: TopicConfig): TopicConfig {
 /** A topic's own settings, with the required values and defaults of internal topics applied. */
 export function topicEntries(image: ClusterImage, topic: string): ConfigEntries {
   const stored = configsOf(image, { type: TOPIC_RESOURCE, name: topic })
-  const entries = isInternalIn(image, topic) ? protectedEntries(topic, stored) : stored
-  const hasDefaults = topic === KEYS_TOPIC && isVersionFinalized(image, VersionLevel.KEY_TTLS)
-  return hasDefaults ? withKeyStoreDefaults(entries) : entries
+  if (!isInternalIn(image, topic)) return stored
+  const entries = protectedEntries(topic, stored)
+  return topic === KEYS_TOPIC ? withKeyStoreDefaults(entries) : entries
 }
 
 /** The layers from which a topic's settings are resolved, highest precedence first. */

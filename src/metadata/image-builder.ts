@@ -19,7 +19,7 @@ import {
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
-import { FEATURES, isVersionFinalized, VersionLevel } from './features.ts'
+import { FEATURES, FormerLevel, isVersionFinalized, MILLRACE_VERSION } from './features.ts'
 import { makeDelta, type ImageDelta } from './image-delta.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 import { MetadataError } from './metadata-error.ts'
@@ -33,14 +33,12 @@ import {
   type RemoteLogImage,
 } from './remote-logs.ts'
 import type { ShardedMapDraft } from './sharded-map.ts'
-import { findTopicNameProblem, topicCollisionKey } from './topic-name.ts'
+import { findTopicNameProblem, LEVEL_3_TOPICS, topicCollisionKey } from './topic-name.ts'
 import { SecurityBuilder } from './security-image.ts'
 import { MirrorState, type MirroredTopic } from '../protocol/messages/mirrors.ts'
 
 /** A mutable copy of a topic. Its partition list belongs to the builder. */
-interface TopicDraft {
-  readonly name: string
-  readonly id: string
+interface TopicDraft extends TopicImage {
   readonly partitions: PartitionImage[]
 }
 
@@ -252,14 +250,19 @@ export class ImageBuilder {
     })
   }
 
-  #createTopic({ name, topicId }: RecordOfKind<'topic'>): void {
+  #createTopic({ name, topicId, isUserTopic }: RecordOfKind<'topic'>): void {
     const problem = findTopicNameProblem(name)
     if (problem !== null)
       throw invalid(`topic name ${JSON.stringify(name.slice(0, 300))} is not allowed: ${problem}`)
     if (topicId === ZERO_UUID) throw invalid(`topic ${name} has no id`)
     if (this.#topicsByName.has(name)) throw invalid(`topic ${name} already exists`)
     if (this.#topicsById.has(topicId)) throw invalid(`topic id ${topicId} of ${name} is taken`)
-    const draft: TopicDraft = { name, id: topicId, partitions: [] }
+    const isUsers =
+      isUserTopic ||
+      (LEVEL_3_TOPICS.includes(name) &&
+        this.#features.has(MILLRACE_VERSION) &&
+        !isVersionFinalized({ features: this.#features }, FormerLevel.STORES))
+    const draft: TopicDraft = { name, id: topicId, partitions: [], ...(isUsers && { isUserTopic: true }) }
     this.#topicDrafts.set(topicId, draft)
     this.#topicsById.set(topicId, draft) // `finish()` replaces this mutable draft with a frozen topic.
     this.#topicsByName.set(name, draft)
@@ -283,7 +286,7 @@ export class ImageBuilder {
     const topic = this.#draftTopic(record.topicId)
     const before = topic.partitions[record.partitionId]
     if (before === undefined) throw invalid(`there is no partition ${record.partitionId} of ${topic.name}`)
-    const tracksRecovery = isVersionFinalized({ features: this.#features }, VersionLevel.LOG_COMPARISON)
+    const tracksRecovery = isVersionFinalized({ features: this.#features }, FormerLevel.LOG_COMPARISON)
     topic.partitions[record.partitionId] = changePartition(topic.name, before, record, tracksRecovery)
   }
 
@@ -397,7 +400,7 @@ export class ImageBuilder {
     if (draft !== undefined) return draft
     const topic = this.#topicsById.get(id)
     if (topic === undefined) throw invalid(`there is no topic with id ${id}`)
-    const copy: TopicDraft = { name: topic.name, id, partitions: [...topic.partitions] }
+    const copy: TopicDraft = { ...topic, partitions: [...topic.partitions] }
     this.#topicDrafts.set(id, copy)
     this.#touchedTopics.add(id)
     return copy

@@ -83,7 +83,11 @@ export const UnregisterBrokerRecord = message(
 export const TopicRecord = message(
   'TopicRecord',
   { versions: '0', flexible: '0+' },
-  { name: string(), topicId: uuid() },
+  {
+    name: string(),
+    topicId: uuid(),
+    isUserTopic: bool({ tag: OWN_TAG_FIRST, fallback: false }), // Millrace's own; from feature level 10
+  },
 )
 
 /** A new partition; the partitions of a topic come in order, from 0. */

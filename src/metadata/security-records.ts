@@ -1,4 +1,4 @@
-/** Metadata records for ACLs, client quotas and SCRAM credentials, in Kafka's layouts. They require `VersionLevel.SECURITY`. */
+/** Metadata records for ACLs, client quotas and SCRAM credentials, in Kafka's layouts.  */
 import {
   array,
   bool,
@@ -46,7 +46,7 @@ export const UserScramCredentialRecord = message('UserScramCredentialRecord', VE
   iterations: int32(),
 })
 
-/** Millrace's own; requires `VersionLevel.TOKEN_REVOCATION`. Revokes the user's tokens that were issued up to `revokedAtMs`. */
+/** Millrace's own. Revokes the user's tokens that were issued up to `revokedAtMs`. */
 export const TokenRevocationRecord = message('TokenRevocationRecord', VERSIONS, {
   name: string(),
   revokedAtMs: int64(),

@@ -41,7 +41,7 @@ export function* snapshotRecords(
     yield { kind: 'removeTopic', topicId }
   }
   for (const [name, topic] of sorted(image.topicsByName)) {
-    yield { kind: 'topic', name, topicId: topic.id }
+    yield { kind: 'topic', name, topicId: topic.id, isUserTopic: topic.isUserTopic === true }
     for (const [index, partition] of topic.partitions.entries())
       yield partitionRecord(topic.id, index, partition)
   }

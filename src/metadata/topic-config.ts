@@ -3,7 +3,7 @@
  * DescribeConfigs and docs/reference/configuration.md all come from this table.
  *
  * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and those for conditional writes
- * and queues are ours. Ranges are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.
+ * and queues are ours. Ranges are Kafka's or wider.
  */
 import { QUEUE_OWNER_CONFIG } from '../base/queue-topics.ts'
 import {

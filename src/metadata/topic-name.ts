@@ -5,7 +5,6 @@
  * Names like `__proto__` are legal in Kafka and are ordinary here: names are only ever keys of a Map, never of an
  * object (X22).
  */
-import { isVersionFinalized, VersionLevel, type FinalizedFeatures } from './features.ts'
 import type { Strictness } from './topic-config-use.ts'
 
 /**
@@ -50,11 +49,28 @@ export function isInternalTopic(name: string): boolean {
 /** The internal topics added at feature level 3. Earlier releases let users create topics with these names. */
 export const LEVEL_3_TOPICS: readonly string[] = [KEYS_TOPIC, SCHEMAS_TOPIC]
 
-/** Whether an existing topic is internal. Below level 3, one of `LEVEL_3_TOPICS` can only be a user's. */
-export function isInternalIn(image: FinalizedFeatures, name: string): boolean {
-  return (
-    isInternalTopic(name) && (isVersionFinalized(image, VersionLevel.KEYS) || !LEVEL_3_TOPICS.includes(name))
-  )
+interface NamedTopic {
+  readonly name: string
+  readonly isUserTopic?: true
+}
+
+interface Topics {
+  readonly topicsByName: Pick<ReadonlyMap<string, NamedTopic>, 'get'>
+}
+
+/** Whether an existing topic is internal. One of `LEVEL_3_TOPICS` may be a user's, and stays so until it is deleted. */
+export function isInternal({ name, isUserTopic }: NamedTopic): boolean {
+  return isInternalTopic(name) && isUserTopic !== true
+}
+
+/** Like `isInternal`, by name. The topic need not exist. */
+export function isInternalIn({ topicsByName }: Topics, name: string): boolean {
+  return isInternalTopic(name) && topicsByName.get(name)?.isUserTopic !== true
+}
+
+/** The cause and remedy for the error of a store whose topic name belongs to a user's topic. */
+export function describeTakenName(name: InternalTopicName): string {
+  return `it needs the name ${name}, which belongs to a topic that a user created on an earlier release. Copy that topic to another name, then delete it`
 }
 
 /**

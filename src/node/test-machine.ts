@@ -47,7 +47,7 @@ export class ClusterBroker {
   #broker: Broker | null = null
   #failure: Error | null = null
 
-  /** @deprecated Use `cluster.broker(id)`. */
+  /** @internal */
   constructor(nodeId: number, ports: Ports, host: MachineHost) {
     this.nodeId = nodeId
     this.name = `b${nodeId}`
@@ -65,7 +65,7 @@ export class ClusterBroker {
   /**
    * The in-memory disk, which also holds topics with `durability=memory`.
    *
-   * @deprecated It exposes internal classes, which get no new members.
+   * @internal
    */
   get files(): MemoryFileSystem {
     return this.#files

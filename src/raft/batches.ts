@@ -22,7 +22,7 @@ import { CodecSet } from '../records/compression/codec-set.ts'
 import { buildControlBatch, CONTROL_TYPES, readControlRecord } from '../records/control-batch.ts'
 import { decodeRecords } from '../records/record-reader.ts'
 import type { Founding } from './founding.ts'
-import type { Voter, VoterSet, VotersLayout } from './voter-set.ts'
+import type { Voter, VoterSet } from './voter-set.ts'
 import { decodeVotersRecord, encodeVotersRecord } from './voters-record.ts'
 
 /** Metadata batches are never compressed. */
@@ -92,11 +92,10 @@ export function leaderChangeBatch(
 export function votersBatch(
   voters: readonly Voter[],
   timestampMs: number,
-  layout: VotersLayout = 'legacy',
   renewal: Voter | null = null,
 ): Uint8Array {
   const writer = new ByteWriter()
-  encodeVotersRecord(voters, layout, writer, renewal)
+  encodeVotersRecord(voters, writer, renewal)
   return controlBatch(CONTROL_TYPES.KRAFT_VOTERS, writer, timestampMs)
 }
 

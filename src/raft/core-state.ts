@@ -62,7 +62,7 @@ export interface RaftSettings {
 
 /** The facts that the core needs from the layers above it. */
 export interface ClusterFacts {
-  /** Whether every node can store the quorum's identity (founding.ts). */
+  /** Whether the quorum may store its identity (founding.ts): not before the cluster is formatted or migrated. */
   allowsFoundingId(): boolean
   /** The IDs of the nodes that would not find this leader by themselves, and so must be sent BeginQuorumEpoch. */
   unawareNodeIds(isRecovered: boolean): readonly number[]

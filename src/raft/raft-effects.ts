@@ -21,7 +21,6 @@ import type { RecoveryPoint } from './recovery-point.ts'
 import { readSnapshotChunk, SnapshotReceiver } from './snapshot-install.ts'
 import type { ReadSnapshot } from './snapshot-file.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
-import type { VotersLayout } from './voter-set.ts'
 
 /** Bounds the queued disk work. Each fetching node has at most one operation in progress. */
 const DISK_WORK_MAX = 10_000
@@ -39,7 +38,6 @@ export interface EffectParts {
 /** The callbacks through which effects reach the driver, `RaftQuorum`. */
 export interface EffectHost {
   isStopped(): boolean
-  votersLayout(): VotersLayout
   /** Whether this node currently leads `epoch`. */
   leads(epoch: number): boolean
   step(event: RaftEvent): void
@@ -116,12 +114,7 @@ export class RaftEffects {
       case 'appendVoters': {
         this.#appendControl(
           effect.epoch,
-          votersBatch(
-            effect.voters,
-            this.#ports.clock.wallTimeMs(),
-            this.#host.votersLayout(),
-            effect.renewal,
-          ),
+          votersBatch(effect.voters, this.#ports.clock.wallTimeMs(), effect.renewal),
         )
         return
       }

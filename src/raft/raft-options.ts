@@ -25,12 +25,6 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   readonly settings?: Partial<RaftSettings>
   /** Called once if a failed write or sync has stopped the quorum. Other writes to the data directory may then be lost too (D4). */
   readonly onDeviceFailed?: (cause: FileError) => void
-  /**
-   * Whether every node can read voters records in Kafka's layout. Default: no.
-   *
-   * @param isNewLog - Whether the metadata log was empty when it was opened.
-   */
-  readonly allowsKafkaVoters?: (isNewLog: boolean) => boolean
   /** Whether the data directory was part of a quorum with other nodes, so that an empty metadata log must have lost its records. */
   readonly expectsMetadata?: boolean
   readonly segmentBytes?: number

@@ -48,7 +48,7 @@ import {
 import { RecoveryPoint } from './recovery-point.ts'
 import { checkNotStale, writeStaleMarker } from './stale-voter.ts'
 import { SnapshotTaker } from './snapshot-taker.ts'
-import { VoterHistory, VoterSet, type Endpoint, type Voter, type VotersLayout } from './voter-set.ts'
+import { VoterHistory, VoterSet, type Endpoint, type Voter } from './voter-set.ts'
 
 /** The delay before retrying the `quorum-state` write on a full disk. */
 const DISK_FULL_RETRY_MS = 250
@@ -106,17 +106,10 @@ export class RaftQuorum implements MetadataQuorum {
     this.#recoveryPoint = new RecoveryPoint(ports, directory, (error) =>
       failed('its recovery point could not be written', error),
     )
-    const isNewLog = log.logEndOffset === 0
-    // If the log already has a voters record in Kafka's layout, the feature level must allow that layout. This is known even
-    // before a restart has replayed the feature level.
-    const hasKafkaVoters = voters.latest.layout === 'kafka'
-    const votersLayout = (): VotersLayout =>
-      hasKafkaVoters || options.allowsKafkaVoters?.(isNewLog) === true ? 'kafka' : 'legacy'
     this.#snapshots = new SnapshotTaker(ports, {
       log,
       directory,
       voters,
-      votersLayout,
       founding: () => this.#core.state.founding,
       failed,
       snapshots: opened.snapshots,
@@ -162,7 +155,6 @@ export class RaftQuorum implements MetadataQuorum {
       },
       {
         isStopped: () => this.#isStopped,
-        votersLayout,
         leads: (epoch) => this.#core.leader !== null && this.#core.state.epoch === epoch,
         step: (event) => {
           this.#step(event)

@@ -34,7 +34,7 @@ import {
 } from './batches.ts'
 import type { Founding } from './founding.ts'
 import { QuorumError, type QuorumSnapshot } from './metadata-quorum.ts'
-import type { VoterSet, VotersLayout } from './voter-set.ts'
+import type { VoterSet } from './voter-set.ts'
 
 export interface SnapshotId {
   readonly endOffset: number
@@ -77,9 +77,8 @@ export async function writeSnapshot(
   snapshot: SnapshotContent,
   timestampMs: number,
   voters: VoterSet | null,
-  layout?: VotersLayout,
 ): Promise<void> {
-  const batches = snapshotBatches(snapshot, timestampMs, voters, layout)
+  const batches = snapshotBatches(snapshot, timestampMs, voters)
   await writeAtomically(files, directory, snapshotFileName(snapshot), batches)
 }
 
@@ -88,7 +87,6 @@ export function* snapshotBatches(
   snapshot: SnapshotContent,
   timestampMs: number,
   voters: VoterSet | null = null,
-  layout?: VotersLayout,
 ): IterableIterator<Uint8Array> {
   let offset = 0
   const placed = (batch: Uint8Array): Uint8Array => {
@@ -97,7 +95,7 @@ export function* snapshotBatches(
     return batch
   }
   yield placed(snapshotHeaderBatch(timestampMs, snapshot.founding ?? null))
-  if (voters !== null) yield placed(votersBatch(voters.voters, timestampMs, layout, voters.renewal))
+  if (voters !== null) yield placed(votersBatch(voters.voters, timestampMs, voters.renewal))
   let waiting: Uint8Array[] = []
   let waitingBytes = 0
   for (const record of snapshot.records) {

@@ -11,7 +11,7 @@ import type { PartitionLog } from '../log/partition-log.ts'
 import type { Founding } from './founding.ts'
 import type { QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
 import { listSnapshots, snapshotFileName, writeSnapshot, type SnapshotId } from './snapshot-file.ts'
-import type { VoterHistory, VotersLayout } from './voter-set.ts'
+import type { VoterHistory } from './voter-set.ts'
 
 /** The default number of records between snapshots, which bounds the replay time at startup. */
 const SNAPSHOT_RECORD_COUNT = 20_000
@@ -29,7 +29,6 @@ export class SnapshotTaker {
   readonly #log: PartitionLog
   readonly #directory: string
   readonly #voters: VoterHistory
-  readonly #votersLayout: () => VotersLayout
   readonly #founding: () => Founding | null
   readonly #recordCountMax: number
   readonly #bytesMax: number
@@ -45,7 +44,6 @@ export class SnapshotTaker {
       readonly log: PartitionLog
       readonly directory: string
       readonly voters: VoterHistory
-      readonly votersLayout: () => VotersLayout
       readonly founding: () => Founding | null
       readonly snapshots: readonly SnapshotId[]
       readonly limits: SnapshotLimits
@@ -56,7 +54,6 @@ export class SnapshotTaker {
     this.#log = options.log
     this.#directory = options.directory
     this.#voters = options.voters
-    this.#votersLayout = options.votersLayout
     this.#founding = options.founding
     this.#ids = options.snapshots
     this.#recordCountMax = options.limits.snapshotRecordCount ?? SNAPSHOT_RECORD_COUNT
@@ -110,7 +107,7 @@ export class SnapshotTaker {
     const latest = this.#founding()
     const content = { ...snapshot, founding: latest !== null && latest.offset < endOffset ? latest : null }
     try {
-      await writeSnapshot(files, this.#directory, content, timestampMs, voters, this.#votersLayout())
+      await writeSnapshot(files, this.#directory, content, timestampMs, voters)
       await this.#deleteObsolete()
       logger.debug('Wrote a metadata snapshot', {
         event: 'raft.snapshot_written',

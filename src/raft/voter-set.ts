@@ -35,14 +35,9 @@ export interface Voter {
 /** The most voters in a quorum. Clusters usually have three or five; more only slow down each change. */
 export const VOTERS_MAX = 15
 
-/** The encodings of a voters record; see voters-record.ts. */
-export type VotersLayout = 'kafka' | 'legacy'
-
 export class VoterSet {
   /** Ascending by ID. */
   readonly voters: readonly Voter[]
-  /** The layout of the record that this set was decoded from, if any. */
-  readonly layout: VotersLayout | null
   /**
    * A node that is to be added again with a new directory, after its old directory was removed from the set. It has no vote yet.
    * @internal
@@ -50,9 +45,8 @@ export class VoterSet {
   readonly renewal: Voter | null
 
   /** @param voters - At most `VOTERS_MAX`, with distinct IDs. */
-  constructor(voters: readonly Voter[], layout: VotersLayout | null = null, renewal: Voter | null = null) {
+  constructor(voters: readonly Voter[], renewal: Voter | null = null) {
     this.renewal = renewal
-    this.layout = layout
     this.voters = [...voters].sort((a, b) => a.id - b.id)
     assert(voters.length <= VOTERS_MAX, `A quorum has at most ${VOTERS_MAX} voters: got ${voters.length}`)
     assert(new Set(voters.map(({ id }) => id)).size === voters.length, 'Voter ids must be unique')

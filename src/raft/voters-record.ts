@@ -1,15 +1,15 @@
 /**
  * The value of the control record that lists the voters and their endpoints (KIP-853). It has two layouts:
  *
- *   kafka    voter := id | directory id | endpoints | kraft.version range | tags      from millrace.version 2
- *   legacy   voter := id | directory id | tags (tag 0: endpoints)                     Kafka's tools cannot decode it
+ *   kafka    voter := id | directory id | endpoints | kraft.version range | tags
+ *   legacy   voter := id | directory id | tags (tag 0: endpoints)                     only read; stored at feature level 1
  *
  * Both carry version 0, so the bytes after the first directory id identify the layout:
  *
  *   00         legacy, no endpoints              01 00 00   kafka, no endpoints, minimum kraft.version 0
  *   01 00 nn   legacy, tag 0 of nn > 0 bytes     02 or more kafka, with endpoints
  *
- * From millrace.version 5, Kafka's layout has two tagged fields: the record's `VoterSet.renewal`, as an array of at most one
+ * Kafka's layout has two tagged fields: the record's `VoterSet.renewal`, as an array of at most one
  * voter, and a voter's `formerDirectoryId`.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
@@ -19,7 +19,7 @@ import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import { array, int16, int32, message, string, struct, uint16, uuid } from '../protocol/schema/fields.ts'
 import { endpoints } from './raft-messages.ts'
-import { VoterSet, type Endpoint, type Voter, type VotersLayout } from './voter-set.ts'
+import { VoterSet, type Endpoint, type Voter } from './voter-set.ts'
 
 const LegacyVotersRecord = message(
   'VotersRecord',
@@ -44,7 +44,7 @@ const KafkaVotersRecord = message(
   { version: int16(), voters: array(kafkaVoter), renewals: array(kafkaVoter, { tag: OWN_TAG_FIRST }) },
 )
 
-/** The supported `kraft.version` range, which covers static and dynamic quorums. `layoutOf` relies on the minimum being 0. */
+/** The supported `kraft.version` range, which covers static and dynamic quorums. `isLegacy` relies on the minimum being 0. */
 const KRAFT_VERSIONS = { minSupportedVersion: 0, maxSupportedVersion: 1 }
 
 /**
@@ -55,7 +55,6 @@ const COMMON_PREFIX_BYTES = 2 + 1 + 4 + 16
 
 export function encodeVotersRecord(
   voters: readonly Voter[],
-  layout: VotersLayout,
   writer: ByteWriter,
   renewal: Voter | null = null,
 ): void {
@@ -64,19 +63,16 @@ export function encodeVotersRecord(
     voters: voters.map(toWire),
     renewals: renewal === null ? [] : [toWire(renewal)],
   }
-  if (layout === 'kafka') encodeMessage(KafkaVotersRecord, 0, record, writer)
-  else encodeMessage(LegacyVotersRecord, 0, record, writer)
+  encodeMessage(KafkaVotersRecord, 0, record, writer)
 }
 
 /** Reads either layout. @throws {DecodeError} */
 export function decodeVotersRecord(value: Uint8Array): VoterSet {
-  const layout = layoutOf(value)
   const reader = new ByteReader(value)
-  const record =
-    layout === 'kafka'
-      ? decodeMessage(KafkaVotersRecord, 0, reader)
-      : { ...decodeMessage(LegacyVotersRecord, 0, reader), renewals: [] }
-  return new VoterSet(record.voters.map(fromWire), layout, record.renewals.map(fromWire)[0])
+  const record = isLegacy(value)
+    ? { ...decodeMessage(LegacyVotersRecord, 0, reader), renewals: [] }
+    : decodeMessage(KafkaVotersRecord, 0, reader)
+  return new VoterSet(record.voters.map(fromWire), record.renewals.map(fromWire)[0])
 }
 
 interface WireVoter {
@@ -106,7 +102,7 @@ function fromWire(voter: WireVoter): Voter {
   }
 }
 
-function layoutOf(value: Uint8Array): VotersLayout {
+function isLegacy(value: Uint8Array): boolean {
   const [count = 0, , size] = value.subarray(COMMON_PREFIX_BYTES)
-  return count === 0 || (count === 1 && size !== 0) ? 'legacy' : 'kafka'
+  return count === 0 || (count === 1 && size !== 0)
 }

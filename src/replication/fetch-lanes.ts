@@ -28,8 +28,6 @@ import {
 export interface BulkLink extends FetchLink {
   /** A topic with at least this many bytes in one fetch response moves to the second fetch session, which carries bulk data. */
   readonly bulkBytes: number
-  /** Whether the leader accepts a second fetch session for bulk data. */
-  isSupported(): boolean
   /** Whether the connection is open. If not, it starts to open. */
   connect(): boolean
 }
@@ -82,10 +80,7 @@ export class FetchLanes {
       ...options,
       lane: {
         initialSessionId: () => NO_SESSION,
-        responseBytesMax: () =>
-          link.isSupported() || this.#main.sessionId === NO_SESSION
-            ? Math.max(FIRST_RESPONSE_FACTOR * link.bulkBytes, this.#mainBytesMax)
-            : Infinity,
+        responseBytesMax: () => Math.max(FIRST_RESPONSE_FACTOR * link.bulkBytes, this.#mainBytesMax),
         onResponse: (response, bytes) => this.#onMainResponse(bulk, link, response, bytes),
         onFailed,
       },
@@ -156,7 +151,7 @@ export class FetchLanes {
   #onMainResponse(bulk: ReplicaFetcher, link: BulkLink, response: ResponseOf<'Fetch'>, bytes: number): void {
     this.#mainBytesMax = 2 * bytes
     if (bytes > 0 && bytes < link.bulkBytes && bulk.size > 0) Turns.of(this.#clock).noteSmallWrite()
-    if (bytes < link.bulkBytes || !link.isSupported()) return
+    if (bytes < link.bulkBytes) return
     const topicIds = findLarge(response.responses, link.bulkBytes)
     if (topicIds.length === 0) return
     // A high-volume topic is about to move to its own fetch session, so raise this session's response size limit by a fixed step

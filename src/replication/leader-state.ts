@@ -186,14 +186,6 @@ export class LeaderState {
     return this.#isr.maximal
   }
 
-  /**
-   * Whether an AlterPartition response has enlarged the ISR before any image shows it. Unused here, but kept because it is part
-   * of the released types.
-   */
-  get isAheadOfImage(): boolean {
-    return this.#isr.appliedCount < this.#isr.committed.length
-  }
-
   get partitionEpoch(): number {
     return this.#isr.partitionEpoch
   }
@@ -458,8 +450,7 @@ export class LeaderState {
   }
 
   #isLastKnownElrBinding({ lastKnownEligibleLeaders = [] }: PartitionState): boolean {
-    if (lastKnownEligibleLeaders.length === 0 || this.#log.config.durability === 'memory') return false
-    return this.#options.comparesLogs?.() === true
+    return lastKnownEligibleLeaders.length > 0 && this.#log.config.durability !== 'memory'
   }
 
   #send(proposal: Proposal): void {

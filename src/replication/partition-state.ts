@@ -79,8 +79,6 @@ export interface LeaderOptions {
   readonly replicaLagMsMax: number
   /** @internal */
   readonly disconnected?: DisconnectedFollowers | undefined
-  /** Whether the controller may elect from the last known ELR by comparing logs. Default: no. */
-  readonly comparesLogs?: () => boolean
   /** Whether the broker's session with the controller is current. Default: no. */
   readonly hasLease?: (() => boolean) | undefined
   /** Resolves to whether the metadata that was committed before the call has been applied. Never rejects. */
@@ -98,11 +96,6 @@ export interface PartitionOptions<Partition> extends LeaderOptions {
   readonly onFailed?: () => void
   /** Called when a read found corruption. Leadership should move, and the log should be refetched. */
   readonly onDamaged?: () => void
-  /**
-   * Whether the controller records accepted data losses. If so, a follower keeps its committed records unless
-   * such a loss is recorded. Default: no.
-   */
-  readonly guardsCommitted?: () => boolean
   /** Called when this follower has refused to drop committed records. The controller must decide. */
   readonly onDispute?: (() => void) | undefined
   readonly remote?: RemotePort | undefined

@@ -617,7 +617,7 @@ export class Partition {
 
   /** The end of the committed records, which any leader must have. Null if this replica has none to protect from truncation. @internal */
   get committedEnd(): EpochEnd | null {
-    if (this.log.config.durability === 'memory' || this.#options.guardsCommitted?.() !== true) return null
+    if (this.log.config.durability === 'memory') return null
     return findCommittedEnd(this.log, this.#highWatermark, this.#state?.lossEpoch)
   }
 
@@ -670,11 +670,6 @@ export class Partition {
     const readLocal = (from: number): LogSlice | Promise<LogSlice> =>
       this.log.read(from, this.visibleEndOffset, bytesMax, atLeastOneBatch, lease)
     return readTiered(this, this.#options.remote!, readLocal, offset, bytesMax, atLeastOneBatch)
-  }
-
-  /** @deprecated The released name of `readToHighWatermark`. */
-  readCommitted(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
-    return this.readToHighWatermark(offset, bytesMax, atLeastOneBatch)
   }
 
   /** Reads up to the last stable offset and lists aborted transactions, for isolation level `read_committed`. */

@@ -10,11 +10,7 @@ export type Writer =
   | { readonly kind: 'client' }
   | { readonly kind: 'marker' }
   | { readonly kind: 'restore' }
-  /**
-   * A write by the mirror process. With `keepsWindows`, the broker must not correct the window size in zstd frame headers,
-   * because the mirror would mistake the changed bytes for different records.
-   */
-  | { readonly kind: 'mirror'; readonly generation: number; readonly keepsWindows?: boolean }
+  | { readonly kind: 'mirror'; readonly generation: number }
 
 export interface WriteRefusal {
   readonly error: 'POLICY_VIOLATION' | 'UNKNOWN_LEADER_EPOCH'

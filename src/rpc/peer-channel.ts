@@ -25,8 +25,6 @@ export interface PeerCallOptions extends CallOptions {
 export interface PeerChannel {
   readonly nodeId: number
   readonly isConnected: boolean
-  /** Whether the node accepts a `bulk-replica` connection, as it announced on the latest connection. */
-  readonly hasBulkLane?: boolean
 
   /**
    * Sends a request in a version that the peer supports. Its bytes must not change until the response arrives.
@@ -41,7 +39,6 @@ export interface PeerChannel {
 }
 
 export class LinkedChannel implements PeerChannel {
-  hasBulkLane = false
   readonly #clock: Clock
   readonly #link: PeerLink
   readonly #limits: PeerLimits
@@ -135,7 +132,6 @@ export class LinkedChannel implements PeerChannel {
       },
     })
     this.#channel = channel
-    this.hasBulkLane = peer.hasBulkLane === true
     this.#versions = new PeerVersions(peer.apis ?? [])
     for (const call of [...this.#waiting]) call.send(channel)
   }

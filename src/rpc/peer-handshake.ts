@@ -27,7 +27,7 @@ import {
   type RejectionReason,
 } from './peer-messages.ts'
 import { isSameProof, makeProof, type ProverRole } from './peer-proof.ts'
-import { acceptsLongWelcome, apisFor, type ServedApi } from './peer-versions.ts'
+import type { ServedApi } from './peer-versions.ts'
 
 /** The range of levels that a node supports for one feature. */
 export type PeerFeature = Readonly<PeerHello['features'][number]>
@@ -39,12 +39,9 @@ export interface PeerIdentity {
   readonly directoryId: string
   /** Identifies one run of its process. */
   readonly incarnationId: string
-  /** Absent or empty for a node of the first release. */
   readonly features?: readonly PeerFeature[]
-  /** The API versions that it serves; only an acceptor sends them. Absent or empty for a node of the first release. */
+  /** The API versions that it serves; only an acceptor sends them.  */
   readonly apis?: readonly ServedApi[]
-  /** Whether the node accepts a `bulk-replica` connection. Only the acceptor of a `replica` connection announces this. */
-  readonly hasBulkLane?: true
   /** A hash of its advertised addresses. Absent or 0 if it announces none. */
   readonly addressHash?: number
   /** How long its process had run at the handshake. Absent or 0 if the peer does not report it. */
@@ -155,6 +152,7 @@ export class DiallerHandshake implements Handshake {
         `the address belongs to node ${nodeId}, expected node ${this.#toNodeId}`,
       )
     }
+    if (isTooOld(message.features, this.#self)) return tooOld(nodeId, this.#self)
     const peer = {
       nodeId,
       directoryId: message.directoryId,
@@ -169,7 +167,7 @@ export class DiallerHandshake implements Handshake {
     return { kind: 'send', frame: encodePeerMessage({ kind: 'PeerProof', proof }) }
   }
 
-  #onWelcome({ proof, apis, hasBulkLane }: PeerWelcome): HandshakeStep {
+  #onWelcome({ proof, apis }: PeerWelcome): HandshakeStep {
     const { frame, peer } = this.#challenge!
     const fault = findProofFault(proof, proofOf(this.#self, 'acceptor', this.#hello, frame))
     if (fault !== null) return reject('PEER_WRONG_PROOF', fault)
@@ -179,7 +177,7 @@ export class DiallerHandshake implements Handshake {
     return {
       kind: 'done',
       frame: null,
-      peer: { ...peer, apis, ...(hasBulkLane && { hasBulkLane }) },
+      peer: { ...peer, apis },
       purpose: this.#purpose,
     }
   }
@@ -232,6 +230,7 @@ export class AcceptorHandshake implements Handshake {
     if (message.fromNodeId === nodeId && message.fromIncarnationId === incarnationId)
       return reject('PEER_WRONG_NODE', DIALLED_ITSELF)
     if (this.#self.key === null && !this.#context.isLoopback) return secretNeeded
+    if (isTooOld(message.features, this.#self)) return tooOld(message.fromNodeId, this.#self)
     const peer = {
       nodeId: message.fromNodeId,
       directoryId: message.fromDirectoryId,
@@ -282,8 +281,8 @@ export class AcceptorHandshake implements Handshake {
     const welcome = encodePeerMessage({
       kind: 'PeerWelcome',
       proof: own,
-      apis: apisFor(peer.features ?? [], this.#self.apis ?? []),
-      ...(purpose === 'replica' && acceptsLongWelcome(peer.features ?? []) && { hasBulkLane: true }),
+      apis: [...(this.#self.apis ?? [])],
+      hasBulkLane: purpose === 'replica',
     })
     return { kind: 'done', frame: welcome, peer, purpose }
   }
@@ -328,6 +327,18 @@ function wrongVersion(first: number, last: number): RejectStep {
   return reject(
     'PEER_WRONG_VERSION',
     `peer versions ${first} to ${last} were offered, but this node supports ${own}`,
+  )
+}
+
+/** Whether a peer's release ends below the lowest level that this node supports, for any feature. */
+function isTooOld(theirs: readonly PeerFeature[], { features = [] }: PeerSelf): boolean {
+  return features.some(({ name, min }) => (theirs.find((each) => each.name === name)?.max ?? 0) < min)
+}
+
+function tooOld(peerId: number, { nodeId }: PeerSelf): RejectStep {
+  return reject(
+    'PEER_WRONG_VERSION',
+    `node ${peerId} runs a release that is too old to work with node ${nodeId}, so it must be upgraded to the same release`,
   )
 }
 

@@ -41,19 +41,10 @@ export const PEER_VERSIONS = { first: 1, last: 1 } as const
 
 /** The size limit of a frame before authentication. A `Hello` has about 120 bytes. */
 export const HANDSHAKE_BYTES_MAX = 512
-/**
- * The size limit of a `Welcome`, the last message of the handshake, if its receiver supports feature level 4. Only the node that
- * opened the connection accepts a message this large.
- */
+/** The size limit of a `Welcome`, the last message of the handshake. Only the node that opened the connection accepts a message this large. */
 export const WELCOME_BYTES_MAX = 64 * 1024
 /** The longest rejection reason. At 3 bytes per character, a rejection stays within `HANDSHAKE_BYTES_MAX`. */
 const REASON_CHARACTERS_MAX = 160
-
-/**
- * APIs with this key or a higher one may be announced in the handshake's `shortApis` field. Older nodes ignore that field, which
- * is harmless because they know none of these APIs.
- */
-const SHORT_KEY_MIN = 1010
 
 const MAGIC = [0x4d, 0x50] as const
 const FIRST = { versions: '0', flexible: '0+' } as const
@@ -62,7 +53,7 @@ const VERSION = 0
 /** The feature levels that the sender supports. The first release omits the field. */
 const features = array(struct({ name: string(), min: int16(), max: int16() }), { tag: 0 })
 
-/** The fields that distinguish a copy of a node from a restart of it (peer-sessions.ts). Releases up to 0.3.0 omit both. */
+/** The fields that distinguish a copy of a node from a restart of it (peer-sessions.ts).  */
 const origin = { addressHash: int32({ tag: 1 }), uptimeMs: int64({ tag: 2 }) }
 
 const Hello = message('PeerHello', FIRST, {
@@ -96,17 +87,11 @@ const Challenge = message('PeerChallenge', FIRST, {
 const Proof = message('PeerProof', FIRST, { proof: bytes() })
 const Welcome = message('PeerWelcome', FIRST, {
   proof: bytes(),
-  /**
-   * The API versions that the accepting node serves (peer-versions.ts), at 5 bytes each. A node that does not support feature
-   * level 4 accepts at most `HANDSHAKE_BYTES_MAX` for the whole message.
-   */
+  /** The API versions that the accepting node serves (peer-versions.ts). */
   apis: array(struct({ key: int16(), first: int8(), last: int8() }), { tag: 0 }),
-  /**
-   * A shorter encoding, 2 bytes each, for the APIs with a key of at least `SHORT_KEY_MIN` that have only version 0. Decoding
-   * merges them into `apis`.
-   */
+  /** More APIs, which have only version 0. Only 0.8.0 sends them; decoding merges them into `apis`. */
   shortApis: array(int16(), { tag: 1 }),
-  /** The acceptor takes a `bulk-replica` connection too. Releases up to 0.4.0 omit the field. */
+  /** The acceptor takes a `bulk-replica` connection too. Only 0.8.0 reads it. */
   hasBulkLane: bool({ tag: 2 }),
 })
 const Refusal = message('PeerRefusal', FIRST, { code: int16(), reason: string() })
@@ -123,7 +108,7 @@ export type PeerHello = { readonly kind: 'PeerHello' } & Readonly<Infer<typeof H
 export type PeerChallenge = { readonly kind: 'PeerChallenge' } & Readonly<Infer<typeof Challenge>>
 export type PeerProof = { readonly kind: 'PeerProof' } & Readonly<Infer<typeof Proof>>
 export type PeerWelcome = { readonly kind: 'PeerWelcome' } & Readonly<
-  Omit<Infer<typeof Welcome>, 'shortApis' | 'hasBulkLane'> & { hasBulkLane?: true }
+  Omit<Infer<typeof Welcome>, 'shortApis'>
 >
 export type PeerRefusal = { readonly kind: 'PeerRefusal' } & Readonly<Infer<typeof Refusal>>
 export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | PeerRefusal
@@ -146,7 +131,7 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * - `repair`: reads of another replica, and the confirmations for retention.
  * - `cut`: the steps of a consistent cut, and the state of uploads.
  *
- * Each declared call names its connection, and the feature level from which it is used (broker/calls/peer-call.ts).
+ * Each declared call names its connection (broker/calls/peer-call.ts).
  */
 export type PeerPurpose =
   | 'raft'
@@ -244,7 +229,7 @@ export function encodePeerMessage(sent: PeerMessage): Uint8Array {
   for (const letter of MAGIC) writer.int8(letter)
   writer.int8(kind)
   // The widened type is safe: `declared` is the declaration from which the type of `sent` was inferred.
-  encodeMessage<Shape>(declared, VERSION, sent.kind === 'PeerWelcome' ? shortened(sent) : sent, writer)
+  encodeMessage<Shape>(declared, VERSION, sent, writer)
   return joinBytes(writer.finish())
 }
 
@@ -274,16 +259,6 @@ export function decodePeerMessage(frame: Uint8Array): PeerMessage {
     kind: 'PeerWelcome',
     proof,
     apis: [...apis, ...shortApis.map((key) => ({ key, first: 0, last: 0 }))],
-    ...(hasBulkLane && { hasBulkLane }),
-  }
-}
-
-function shortened({ proof, apis, hasBulkLane }: PeerWelcome): Infer<typeof Welcome> {
-  const short = apis.filter(({ key, last }) => key >= SHORT_KEY_MIN && last === 0)
-  return {
-    proof,
-    apis: apis.filter((api) => !short.includes(api)),
-    shortApis: short.map(({ key }) => key),
-    hasBulkLane: hasBulkLane === true,
+    hasBulkLane,
   }
 }

@@ -65,7 +65,7 @@ export interface PeersOptions {
   readonly addressesOf: (nodeId: number) => readonly string[]
   /** Called after each outbound connection attempt and each successful inbound one. A null error means connected. */
   readonly onAttempt?: (nodeId: number, error: PeerError | null) => void
-  /** The feature levels to announce. Default: none, as in the first release. */
+  /** The feature levels to announce. Default: none. */
   readonly features?: readonly PeerFeature[]
   /** The API versions to announce. Default: those of this release. */
   readonly apis?: readonly ServedApi[]
@@ -130,7 +130,7 @@ export class Peers {
       this.#forwardLink(toId, events),
     )
     this.#addresses = new PeerAddresses(options.addressesOf)
-    this.#moved = new MovedNodes(ports, async (...place) => (await this.#probe(...place)) === 'opened')
+    this.#moved = new MovedNodes(ports, async (...place) => typeof (await this.greet(...place)) !== 'string')
     const { clusterId, nodeId, directoryId, secret, features = [], apis = SERVED_APIS } = options
     const [key = null, ...acceptedKeys] = [secret, ...(options.acceptedSecrets ?? [])].map((each) =>
       each === null ? null : proofKey(each),
@@ -225,14 +225,14 @@ export class Peers {
 
   /** Whether another process with this node's cluster ID, node ID and secret responds at `url`. It changes no state there. */
   async isRunningAt(url: string): Promise<boolean> {
-    return (await this.#probe(url, this.#options.nodeId)) === 'PEER_DUPLICATE_NODE'
+    return (await this.greet(url, this.#options.nodeId)) === 'PEER_DUPLICATE_NODE'
   }
 
   /** Connects once, so that the node's address is known if the resolver fails later. @returns False if it should be tried again. */
   async verifyAddress(nodeId: number): Promise<boolean> {
     const url = this.#addresses.next(nodeId)
     if (url === null || this.#isClosed) return false
-    return hostNameOf(url) === null || (await this.#probe(url, nodeId)) === 'opened'
+    return hostNameOf(url) === null || typeof (await this.greet(url, nodeId)) !== 'string'
   }
 
   /** Whether the node has a connection to this one for the purpose. */
@@ -240,11 +240,12 @@ export class Peers {
     return this.#sessions.countOf(nodeId, purpose) > 0
   }
 
-  #probe(
+  /** Completes one handshake, and closes the connection. @returns The node's identity, or why there is none. */
+  greet(
     url: string,
     nodeId: number,
     address?: string,
-  ): Promise<PeerError['code'] | 'opened' | 'no response'> {
+  ): Promise<PeerIdentity | PeerError['code'] | 'no response'> {
     return new Promise((resolve) => {
       const end: typeof resolve = (outcome) => {
         this.#probes.delete(giveUp)
@@ -256,9 +257,9 @@ export class Peers {
       this.#probes.add(giveUp)
       const cancelTimer = this.#ports.clock.after(PROBE_MS, giveUp)
       const cancelDial = this.#authenticator.dialAt({ url, address }, nodeId, 'forward', {
-        opened: ({ connection }) => {
+        opened: ({ connection, peer }) => {
           connection.close()
-          end('opened')
+          end(peer)
         },
         failed: ({ code }) => end(code),
       })

@@ -69,7 +69,7 @@ function parse(rules: FormatRules<unknown>, job: ParseJob): JobResults['parse'] 
   return {
     text: rules.print(schema, normalizes),
     ...current,
-    ...rules.traits(schema),
+    ...rules.traits?.(schema),
     former: 'result' in former ? former.result : current,
     objection: 'fault' in checked ? checked.fault : null,
   }

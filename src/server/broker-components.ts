@@ -160,7 +160,7 @@ export class BrokerComponents {
       disk: () => disk.condition,
       reach: () => this.#reach,
       hasHeirs: () => liveBrokers(this.follower.image).some(({ id }) => id !== config.nodeId),
-      awaitsCommitPoints: () => awaitsCommitPoints(this.follower.image, this.partitions),
+      awaitsCommitPoints: () => awaitsCommitPoints(this.partitions),
       onReplaced: fail,
       onFenced: () => this.#disconnectIfWithdrawn(),
     })

@@ -16,7 +16,7 @@
 import type { Env, FileSystem } from '../env/index.ts'
 import { LogManager } from '../log/manager/log-manager.ts'
 import { EMPTY_IMAGE, type ClusterImage } from '../metadata/cluster-image.ts'
-import type { FeatureRange } from '../metadata/features.ts'
+import { needsMigration, type FeatureRange } from '../metadata/features.ts'
 import { RaftQuorum } from '../raft/raft-quorum.ts'
 import { Peers } from '../rpc/peers.ts'
 import { Admission, type AdmissionView } from '../broker/cluster/admission.ts'
@@ -24,7 +24,8 @@ import { ImageUsers } from '../broker/authentication/image-users.ts'
 import { CopyGuard } from '../broker/cluster/copy-guard.ts'
 import { addressHash } from '../broker/cluster/node-address.ts'
 import { advertisedAddresses, endpointsOf } from '../broker/cluster/registration.ts'
-import { readStoredAddresses } from '../broker/cluster/stored-addresses.ts'
+import { findMigrationRefusal, surveyNodes } from '../broker/cluster/migration-guard.ts'
+import { readStoredCluster } from '../broker/cluster/stored-cluster.ts'
 import { describeAwaitedVote, VoteRenewal } from '../broker/cluster/vote-renewal.ts'
 import { FeatureSupport } from '../broker/cluster/feature-support.ts'
 import { BrokerComponents, type BrokerResources } from './broker-components.ts'
@@ -49,11 +50,7 @@ import { reportListenersWithoutUsers } from '../broker/authentication/listeners-
 import { Certificates } from '../broker/network/certificates.ts'
 import { Listeners } from '../broker/network/listeners.ts'
 import type { BoundListener } from '../broker/config/listener-spec.ts'
-import {
-  receivesValidatedBatches,
-  toJournalOptions,
-  toMaintenanceOptions,
-} from '../broker/config/log-settings.ts'
+import { receivesValidatedBatches, toMaintenanceOptions } from '../broker/config/log-settings.ts'
 import { BrokerCounters, renderMetrics } from '../broker/http/metrics.ts'
 import type { ScrapeSample } from '../broker/http/scrape-sampler.ts'
 import { mayHaveLost } from '../broker/partitions/kept-data.ts'
@@ -81,9 +78,9 @@ export interface BrokerOptions {
   readonly onListening?: ((listeners: readonly BoundListener[]) => void) | undefined
   /** Aborts a start that waits for the rest of the cluster. */
   readonly signal?: AbortSignal | undefined
-  /** The feature levels to announce to other nodes, for simulating an older release. Default: those of this release. */
+  /** The feature levels to announce to other nodes, for simulating an older release. Default: those of this release. @internal */
   readonly features?: ReadonlyMap<string, FeatureRange> | undefined
-  /** @deprecated It exposes internal classes, which get no new members. */
+  /** @internal */
   readonly observer?: BrokerObserver | undefined
 }
 
@@ -109,7 +106,7 @@ export class Broker {
    * leaves no clean shutdown marker, so the next start checks its logs.
    */
   readonly stopped: Promise<Error | null>
-  /** @deprecated It exposes internal classes, which get no new members. Use `metrics()` or an admin client. */
+  /** @internal */
   readonly view: BrokerView
 
   /**
@@ -142,7 +139,7 @@ export class Broker {
         clusterId: config.clusterId === '' ? null : config.clusterId,
         isUnused: () => isUnusedDirectory(files, directory),
         ...toMaintenanceOptions(config),
-        journal: toJournalOptions(config, () => broker?.image ?? null),
+        journal: { bytesMax: config.journalBytes, activeLogsMin: config.journalMinPartitions },
         receivesValidatedBatches: (log) =>
           broker !== null && receivesValidatedBatches(broker.image, config.nodeId, log),
         mayHaveLost: (log, leaderEpoch) => mayHaveLost(broker?.image ?? EMPTY_IMAGE, log, leaderEpoch),
@@ -260,9 +257,13 @@ export class Broker {
           nodeId: config.nodeId,
           snapshotBytes: config.metadataSnapshotBytes,
           expectsMetadata: voterIds.length > 1 && logs.logs().length + logs.quarantined.size > 0,
-          allowsKafkaVoters: (isNewLog) => features.allowsKafkaVoters(isNewLog),
           cluster: clusterFacts(config, newest),
-          beforeStart: async (opened, voters) => copyGuard?.check(await readStoredAddresses(opened, voters)),
+          beforeStart: async (opened, voters) => {
+            if (copyGuard === null || peers === null) return
+            const { nodes, level } = await readStoredCluster(opened, voters)
+            await copyGuard.check(nodes)
+            if (needsMigration(level)) features.surveyed = await surveyNodes(peers, copyGuard.urlsOf(nodes))
+          },
           onDeviceFailed: (cause) => void logs.fail(cause),
           ...(peers === null ? {} : quorumOptions(config, logs, listeners.bound, peers, isInProcess)),
         },
@@ -283,6 +284,8 @@ export class Broker {
         isolation: () => copyGuard?.explanation ?? null,
         quorum: () => started.#resources.quorum.describe(),
         obstacle: () => started.#components.membership.obstacle,
+        refusal: () =>
+          started.#components.controller.isActive ? findMigrationRefusal(newest(), features.nodes()) : null,
         isRegistered: () => started.brokerEpoch >= 0,
         signal: options.signal,
       }
@@ -339,21 +342,17 @@ export class Broker {
     return this.#config.nodeId
   }
 
-  /**
-   * The cluster metadata that this broker has applied.
-   *
-   * @deprecated It exposes internal classes, which get no new members. Use an admin client.
-   */
+  /** The cluster metadata that this broker has applied. @internal */
   get image(): ClusterImage {
     return this.#components.follower.image
   }
 
-  /** Resolves when this broker has applied all metadata below `endOffset`. */
+  /** Resolves when this broker has applied all metadata below `endOffset`. @internal */
   inEffect(endOffset: number): Promise<void> {
     return this.#components.follower.inEffect(endOffset)
   }
 
-  /** Epoch of this incarnation in the cluster; -1 before it is registered. */
+  /** Epoch of this incarnation in the cluster; -1 before it is registered. @internal */
   get brokerEpoch(): number {
     return this.#components.membership.brokerEpoch
   }
@@ -392,7 +391,7 @@ export class Broker {
   awaitedVote(): string | null {
     const { quorum, logs, listeners } = this.#resources
     const self = { id: this.nodeId, directoryId: logs.directoryId, endpoints: endpointsOf(listeners.bound) }
-    return describeAwaitedVote(quorum.describe(), this.#components.controller.image, self)
+    return describeAwaitedVote(quorum.describe(), self)
   }
 
   /** The metrics that need no I/O: all except disk space and the lag of partitions that other brokers lead. */

@@ -28,7 +28,7 @@ export class Machine {
   readonly #node: SimNode
   readonly #bootstrap: () => readonly string[]
 
-  /** @deprecated Use `world.machine(name)`. */
+  /** @internal */
   constructor(node: SimNode, bootstrap: () => readonly string[]) {
     this.name = node.name
     this.#node = node

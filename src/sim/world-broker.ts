@@ -33,7 +33,7 @@ export class WorldBroker {
   readonly #time: VirtualTime
   #healers: (() => void)[] = []
 
-  /** @deprecated Use `world.broker(id)`. */
+  /** @internal */
   constructor(cluster: SimCluster, host: Host, time: VirtualTime) {
     this.nodeId = host.id
     this.name = host.name

@@ -5,7 +5,6 @@ import { nodeEnv } from '../../src/env/node/index.ts'
 import { loadBrokerConfig, startBroker } from '../../src/index.ts'
 import { apis } from '../../src/protocol/apis.ts'
 import { configsOf } from '../../src/metadata/cluster-image.ts'
-import { checkKeystoreEntry } from '../../src/metadata/config-keystores.ts'
 import {
   AUTHORIZER,
   createTopics,
@@ -162,12 +161,6 @@ it('describes the defaults in hours', async () => {
     resources: [{ resourceType: 4, resourceName: '1', configurationKeys }],
   })
   expect(results[0].configs.map(({ value }) => value)).toEqual(['168', '168', '0'])
-})
-
-it('stores no dynamic keystore below level 5', () => {
-  const name = 'listener.name.a.ssl.keystore.type'
-  const image = { features: new Map([['millrace.version', 4]]) }
-  expect(() => checkKeystoreEntry(image, '1', new Map([[name, 'PEM']]), name)).toThrow('millrace.version 5')
 })
 
 it.each([

@@ -1,11 +1,8 @@
 /** A leader without a quorum gives idle readers hints. They move other clients, and make none fail, spin or lose a job. */
-import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
 import { Client, silentLogger } from '../../src/index.ts'
 import { ClusterProcesses, until } from '../support/cluster-processes.ts'
-import { buildPreviousRelease, RELEASE_LEVELS } from '../support/previous-release.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 import { KafkajsDriver } from './drivers/kafkajs.ts'
 import { javaClient } from './support/java-client.ts'
@@ -140,42 +137,3 @@ it.skipIf(javaClient.missing !== null || librdkafka.missing !== null)(
   },
   300_000,
 )
-
-it('earlier releases read on, and keep the job that they hold', async () => {
-  const { cluster, admin, send, loseQuorum, roll } = await start()
-  const [readers, signals, failures] = [[], [], []]
-  const holding = {}
-  holding.promise = new Promise((resolve) => (holding.resolve = resolve))
-  for (const level of RELEASE_LEVELS.filter((level) => level >= 3)) {
-    const main = await buildPreviousRelease(level)
-    const released = await import(pathToFileURL(join(main, '../../lib/index.js')).href)
-    const client = new released.Client({ bootstrap: [...cluster.bootstrap], logger: silentLogger })
-    onTestFinished(() => (holding.resolve(), client.close()))
-    await admin.configureQueue(`jobs-${level}`, { from: 'beginning' })
-    const [read, worked] = [[], []]
-    const options = { topics: ['orders'], value: released.text }
-    const consume = async () => {
-      for await (const { value } of client.consumer({ ...options, from: 'beginning' })) read.push(value)
-    }
-    const work = async ({ value }, { signal }) => {
-      worked.push(value)
-      signals.push(signal)
-      await holding.promise
-    }
-    for (const running of [consume(), client.queue({ ...options, group: `jobs-${level}` }).run(work)])
-      running.catch((error) => failures.push(error))
-    readers.push(read, worked)
-  }
-  const allHave = (value) =>
-    until(`all have ${value}`, () => readers.every((one) => one.includes(value)), 60_000)
-  await allHave('before')
-  await loseQuorum(readers.length)
-  expect(signals.filter(({ aborted }) => aborted)).toEqual([])
-  holding.resolve()
-  await send('after')
-  await allHave('after')
-  await roll()
-  await send('rolled')
-  await allHave('rolled')
-  expect(failures).toEqual([])
-}, 900_000)

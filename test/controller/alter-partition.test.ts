@@ -8,7 +8,7 @@ import {
   nameOf,
   partitionsOf,
   setMinIsr,
-  startAtLevel2,
+  startController,
   stateOf,
   topicRequest,
 } from './support.ts'
@@ -18,7 +18,7 @@ const partition = () => partitionsOf(controller.image, 't')[0]!
 const epochOf = (id: number) => controller.image.brokers.get(id)!.epoch
 
 beforeEach(async () => {
-  controller = (await startAtLevel2({ brokerCount: 4 })).controller
+  controller = (await startController({ brokerCount: 4 })).controller
   await create(controller, [
     topicRequest('t', {
       assignments: [{ partitionIndex: 0, brokerIds: [1, 2, 3] }],
@@ -95,7 +95,7 @@ describe('AlterPartition', () => {
     await alter([1])
     expect(stateOf(controller.image, 't')).toBe('1@0 isr 1 elr 2,3')
     await setMinIsr(controller, 't', 1)
-    expect(stateOf(controller.image, 't')).toBe('1@0 isr 1')
+    expect(stateOf(controller.image, 't')).toBe('1@0 isr 1 last 2,3')
   })
 
   it('a request whose answer was lost can be sent again', async () => {
@@ -147,12 +147,14 @@ describe('AlterPartition', () => {
     for (const id of [3, 2, 1]) await joinBroker(controller, id, 'J', { staysFenced: true })
     expect(stateOf(controller.image, 't')).toBe('none@1 isr  last 1,2')
     for (const id of [2, 1]) await heartbeat(controller, id, epochOf(id))
-    expect(stateOf(controller.image, 't')).toBe('1@2 isr 1 last 2 recovering')
+    const topicPartitions = [{ topic: 't', partitions: [0] }]
+    await controller.electLeaders({ electionType: 1, topicPartitions, timeoutMs: 1000 })
+    expect(stateOf(controller.image, 't')).toBe('1@2 isr 1 recovering')
     expect(await alter([1, 2], { recovery: 1 })).toBe('INVALID_REQUEST')
     expect(await alter([1], { recovery: 1 })).toBe('NONE')
-    expect(stateOf(controller.image, 't')).toBe('1@2 isr 1 last 2 recovering')
+    expect(stateOf(controller.image, 't')).toBe('1@2 isr 1 recovering')
     expect(await alter([1])).toBe('NONE')
-    expect(stateOf(controller.image, 't')).toBe('1@2 isr 1 last 2')
+    expect(stateOf(controller.image, 't')).toBe('1@2 isr 1')
     expect(await alter([1], { recovery: 1 })).toBe('INVALID_REQUEST')
   })
 

@@ -10,7 +10,7 @@ import {
   joinBroker,
   partitionsOf,
   settle,
-  startAtLevel2,
+  startController,
   stateOf,
   topicRequest,
 } from './support.ts'
@@ -20,16 +20,19 @@ const BROKER_SESSION_MS = 9000
 const summary = (partitions: ReturnType<typeof partitionsOf>) =>
   partitions.map(({ leader, leaderEpoch, isr }) => `${leader ?? 'none'}@${leaderEpoch} isr ${isr.join()}`)
 
+/** The logs of such a topic are not compared, so its elections need no reports. log-elections.test.ts has those that do. */
+const IN_MEMORY = { durability: 'memory' }
+
 describe('brokers', () => {
   it('a broker’s epoch is the offset of its registration', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 0 })
+    const { controller } = await startController({ brokerCount: 0 })
     const offset = controller.image.endOffset
     expect(await joinBroker(controller, 1)).toBe(offset)
     expect(controller.image.brokers.get(1)).toMatchObject({ epoch: offset, isFenced: false })
   })
 
   it('a broker stays fenced until it has seen its own registration', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 0 })
+    const { controller } = await startController({ brokerCount: 0 })
     const offset = controller.image.endOffset
     const { brokerEpoch } = await controller.registerBroker({
       brokerId: 1,
@@ -54,8 +57,8 @@ describe('brokers', () => {
   })
 
   it('M9, R6: a new incarnation gets every leadership with a new epoch, and its predecessor is refused', async () => {
-    const { controller, clock } = await startAtLevel2()
-    await create(controller, [topicRequest('t', { numPartitions: 2 })])
+    const { controller, clock } = await startController()
+    await create(controller, [topicRequest('t', { numPartitions: 2, configs: IN_MEMORY })])
     const oldEpoch = controller.image.brokers.get(1)!.epoch
     clock.advance(BROKER_SESSION_MS)
 
@@ -67,7 +70,7 @@ describe('brokers', () => {
   })
 
   it('MQ-12: a second process with the id of a live broker is refused; the same process may ask again', async () => {
-    const { controller } = await startAtLevel2()
+    const { controller } = await startController()
     const epoch = controller.image.brokers.get(1)!.epoch
     await expect(joinBroker(controller, 1, 'J', { disk: 'E' })).rejects.toThrow(
       'DUPLICATE_BROKER_REGISTRATION',
@@ -76,28 +79,28 @@ describe('brokers', () => {
   })
 
   it('a process on the same disk replaces the one before at once: only one can hold the lock', async () => {
-    const { controller } = await startAtLevel2()
+    const { controller } = await startController()
     const epoch = controller.image.brokers.get(1)!.epoch
     expect(await joinBroker(controller, 1, 'J')).toBeGreaterThan(epoch)
   })
 
   it('R15: when a leader goes, another in-sync replica leads; the last one stays eligible', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 2 })
+    const { controller } = await startController({ brokerCount: 2 })
     await create(controller, [topicRequest('t', { assignments: [{ partitionIndex: 0, brokerIds: [1, 2] }] })])
     const epochs = [1, 2].map((id) => controller.image.brokers.get(id)!.epoch)
 
     await heartbeat(controller, 1, epochs[0]!, { wantsFence: true })
     expect(stateOf(controller.image, 't')).toBe('2@1 isr 2')
     await heartbeat(controller, 2, epochs[1]!, { wantsFence: true })
-    expect(stateOf(controller.image, 't')).toBe('none@2 isr  elr 2 last 2')
+    expect(stateOf(controller.image, 't')).toBe('none@2 isr  elr 2')
     await heartbeat(controller, 1, epochs[0]!)
-    expect(stateOf(controller.image, 't')).toBe('none@2 isr  elr 2 last 2')
+    expect(stateOf(controller.image, 't')).toBe('none@2 isr  elr 2')
     await heartbeat(controller, 2, epochs[1]!)
     expect(stateOf(controller.image, 't')).toBe('2@3 isr 2')
   })
 
   it('R15: an election is unclean only where the topic allows it, and is marked', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 2 })
+    const { controller } = await startController({ brokerCount: 2 })
     const assignments = [{ partitionIndex: 0, brokerIds: [1, 2] }]
     await create(controller, [
       topicRequest('strict', { assignments }),
@@ -107,17 +110,17 @@ describe('brokers', () => {
     await heartbeat(controller, 1, epochs[0]!, { wantsFence: true })
     await heartbeat(controller, 2, epochs[1]!, { wantsFence: true })
     await heartbeat(controller, 1, epochs[0]!)
-    expect(stateOf(controller.image, 'strict')).toBe('none@2 isr  elr 2 last 2')
+    expect(stateOf(controller.image, 'strict')).toBe('none@2 isr  elr 2')
     // Who was eligible before is no more: its log may differ from what the new leader has now.
     expect(stateOf(controller.image, 'loose')).toBe('1@3 isr 1 recovering')
   })
 
   it('RP-11, RP-12: who comes back without a clean stop is in no set; the last leader leads, and is marked', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 3 })
+    const { controller } = await startController({ brokerCount: 3 })
     await create(controller, [
       topicRequest('t', {
         assignments: [{ partitionIndex: 0, brokerIds: [1, 2, 3] }],
-        configs: { 'min.insync.replicas': '2' },
+        configs: { ...IN_MEMORY, 'min.insync.replicas': '2' },
       }),
     ])
     // All lose power at once and come back in the reverse order.
@@ -133,56 +136,23 @@ describe('brokers', () => {
     expect(stateOf(controller.image, 't')).toBe('1@2 isr 1 last 2 recovering')
   })
 
-  it.each([
-    ['2', '1@0 isr 1 last 3', 3],
-    ['1', '1@0 isr 1', 2],
-  ])(
-    'R1: the last leader is no hope on another disk: with min.insync.replicas=%s that is who had most',
-    async (minIsr, before, leader) => {
-      const { controller } = await startAtLevel2({ brokerCount: 3 })
-      const assignments = [{ partitionIndex: 0, brokerIds: [1, 2, 3] }]
-      await create(controller, [
-        topicRequest('t', { assignments, configs: { 'min.insync.replicas': minIsr } }),
-      ])
-      // All lose power at once; without the second one records could have been acknowledged, without the third one none.
-      for (const id of [2, 3]) await joinBroker(controller, id, 'J')
-      expect(stateOf(controller.image, 't')).toBe(before)
-      await heartbeat(controller, 1, controller.image.brokers.get(1)!.epoch, { wantsFence: true })
-      await joinBroker(controller, 1, 'J', { disk: 'E' })
-      expect(stateOf(controller.image, 't')).toBe(`${leader}@2 isr ${leader} recovering`)
-    },
-  )
-
-  it('R1: who would be eligible but for its stop leads in the place of a lost disk, and not who had left the set before', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 3 })
-    const assignments = [{ partitionIndex: 0, brokerIds: [1, 2, 3] }]
-    await create(controller, [topicRequest('t', { assignments, configs: { 'min.insync.replicas': '2' } })])
-    const epochOf = (id: number) => controller.image.brokers.get(id)!.epoch
-    for (const wantsFence of [true, false]) await heartbeat(controller, 2, epochOf(2), { wantsFence })
-    expect(stateOf(controller.image, 't')).toBe('1@0 isr 1,3')
-    for (const id of [3, 1]) await heartbeat(controller, id, epochOf(id), { wantsFence: true })
-    await joinBroker(controller, 1, 'J', { disk: 'E' })
-    await joinBroker(controller, 3, 'J')
-    expect(stateOf(controller.image, 't')).toMatch(/^3@2 isr 3 .*recovering/)
-  })
-
   it('a clean stop is proved by the epoch of the last incarnation on the same disk, and by nothing else', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 2 })
+    const { controller } = await startController({ brokerCount: 2 })
     const { epoch } = controller.image.brokers.get(1)!
     await create(controller, [topicRequest('t', { assignments: [{ partitionIndex: 0, brokerIds: [1] }] })])
     const back = (name: string, previousBrokerEpoch: number, disk = 'D') =>
       joinBroker(controller, 1, name, { previousBrokerEpoch, disk, staysFenced: true })
     await heartbeat(controller, 1, epoch, { wantsFence: true })
     const second = await back('J', epoch)
-    expect(stateOf(controller.image, 't')).toBe('none@1 isr  elr 1 last 1')
+    expect(stateOf(controller.image, 't')).toBe('none@1 isr  elr 1')
     const third = await back('K', second)
-    expect(stateOf(controller.image, 't')).toBe('none@1 isr  elr 1 last 1')
+    expect(stateOf(controller.image, 't')).toBe('none@1 isr  elr 1')
     await back('L', third - 1)
     expect(stateOf(controller.image, 't')).toBe('none@1 isr  last 1')
   })
 
-  it('RP-12: a clean stop proves nothing for a topic in memory: who never stopped leads on', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 3 })
+  it('RP-12: a clean stop makes no replica eligible beside another: who never stopped leads on', async () => {
+    const { controller } = await startController({ brokerCount: 3 })
     const assignments = [{ partitionIndex: 0, brokerIds: [2, 3] }]
     const configs = { 'min.insync.replicas': '2' }
     await create(controller, [
@@ -196,14 +166,14 @@ describe('brokers', () => {
     await joinBroker(controller, 3, 'J', { previousBrokerEpoch: third! })
     await heartbeat(controller, 2, second!, { wantsFence: true })
 
-    expect(stateOf(controller.image, 'd')).toBe('3@1 isr 3 elr 2')
+    expect(stateOf(controller.image, 'd')).toBe('none@1 isr  elr 2 last 3')
     expect(stateOf(controller.image, 'm')).toBe('none@1 isr  elr 2 last 2,3')
     await heartbeat(controller, 2, second!)
     expect(stateOf(controller.image, 'm')).toBe('2@2 isr 2 last 3')
   })
 
   it('another disk proves no clean stop, whatever it says', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 2 })
+    const { controller } = await startController({ brokerCount: 2 })
     const { epoch } = controller.image.brokers.get(1)!
     await create(controller, [topicRequest('t', { assignments: [{ partitionIndex: 0, brokerIds: [1] }] })])
     await heartbeat(controller, 1, epoch, { wantsFence: true })
@@ -212,7 +182,7 @@ describe('brokers', () => {
   })
 
   it('fences brokers that fall silent, after a whole session time and not before; not the one in its own process', async () => {
-    const { controller, clock } = await startAtLevel2({ brokerCount: 3 })
+    const { controller, clock } = await startController({ brokerCount: 3 })
     const fenced = () => [...controller.image.brokers.values()].map(({ isFenced }) => isFenced)
     await clock.pass(BROKER_SESSION_MS - 1)
     expect(fenced()).toEqual([false, false, false])
@@ -225,7 +195,7 @@ describe('brokers', () => {
     ['that puts none of the metadata into effect that it lacks leads nothing that others could', 0, 3],
     ['that is slow leads on', 1, 2],
   ])('ST-8: a broker that beats, and %s', async (_what, stepOffsets, leaderAfter) => {
-    const { controller, clock } = await startAtLevel2({ brokerCount: 3 })
+    const { controller, clock } = await startController({ brokerCount: 3 })
     const on = (...brokerIds: number[]) => ({ assignments: [{ partitionIndex: 0, brokerIds }] })
     await create(controller, [topicRequest('shared', on(2, 3)), topicRequest('own', on(2))])
     let knownEndOffset = controller.image.endOffset
@@ -247,7 +217,7 @@ describe('brokers', () => {
   })
 
   it('ND-1: a controller that stood still itself gives brokers the time to be heard', async () => {
-    const { controller, clock } = await startAtLevel2({ brokerCount: 3 })
+    const { controller, clock } = await startController({ brokerCount: 3 })
     clock.advance(60_000)
     await settle()
     await clock.pass(5000)
@@ -257,7 +227,7 @@ describe('brokers', () => {
   })
 
   it('leaving: others lead first, and all who live know it before the broker may go', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 3 })
+    const { controller } = await startController({ brokerCount: 3 })
     await create(controller, [
       topicRequest('t', { assignments: [{ partitionIndex: 0, brokerIds: [2, 1, 3] }] }),
       topicRequest('alone', { assignments: [{ partitionIndex: 0, brokerIds: [2] }] }),
@@ -281,14 +251,14 @@ describe('brokers', () => {
     expect(await beat(2, true)).toMatchObject({ mayShutDown: false })
     await beat(3)
     expect(await beat(2, true)).toMatchObject({ isFenced: true, mayShutDown: true })
-    expect(stateOf(controller.image, 'alone')).toBe('none@1 isr  elr 2 last 2')
+    expect(stateOf(controller.image, 'alone')).toBe('none@1 isr  elr 2')
     // A heartbeat that was under way does not let it in again.
     expect(await beat(2)).toMatchObject({ isFenced: true })
     expect(controller.image.brokers.get(2)!.isFenced).toBe(true)
   })
 
   it('MQ-12: a heartbeat of an earlier incarnation is no sign of life', async () => {
-    const { controller, clock } = await startAtLevel2({ brokerCount: 2 })
+    const { controller, clock } = await startController({ brokerCount: 2 })
     const old = controller.image.brokers.get(2)!.epoch
     await joinBroker(controller, 2, 'J')
     for (let round = 0; round < 10; round++) {
@@ -299,7 +269,7 @@ describe('brokers', () => {
   })
 
   it('knows when all live brokers have put a change into effect', async () => {
-    const { controller, clock } = await startAtLevel2({ brokerCount: 3 })
+    const { controller, clock } = await startController({ brokerCount: 3 })
     await create(controller, [topicRequest('t')])
     const { endOffset } = controller.image
     const outcomes: boolean[] = []
@@ -325,7 +295,7 @@ describe('brokers', () => {
   ])(
     'a leader gets a new epoch when it asks for one, once, and nobody else does: %s',
     async (_what, factor) => {
-      const { controller } = await startAtLevel2({ brokerCount: 2 })
+      const { controller } = await startController({ brokerCount: 2 })
       await create(controller, [topicRequest('t', { numPartitions: 2, replicationFactor: factor })])
       const partitions = () => controller.image.topicsByName.get('t')!.partitions
       const { id } = controller.image.topicsByName.get('t')!
@@ -350,7 +320,7 @@ describe('brokers', () => {
   )
 
   it('a broker that is gone can be removed, one that is alive cannot', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 2 })
+    const { controller } = await startController({ brokerCount: 2 })
     expect((await controller.unregisterBroker(2)).error).toBe('INVALID_REQUEST')
     await heartbeat(controller, 2, controller.image.brokers.get(2)!.epoch, { wantsShutdown: true })
     expect((await controller.unregisterBroker(2)).error).toBe('NONE')
@@ -359,7 +329,7 @@ describe('brokers', () => {
   })
 
   it('a broker that does not understand the metadata of the cluster is not let in', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 0 })
+    const { controller } = await startController({ brokerCount: 0 })
     const register = (
       features: { name: string; minSupportedVersion: number; maxSupportedVersion: number }[],
     ) =>
@@ -375,13 +345,13 @@ describe('brokers', () => {
       { name: 'millrace.version', minSupportedVersion, maxSupportedVersion },
     ]
     expect(await register([])).toMatchObject({ error: 'UNSUPPORTED_VERSION' })
-    expect((await register(range(3, 4))).errorMessage).toMatch(/at level 2, the broker supports 3 to 4/)
-    expect((await register(range(1, 3))).error).toBe('NONE')
-    expect(controller.image.brokers.get(1)!.features).toEqual([{ name: 'millrace.version', min: 1, max: 3 }])
+    expect((await register(range(1, 9))).errorMessage).toMatch(/at level 10, the broker supports 1 to 9/)
+    expect((await register(range(9, 11))).error).toBe('NONE')
+    expect(controller.image.brokers.get(1)!.features).toEqual([{ name: 'millrace.version', min: 9, max: 11 }])
   })
 
   it('a broker that holds replicas cannot be removed', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 2 })
+    const { controller } = await startController({ brokerCount: 2 })
     await create(controller, [topicRequest('t', { replicationFactor: 2 })])
     await heartbeat(controller, 2, controller.image.brokers.get(2)!.epoch, { wantsFence: true })
     const { error, errorMessage } = await controller.unregisterBroker(2)
@@ -421,7 +391,7 @@ describe('brokers', () => {
       { listeners: [{ name: 'A', host: 'h'.repeat(1 << 20), port: 1, securityProtocol: 0 }] },
     ],
   ])('refuses a registration with %s', async (_what, change) => {
-    const { controller } = await startAtLevel2({ brokerCount: 0 })
+    const { controller } = await startController({ brokerCount: 0 })
     const before = controller.image
     const request = {
       brokerId: 1,

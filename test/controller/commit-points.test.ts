@@ -102,12 +102,6 @@ describe('the controller', () => {
     expect(state().commitPoint).toEqual(POINT)
   })
 
-  it('writes no proof below level 5', async () => {
-    const { record, proofs } = await start({ level: 4 })
-    expect(await record()).toBe('UNSUPPORTED_VERSION')
-    expect(proofs()).toEqual([])
-  })
-
   it('R26: keeps a replica verified only while every restart is', async () => {
     const { restart, proofs } = await start()
     await restart(true)

@@ -7,7 +7,7 @@ import {
   heartbeat,
   joinBroker,
   partitionsOf,
-  startAtLevel2,
+  startController,
   stateOf,
   topicRequest,
 } from './support.ts'
@@ -18,7 +18,7 @@ async function start(
   replicas: readonly number[],
   configs: Record<string, string> = {},
 ): Promise<{ controller: Controller; epochs: Map<number, number> }> {
-  const { controller } = await startAtLevel2({ brokerCount: 0 })
+  const { controller } = await startController({ brokerCount: 0 })
   const epochs = new Map<number, number>()
   for (const id of [1, 2, 3]) epochs.set(id, await joinBroker(controller, id))
   const assignments = [{ partitionIndex: 0, brokerIds: [...replicas] }]
@@ -79,10 +79,9 @@ describe('A replica that its broker cannot use', () => {
     await heartbeat(controller, 2, epochs.get(2)!, { wantsFence: true })
     expect(stateOf(controller.image, TOPIC)).toBe('1@0 isr 1 elr 2')
     await resign(controller, 1, epochs.get(1)!)
-    expect(stateOf(controller.image, TOPIC), 'the other one is not let in').toBe('1@0 isr 1 elr 2')
+    expect(stateOf(controller.image, TOPIC), 'the other one is not let in').toBe('none@1 isr  elr 2')
     await heartbeat(controller, 2, epochs.get(2)!)
-    await resign(controller, 1, epochs.get(1)!)
-    expect(stateOf(controller.image, TOPIC)).toBe('2@1 isr 2')
+    expect(stateOf(controller.image, TOPIC)).toBe('2@2 isr 2')
   })
 
   it('R2: stays what it is when it is the last that has everything', async () => {
@@ -102,7 +101,7 @@ describe('A replica that its broker cannot use', () => {
   ])(
     'R2: that was the last hope gives way to one that would be eligible but for its stop: with min.insync.replicas=%s',
     async (minIsr, after) => {
-      const { controller } = await start([1, 2], { 'min.insync.replicas': minIsr })
+      const { controller } = await start([1, 2], { durability: 'memory', 'min.insync.replicas': minIsr })
       await joinBroker(controller, 2, 'J')
       const epoch = await joinBroker(controller, 1, 'J')
       expect(stateOf(controller.image, TOPIC)).toMatch(/^1@2 isr 1 .*recovering$/)

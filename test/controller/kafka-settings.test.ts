@@ -1,8 +1,7 @@
-/** The brokers' topic defaults, and the quotas and configs that need level 5. */
+/** The brokers' topic defaults. */
 import { expect, it } from 'vitest'
-import { alterClientQuotas } from '../../src/controller/client-quotas.ts'
 import { BROKER_RESOURCE, configsOf, GROUP_RESOURCE } from '../../src/metadata/cluster-image.ts'
-import { create, nameOf, startController, topicRequest } from './support.ts'
+import { nameOf, startController, topicRequest } from './support.ts'
 
 it.each([
   [{}, 6],
@@ -41,21 +40,6 @@ it.each([
     )
   },
 )
-
-it.each([4, 5])('rate quotas and the configs of Kafka 4.4 need level 5 (at %i)', async (level) => {
-  const { controller } = await startController({ level })
-  const entries = Object.entries({ ip: 'connection_creation_rate', user: 'controller_mutation_rate' }).map(
-    ([entityType, key]) => ({
-      entity: [{ entityType, entityName: null }],
-      ops: [{ key, value: 1, remove: false }],
-    }),
-  )
-  await controller.decide(alterClientQuotas, { entries })
-  expect(controller.image.quotas.size).toBe(level === 5 ? 2 : 0)
-  expect(await create(controller, [topicRequest('t', { configs: { 'remote.copy.lag.ms': '5' } })])).toEqual({
-    t: level === 5 ? 'NONE' : 'INVALID_CONFIG',
-  })
-})
 
 it.each([
   ['dlq.a', 'NONE'],

@@ -1,4 +1,4 @@
-/** Elections at feature level 3, which compare logs (faults.md R20), and what the controller does about bad disks (D12). */
+/** Elections that compare logs (faults.md R20), and what the controller does about bad disks (D12). */
 import { describe, expect, it } from 'vitest'
 import {
   create,
@@ -11,7 +11,7 @@ import {
   topicRequest,
 } from './support.ts'
 
-async function start(options: { level?: number; configs?: Record<string, string> } = {}) {
+async function start(options: { configs?: Record<string, string> } = {}) {
   const test = await startController({ brokerCount: 3, ...options })
   const { controller } = test
   const assignments = [{ partitionIndex: 0, brokerIds: [1, 2, 3] }]
@@ -109,18 +109,6 @@ describe('elections by comparing logs', () => {
     for (const id of [3, 2, 1]) await resign(id, false)
     expect(state()).toBe('none@3 isr  last 1')
   })
-
-  it('finalizing level 3 keeps only the candidate that the earlier rules would elect', async () => {
-    const { controller, clock, state } = await start({ level: 2 })
-    await clock.pass(5000)
-    for (const id of [2, 3, 1]) await joinBroker(controller, id, 'J', { staysFenced: true })
-    expect(state()).toMatch(/^none@1 isr {2}last 1,\d/)
-    const featureUpdates = [
-      { feature: 'millrace.version', maxVersionLevel: 3, upgradeType: 1, allowDowngrade: false },
-    ]
-    await controller.updateFeatures({ timeoutMs: 1000, featureUpdates, validateOnly: false })
-    expect(state()).toBe('none@1 isr  last 1')
-  })
 })
 
 describe('bad disks', () => {
@@ -145,12 +133,5 @@ describe('bad disks', () => {
     ])
     await beat(2, { syncMs: 500 })
     expect(await isSlowAt(2000)).toBe(false)
-  })
-
-  it('writes no mark below level 3', async () => {
-    const { beat, controller } = await start({ level: 2 })
-    const { endOffset } = controller.image
-    await beat(1, { syncMs: 2000 })
-    expect(controller.image.endOffset).toBe(endOffset)
   })
 })

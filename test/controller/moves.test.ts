@@ -11,7 +11,7 @@ import {
   nameOf,
   partitionsOf,
   setMinIsr,
-  startAtLevel2,
+  startController,
   stateOf,
   topicRequest,
 } from './support.ts'
@@ -63,7 +63,7 @@ async function elect(controller: Controller, electionType: number, isNamed = tru
 }
 
 async function startWith(replicas: number[], staticEntries: Record<string, string> = {}) {
-  const test = await startAtLevel2({ brokerCount: 5, staticEntries })
+  const test = await startController({ brokerCount: 5, staticEntries })
   await create(test.controller, [
     topicRequest('t', {
       assignments: [{ partitionIndex: 0, brokerIds: replicas }],
@@ -162,7 +162,9 @@ describe('AlterPartitionReassignments', () => {
     await setMinIsr(controller, 't', 1)
     await setIsr(controller, [1])
     await heartbeat(controller, 1, epochOf(controller, 1), { wantsFence: true })
-    await joinBroker(controller, 1, 'J', { disk: 'E' })
+    await joinBroker(controller, 1, 'J', { disk: 'E', staysFenced: true })
+    const topicPartitions = [{ topic: 't', partitions: [0] }]
+    await controller.electLeaders({ electionType: 1, topicPartitions, timeoutMs: 1000 })
     expect(stateOf(controller.image, 't')).toMatch(/^2@/)
   })
 
@@ -198,7 +200,7 @@ describe('AlterPartitionReassignments', () => {
 
 describe('draining a broker', () => {
   it('replaces it in racks that have no replica, by who holds fewest; then it can be removed', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 0 })
+    const { controller } = await startController({ brokerCount: 0 })
     const racks = ['a', 'b', 'c', 'a', 'c', 'b']
     for (const [index, rack] of racks.entries()) await joinBroker(controller, index + 1, 'I', { rack })
     await create(controller, [
@@ -219,7 +221,7 @@ describe('draining a broker', () => {
   })
 
   it('replaces it on a machine that has no replica, also where no racks are named', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 0 })
+    const { controller } = await startController({ brokerCount: 0 })
     for (const [index, host] of ['a', 'b', 'c', 'a', 'b', 'c'].entries())
       await joinBroker(controller, index + 1, 'I', { rack: null, host })
     await create(controller, [
@@ -230,7 +232,7 @@ describe('draining a broker', () => {
   })
 
   it('says for how many partitions there is nobody left', async () => {
-    const { controller } = await startAtLevel2({ brokerCount: 2 })
+    const { controller } = await startController({ brokerCount: 2 })
     await create(controller, [topicRequest('t', { replicationFactor: 2 })])
     expect(await controller.drainBroker(2)).toMatchObject({ startedCount: 0, leftCount: 1, stuckCount: 1 })
     expect((await controller.drainBroker(7)).error).toBe('BROKER_ID_NOT_REGISTERED')
@@ -337,7 +339,7 @@ describe('ElectLeaders', () => {
     await heartbeat(controller, 2, epochOf(controller, 2))
     expect(stateOf(controller.image, 't')).toBe('none@1 isr  last 1,2')
     expect(await elect(controller, 1)).toEqual(['NONE'])
-    expect(stateOf(controller.image, 't')).toBe('2@2 isr 2 last 1 recovering')
+    expect(stateOf(controller.image, 't')).toBe('2@2 isr 2 recovering')
   })
 
   it('R15: elects one that has held the partition rather than one that a move has only just added', async () => {
@@ -349,7 +351,7 @@ describe('ElectLeaders', () => {
     expect(await controller.drainBroker(1)).toMatchObject({ startedCount: 1, leftCount: 1 })
     expect(shown(controller)).toBe('3,2,1 +3 -1')
     expect(await elect(controller, 1)).toEqual(['NONE'])
-    expect(stateOf(controller.image, 't')).toBe('2@2 isr 2 last 1 recovering')
+    expect(stateOf(controller.image, 't')).toBe('2@2 isr 2 recovering')
   })
 
   it('happens by itself for preferred leaders, as often as the configuration says', async () => {
@@ -383,7 +385,7 @@ describe('ElectLeaders', () => {
 describe('placement', () => {
   it('puts no two replicas into one rack while there is a rack without one, wherever racks are how large', async () => {
     for (const racks of ['aab', 'aabb', 'abc', 'aaabbc', 'aabbcd', 'aaaaab']) {
-      const { controller } = await startAtLevel2({ brokerCount: 0 })
+      const { controller } = await startController({ brokerCount: 0 })
       for (const [index, rack] of racks.split('').entries())
         await joinBroker(controller, index + 1, 'I', { rack })
       const rackCount = new Set(racks).size
@@ -415,7 +417,7 @@ describe('placement', () => {
       'a1 a1 a2 b3 b3 b4',
       '-1 -1 -1 -1 -2',
     ]) {
-      const { controller } = await startAtLevel2({ brokerCount: 0 })
+      const { controller } = await startController({ brokerCount: 0 })
       const [racks, hosts] = [0, 1].map((at) => places.split(' ').map((place) => place[at]!))
       for (const [index, host] of hosts!.entries()) {
         const rack = racks![index] === '-' ? null : racks![index]!
@@ -435,7 +437,7 @@ describe('three machines of two brokers, one of them down', () => {
     replicas.map(machineOf).sort().join('')
 
   async function startMachines() {
-    const { controller } = await startAtLevel2({ brokerCount: 0 })
+    const { controller } = await startController({ brokerCount: 0 })
     for (const id of [1, 2, 3, 4, 5, 6]) await joinBroker(controller, id, 'I', { host: machineOf(id) })
     for (const id of [3, 6]) await heartbeat(controller, id, epochOf(controller, id), { wantsFence: true })
     return controller

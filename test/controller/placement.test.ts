@@ -3,10 +3,10 @@ import { expect, it } from 'vitest'
 import { LoadTally, placeReplicas } from '../../src/controller/placement.ts'
 import { Prng } from '../../src/env/sim/prng.ts'
 import { seedFromEnv } from '../support/seed.ts'
-import { create, heartbeat, joinBroker, partitionsOf, startAtLevel2, topicRequest } from './support.ts'
+import { create, heartbeat, joinBroker, partitionsOf, startController, topicRequest } from './support.ts'
 
 async function startCluster(places, downIds = []) {
-  const { controller } = await startAtLevel2({ brokerCount: 0 })
+  const { controller } = await startController({ brokerCount: 0 })
   for (const [index, place] of places.entries()) await joinBroker(controller, index + 1, 'I', place)
   for (const id of downIds)
     await heartbeat(controller, id, controller.image.brokers.get(id).epoch, { wantsFence: true })

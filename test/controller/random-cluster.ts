@@ -16,7 +16,7 @@ import {
   nameOf,
   SeededRandom,
   setMinIsr,
-  startAtLevel2,
+  startController,
   topicRequest,
   type TestController,
 } from './support.ts'
@@ -68,7 +68,7 @@ export class RandomCluster {
   #problem: Error | null = null
 
   static async start(seed: number, allowsUnclean: boolean): Promise<RandomCluster> {
-    const test = await startAtLevel2({ brokerCount: 0, seed })
+    const test = await startController({ brokerCount: 0, seed })
     const cluster = new RandomCluster(test, seed, allowsUnclean)
     for (const id of BROKERS) {
       await cluster.#join(id)

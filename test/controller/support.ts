@@ -3,6 +3,7 @@ import { silentLogger, type Clock, type Random } from '../../src/env/index.ts'
 import { Controller } from '../../src/controller/controller.ts'
 import type { ControllerSettings } from '../../src/controller/operation.ts'
 import { clusterConfigShape } from '../../src/metadata/broker-config.ts'
+import type { NodeFeatures } from '../../src/metadata/features.ts'
 import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
 import { resolveConfigs } from '../../src/metadata/config-resolution.ts'
 import type { RequestOf } from '../../src/protocol/apis.ts'
@@ -201,8 +202,7 @@ export async function startController(
     /** Whether the first records are waited for. */
     waits?: boolean
     isCaseInsensitive?: boolean
-    /** The feature level at which the cluster starts. Default: the latest. */
-    level?: number
+    nodes?: NodeFeatures[]
   } = {},
 ): Promise<TestController> {
   const staticEntries = new Map(Object.entries(options.staticEntries ?? {}))
@@ -210,8 +210,7 @@ export async function startController(
     nodeId: 1,
     isCaseInsensitive: options.isCaseInsensitive ?? false,
     staticEntries,
-    nodes: () =>
-      controller.image.endOffset > 0 || options.level === undefined ? [] : [founder(options.level)],
+    nodes: () => options.nodes ?? [],
     cluster: resolveConfigs(clusterConfigShape, [{ source: 'static broker', entries: staticEntries }]),
   }
   const quorum = options.quorum ?? new FakeQuorum()
@@ -226,15 +225,6 @@ export async function startController(
   for (let id = 1; id <= (options.brokerCount ?? 1); id++) await joinBroker(controller, id)
   return { controller, quorum, clock }
 }
-
-/** With the election rules that hold below feature level 3. log-elections.test.ts has those of level 3. */
-export const startAtLevel2: typeof startController = (options) => startController({ level: 2, ...options })
-
-const founder = (max: number) => ({
-  nodeId: 1,
-  isConnected: true,
-  features: [{ name: 'millrace.version', min: 1, max }],
-})
 
 /** Registers a broker and unfences it. @returns Its epoch. */
 export async function joinBroker(

@@ -1,7 +1,6 @@
 /** Names that a new topic cannot have, and existing topics that have them. */
 import { describe, expect, it } from 'vitest'
 import { ZERO_UUID } from '../../src/bytes/uuid.ts'
-import { updateFeatures } from '../../src/controller/features.ts'
 import { newPartitionRecord } from '../../src/controller/placement.ts'
 import { TopicNames } from '../../src/controller/topic-names.ts'
 import { deleteTopics } from '../../src/controller/topics.ts'
@@ -14,8 +13,8 @@ const TOPIC_ID = 'AQIDBAUGBwgJCgsMDQ4PEA'
 const INVALID = 'INVALID_TOPIC_EXCEPTION'
 
 /** The image after replaying the record of a topic that an earlier release created. */
-async function imageWith(name, level?: number) {
-  const { image } = (await startController({ level })).controller
+async function imageWith(name) {
+  const { image } = (await startController()).controller
   const builder = new ImageBuilder(image)
   builder.replay({ kind: 'topic', name, topicId: TOPIC_ID })
   builder.replay(decodeMetadataRecord(encodeMetadataRecord(newPartitionRecord(image, TOPIC_ID, 0, [1]))))
@@ -57,20 +56,6 @@ describe('reserved topic names', () => {
       expect(remove(image, [{ name, topicId: ZERO_UUID }]).records).toEqual([
         { kind: 'removeTopic', topicId: TOPIC_ID },
       ])
-    },
-  )
-
-  it.each(['__millrace_keys', '__millrace_schemas'])(
-    'keeps an existing %s as an ordinary topic, which blocks level 3 until it is deleted',
-    async (name) => {
-      const image = await imageWith(name, 2)
-      const featureUpdates = [{ feature: 'millrace.version', maxVersionLevel: 3, upgradeType: 1 }]
-      expect(updateFeatures.decide({ featureUpdates }, { image, settings: {} })).toMatchObject({
-        records: [],
-        response: { errorMessage: expect.stringContaining(`topic "${name}"`) },
-      })
-      expect(remove(image, [{ name, topicId: ZERO_UUID }]).records).toHaveLength(1)
-      expect(remove(await imageWith(name, 3), [{ name, topicId: ZERO_UUID }]).records).toEqual([])
     },
   )
 })

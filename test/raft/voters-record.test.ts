@@ -3,11 +3,13 @@
  * wrote is read for ever.
  */
 import { describe, expect, it } from 'vitest'
-import { ByteReader } from '../../src/bytes/byte-reader.ts'
-import { decodeMessage } from '../../src/protocol/schema/codec.ts'
+import { ByteWriter } from '../../src/bytes/byte-writer.ts'
+import { joinBytes } from '../../src/bytes/join-bytes.ts'
+import { encodeMessage } from '../../src/protocol/schema/codec.ts'
 import { array, int16, int32, message, struct, uuid } from '../../src/protocol/schema/fields.ts'
-import { readControlRecord } from '../../src/records/control-batch.ts'
 import { findVoters, votersBatch } from '../../src/raft/batches.ts'
+import { endpoints as endpointsField } from '../../src/raft/raft-messages.ts'
+import { decodeVotersRecord } from '../../src/raft/voters-record.ts'
 
 const VOTERS = [
   { id: 1, directoryId: 'disk1of1xxxxxxxxxxxxxA' },
@@ -20,41 +22,40 @@ const FIRST =
   '000000017000000008000000065c00000300000001762b24d687f5c71c71c71c71c71c71c40000000002000000000000000000000000000000' +
   '00000000'
 
-/** As the first versions declare it. */
-const FirstVotersRecord = message(
-  'VotersRecord',
-  { versions: '0', flexible: '0+' },
-  { version: int16(), voters: array(struct({ voterId: int32(), voterDirectoryId: uuid() })) },
-)
+/** The layout of feature level 1, which is no longer written. */
+function legacyRecord(voters) {
+  const voter = struct({ voterId: int32(), voterDirectoryId: uuid(), endpoints: endpointsField(0) })
+  const declared = message(
+    'VotersRecord',
+    { versions: '0', flexible: '0+' },
+    { version: int16(), voters: array(voter) },
+  )
+  const writer = new ByteWriter()
+  const listed = voters.map(({ id, directoryId, endpoints = [] }) => ({
+    voterId: id,
+    voterDirectoryId: directoryId,
+    endpoints,
+  }))
+  encodeMessage(declared, 0, { version: 0, voters: listed }, writer)
+  return joinBytes(writer.finish())
+}
 
 describe('the record of the voters', () => {
-  it('is read as the first versions wrote it, and written like that while nobody says where it listens', () => {
+  it('is read as the first versions wrote it', () => {
     const bytes = Buffer.from(FIRST, 'hex')
     const found = findVoters(bytes)
     expect(found?.voters).toEqual(VOTERS)
-    expect(Buffer.from(votersBatch(VOTERS, WRITTEN_MS)).toString('hex')).toBe(FIRST)
   })
 
-  it.each(['kafka', 'legacy'])('recognizes the %s layout with any number of endpoints', (layout) => {
+  it.each([
+    ['kafka', (voters) => findVoters(votersBatch(voters, WRITTEN_MS))],
+    ['legacy', (voters) => decodeVotersRecord(legacyRecord(voters))],
+  ])('recognizes the %s layout with any number of endpoints', (_, decode) => {
     for (const count of [0, 1, 2, 127, 200])
       for (const name of ['', 'x'.repeat(121), 'x'.repeat(249)]) {
         const endpoints = Array.from({ length: count }, () => ({ name, host: '', port: 0 }))
         const voters = [count === 0 ? VOTERS[0] : { ...VOTERS[0], endpoints }, VOTERS[1]]
-        expect({ ...findVoters(votersBatch(voters, WRITTEN_MS, layout)) }).toEqual({
-          voters,
-          layout,
-          renewal: null,
-        })
+        expect({ ...decode(voters) }).toEqual({ voters, renewal: null })
       }
-  })
-
-  it('holds where the voters listen, which the first versions pass over', () => {
-    const endpoints = [{ name: 'inside', host: 'one.example', port: 65_535 }]
-    const batch = votersBatch([{ ...VOTERS[0]!, endpoints }, VOTERS[1]!], WRITTEN_MS)
-    const { value } = readControlRecord(batch)!
-    expect(findVoters(batch)?.voters).toEqual([{ ...VOTERS[0]!, endpoints }, VOTERS[1]!])
-    expect(decodeMessage(FirstVotersRecord, 0, new ByteReader(value!)).voters).toEqual(
-      VOTERS.map(({ id, directoryId }) => ({ voterId: id, voterDirectoryId: directoryId })),
-    )
   })
 })

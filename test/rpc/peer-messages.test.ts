@@ -42,7 +42,12 @@ const MESSAGES: readonly PeerMessage[] = [
     uptimeMs: 0,
   },
   { kind: 'PeerProof', proof: new Uint8Array(32).fill(7) },
-  { kind: 'PeerWelcome', proof: new Uint8Array(0), apis: [{ key: 1, first: 4, last: 18 }] },
+  {
+    kind: 'PeerWelcome',
+    proof: new Uint8Array(0),
+    apis: [{ key: 1, first: 4, last: 18 }],
+    hasBulkLane: true,
+  },
   { kind: 'PeerRefusal', code: 2, reason: 'because' },
 ]
 

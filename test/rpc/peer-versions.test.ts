@@ -3,8 +3,7 @@ import { expect, it } from 'vitest'
 import { Simulation } from '../../src/env/sim/simulation.ts'
 import { apis } from '../../src/protocol/apis.ts'
 import { decodeRequest } from '../../src/protocol/frame.ts'
-import { decodePeerMessage, encodePeerMessage, HANDSHAKE_BYTES_MAX } from '../../src/rpc/peer-messages.ts'
-import { apisFor, PeerVersions, SERVED_APIS, UnsupportedByPeerError } from '../../src/rpc/peer-versions.ts'
+import { UnsupportedByPeerError } from '../../src/rpc/peer-versions.ts'
 import { answer, PeerCluster, simWorld } from './support/peer-world.ts'
 
 const { key, versions } = apis.InitProducerId
@@ -45,30 +44,14 @@ it('does not send what the peer does not serve, and keeps the connection', async
   })
 })
 
-it('treats a peer without a list as the first release', () => {
-  const first = new PeerVersions([])
-  expect(first.choose('Fetch')).toBe(18)
-  expect(first.choose('DeleteTopics', 1)).toBe(1)
-  expect(first.choose('UpdateFeatures')).toBeNull()
-})
-
 const LATER_APIS = Array.from({ length: 2000 }, (_, index) => ({ key: 2000 + index, first: 0, last: 1 }))
-const featuresUpTo = (max) => [{ name: 'millrace.version', min: 1, max }]
 
-it('tells a node before level 4 of the APIs of 0.2.0, within the size that it accepts', () => {
-  const listed = apisFor(featuresUpTo(3), [...SERVED_APIS, ...LATER_APIS])
-  const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: new Uint8Array(32), apis: listed })
-  expect([listed.length, welcome.length <= HANDSHAKE_BYTES_MAX]).toEqual([97, true])
-  expect(new Set(decodePeerMessage(welcome).apis)).toEqual(new Set(listed))
-})
-
-it('tells a node of level 4 of thousands of APIs', async () => {
+it('tells a node of thousands of APIs', async () => {
   const world = simWorld(new Simulation({ seed: 'versions' }))
   await world.drive(async () => {
     const cluster = new PeerCluster(world)
-    const caller = await cluster.start(1, { features: featuresUpTo(4) })
+    const caller = await cluster.start(1)
     const served = [...LATER_APIS, { key, first: 0, last: 2 }]
-    expect(apisFor(featuresUpTo(4), served)).toEqual(served)
     const peer = await cluster.start(2, { apis: served })
     peer.onRequest = (exchange) => answer(exchange, decodeRequest(exchange.frame).header.apiVersion)
     expect(await caller.ask(2, 0)).toBe(2)

@@ -126,13 +126,12 @@ describe('Avro', () => {
     const later = record('A', { name: 'a', type: 'E' }, { name: 'b', type: enumOf('X') })
     expect(await parse('AVRO', `/* a */ ${JSON.stringify(later)} // b`)).toMatchObject({
       text: JSON.stringify(plain),
-      novelty: null,
     })
   })
 
   it('accepts a type that two references declare, unless they differ', async () => {
     const withB = (type) => parse('AVRO', ['A', 'B'], { imports: [user('A', enumOf('X')), user('B', type)] })
-    expect((await withB({ ...enumOf('X'), doc: 'd' })).novelty).toContain('several references')
+    expect(await withB({ ...enumOf('X'), doc: 'd' })).toMatchObject({ text: '["A","B"]' })
     expect((await withB(enumOf('X', 'Y'))).fault).toContain('defined twice')
   })
 })

@@ -11,7 +11,7 @@ import type { VersionRange } from '../../src/protocol/schema/versions.ts'
 const DEVIATIONS = [
   'Produce is advertised from version 0 and served from version 3, as in Kafka: old librdkafka disables compression unless version 0 is advertised.',
   'ApiVersions response headers never have tagged fields, and an unsupported ApiVersions version gets a version 0 response with `UNSUPPORTED_VERSION` (KIP-511). Any other unsupported API or version closes the connection. Kafka does the same.',
-  'UpdateFeatures sets one feature, `millrace.version`, which cannot be downgraded. `transaction.version` and `share.version` follow it. See [Upgrading](../operations/upgrade.md).',
+  'UpdateFeatures sets one feature, `millrace.version`, which cannot be downgraded. `transaction.version` and `share.version` are fixed. See [Upgrading](../operations/upgrade.md).',
   'InitProducerId ends at version 5. Version 6 (KIP-939) is unstable in Kafka 4.3, which does not advertise it either.',
   'DescribeQuorum responses have two Millrace-specific tagged fields for the partition: `refusingIds` (tag 30) and `formerVoters` (tag 31).',
   'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
@@ -23,7 +23,7 @@ const DEVIATIONS = [
   'A broker without a live session names itself in `cutOffNodeId`, a Millrace-specific tagged field of Metadata responses (tag 30). If it knows no controller, it names another broker as that.',
   'FindCoordinator key type 100 names the coordinator of the key store, which serves the APIs from 1010 to 1018.',
   'DescribeShareGroupOffsets responses have Millrace-specific tagged fields for each partition: `acquiredCount`, `delayedCount`, `deadLetterPendingCount`, `deadLetteredCount` and `deadLetterError` (tags 30 to 34). Tags 36 to 42 count lost, cancelled and blocked records.',
-  'With `includeDelivery` (tag 30), DescribeShareGroupOffsets returns the `delivery` state of each partition (tag 35), which packs its cancelled jobs if the request has `acceptsPackedMarks` (tag 31). AlterShareGroupOffsets takes it (tag 30), and confirms that in `storesDelivery` (tag 30).',
+  'With `includeDelivery` (tag 30), DescribeShareGroupOffsets returns the `delivery` state of each partition (tag 35), with packed cancellations and retries. It refuses a request without `acceptsPackedRetries`. AlterShareGroupOffsets takes it (tag 30), and confirms that in `storesDelivery` (tag 30).',
   'With `keepsPositions` (tag 30), AlterShareGroupOffsets sets only the partitions that have no position. Operation 100 of IncrementalAlterConfigs sets a key only if the resource lacks it.',
   'AlterUserScramCredentials upsertions have Millrace-specific tagged fields, `storedKey` and `serverKey` (tags 30 and 31), which import the result of ExportCredentials.',
   'OpenShareState and WriteShareState replace the share coordinator APIs of Kafka (83 to 87). See [Share group design](share-design.md).',

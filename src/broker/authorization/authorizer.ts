@@ -71,7 +71,7 @@ export class Authorizer {
     const { acls } = image
     return new Access({
       acls,
-      hasStores: isInternalIn(image, KEYS_TOPIC),
+      image,
       isExempt,
       withoutAcl: this.#config.allowEveryoneIfNoAclFound ? EVERY_OPERATION : 0,
       subject: { principal: name, hosts: hostSpellings(host) },
@@ -84,8 +84,8 @@ export class Authorizer {
 
 interface AccessOptions {
   readonly acls: AclIndex
-  /** Whether the topics of the key store and the schema registry are internal topics, and not user topics of the same name. */
-  readonly hasStores: boolean
+  /** Tells the topics of the key store and the schema registry from users' topics of the same name. */
+  readonly image: ClusterImage
   /** True if ACLs do not apply to this client, so that only its token's scope restricts it. */
   readonly isExempt: boolean
   /** The operations allowed on a resource that has no ACL. */
@@ -182,7 +182,8 @@ export class Access {
 
   /** Whether `name` is a topic whose records include keys or schemas that the client may not read. Linear in the number of ACLs. */
   #hidesStore(name: string): boolean {
-    if ((name !== KEYS_TOPIC && name !== SCHEMAS_TOPIC) || !this.#options.hasStores) return false
+    if ((name !== KEYS_TOPIC && name !== SCHEMAS_TOPIC) || !isInternalIn(this.#options.image, name))
+      return false
     this.#mayReadStore ??= new Map()
     if (!this.#mayReadStore.has(name))
       this.#mayReadStore.set(name, name === KEYS_TOPIC ? this.#mayReadAllKeys() : this.#mayReadAllSubjects())

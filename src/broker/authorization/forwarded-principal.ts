@@ -3,12 +3,6 @@ import type { RequestInputOf, RequestOf } from '../../protocol/apis.ts'
 import { nameOfCode, Operation } from '../../security/acl.ts'
 import type { Principal } from '../../security/principal.ts'
 
-/**
- * The first version of the Forward request that carries the client's principal. A broker without this version enforces neither
- * ACLs nor token scopes.
- */
-export const PRINCIPAL_SINCE_VERSION = 1
-
 export function principalFields({
   name,
   scope,

@@ -15,7 +15,6 @@ import { onAbort } from '../../base/on-abort.ts'
 import { within } from '../../base/wait.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized } from '../../metadata/features.ts'
 import {
   apis,
   type ApiName,
@@ -104,13 +103,13 @@ export class Calls {
     request: RequestInputOf<A>,
     options: CallOptions = {},
   ): Promise<CallOutcome<A>> {
-    const { clock, config, image, peers } = this.#parts
+    const { clock, config, peers } = this.#parts
     const declaredMs = this.#timeoutsMs.get(call)
     assert(declaredMs !== undefined, 'A call must be listed in the `calls` of its service')
     const waitMs = call.waitMs?.(request) ?? 0
     const timeoutMs = Math.min(declaredMs + waitMs, options.timeoutMs ?? Infinity)
     if (nodeId === config.nodeId) return this.#callLocally(call, request, timeoutMs)
-    if (nodeId === null || peers === null || !isVersionFinalized(image(), call.level)) return 'not sent'
+    if (nodeId === null || peers === null) return 'not sent'
     const { api, connection, version } = call
     const { signal } = options
     let cancels: (() => void)[] = []

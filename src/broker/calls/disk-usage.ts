@@ -1,7 +1,6 @@
 /** Collects partition sizes and free disk space from a broker, for the balancer. Control plane. */
 import { within } from '../../base/wait.ts'
 import type { DiskUsage } from '../../controller/balancer/cluster-plan.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import { roomOf } from '../../placement/disk-room.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { handleDescribeLogDirs } from '../handlers/cluster/describe-log-dirs.ts'
@@ -13,7 +12,6 @@ const TIMEOUT_MS = 5000
 export const DESCRIBE_LOG_DIRS: PeerCall<'DescribeLogDirs'> = {
   api: 'DescribeLogDirs',
   connection: 'offsets',
-  level: VersionLevel.BALANCER,
   timeoutMs: TIMEOUT_MS,
   // Respond with a timeout if the disk hangs, so that the reachability probes on the same connection are not delayed.
   handle: async (services, request) =>

@@ -1,6 +1,5 @@
 /** Asks a partition's leader where a leader epoch ends in its log. Control plane. */
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import type { EpochEnd } from '../../replication/follower-state.ts'
 import { handleOffsetForLeaderEpoch } from '../handlers/records/offset-for-leader-epoch.ts'
 import type { Calls } from './calls.ts'
@@ -9,7 +8,6 @@ import type { PeerCall } from './peer-call.ts'
 export const LEADER_EPOCH_END: PeerCall<'OffsetForLeaderEpoch'> = {
   api: 'OffsetForLeaderEpoch',
   connection: 'offsets',
-  level: VersionLevel.ACCEPTED_LOSS,
   timeoutMs: 2000,
   handle: handleOffsetForLeaderEpoch,
 }

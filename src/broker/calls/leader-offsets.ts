@@ -1,7 +1,6 @@
 /** Asks the leaders of partitions for offsets. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
 import { SAMPLE_TIMEOUT_MS } from '../http/scrape-sampler.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import type { RequestInputOf } from '../../protocol/apis.ts'
 import { handleListOffsets } from '../handlers/records/list-offsets.ts'
 import { probeIntervalMs } from '../partitions/reachability-probes.ts'
@@ -13,14 +12,10 @@ export const LATEST = -1
 export const EARLIEST = -2
 const CONSUMER_REPLICA_ID = -1
 
-/**
- * The ListOffsets call between brokers. It needs no feature level, but brokers of the first release reject its connection, so
- * callers must check for such brokers.
- */
+/** The ListOffsets call between brokers. */
 export const LIST_OFFSETS: PeerCall<'ListOffsets'> = {
   api: 'ListOffsets',
   connection: 'offsets',
-  level: VersionLevel.INITIAL,
   timeoutMs: 6000,
   handle: handleListOffsets,
 }
@@ -28,7 +23,6 @@ export const LIST_OFFSETS: PeerCall<'ListOffsets'> = {
 /** A request without partitions, which shows whether a broker can be reached. It times out before the next probe starts. */
 export const PROBE: PeerCall<'ListOffsets'> = {
   ...LIST_OFFSETS,
-  level: VersionLevel.LOG_COMPARISON,
   timeoutMs: (config) => probeIntervalMs(config.brokerSessionTimeoutMs) - 1,
 }
 

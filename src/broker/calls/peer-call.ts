@@ -3,7 +3,6 @@
  *
  * @see docs/development/adding-an-api.md#calls-between-brokers
  */
-import type { VersionLevel } from '../../metadata/features.ts'
 import type { ApiName, RequestInputOf } from '../../protocol/apis.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
 import type { Principal } from '../../security/principal.ts'
@@ -22,8 +21,6 @@ export interface DeclaredCall<S = BrokerServices> {
    * call gets its own connection.
    */
   readonly connection: Exclude<RequestPurpose, 'control' | 'admin' | 'replica' | 'bulk-replica'>
-  /** The call is not sent to another node until this feature level is finalized. */
-  readonly level: VersionLevel
   /** How long a caller waits for the response of another node. */
   readonly timeoutMs: number | ((config: BrokerConfig) => number)
   /** The version to send. Default: the highest that both nodes support. */

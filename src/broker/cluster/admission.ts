@@ -25,6 +25,7 @@ import { describeRefusal, LOST_VOTERS_REMEDY, type RefusalReason } from '../../r
 import type { QuorumDescription } from '../../raft/raft-options.ts'
 import type { PeerError, PeerErrorCode } from '../../rpc/peer-error.ts'
 import { BrokerError } from '../broker-error.ts'
+import { STOP_ALL_REMEDY } from './migration-guard.ts'
 
 export interface AdmissionOptions {
   readonly nodeId: number
@@ -44,6 +45,8 @@ export interface AdmissionView {
   readonly obstacle: () => string | null
   /** Explains why the node does not connect to its stored peer addresses. Null if it does. */
   readonly isolation?: () => string | null
+  /** Returns a further error that ends the start, or null. */
+  readonly refusal?: () => BrokerError | null
   readonly isRegistered: () => boolean
   /** Aborts the start. */
   readonly signal: AbortSignal | undefined
@@ -58,7 +61,7 @@ const ADVICE: ReadonlyMap<PeerErrorCode, string> = new Map([
     'PEER_DUPLICATE_NODE',
     'Stop the other process, or give this one a node.id and a data directory of its own',
   ],
-  ['PEER_WRONG_VERSION', 'Upgrade one release at a time'],
+  ['PEER_WRONG_VERSION', STOP_ALL_REMEDY],
 ])
 
 /**
@@ -116,7 +119,7 @@ export class Admission {
       let tellMs = this.#clock.monotonicMs() + FIRST_REPORT_MS
       const look = (): void => {
         const nowMs = this.#clock.monotonicMs()
-        const refusal = this.#refusal(nowMs, view)
+        const refusal = view.refusal?.() ?? this.#refusal(nowMs, view)
         if (refusal !== null) {
           reject(refusal)
           return

@@ -33,7 +33,7 @@ import { BrokerError } from '../broker-error.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { peerAddresses } from '../config/cluster-config.ts'
 import { addressHash, addressText, identifyingAddresses, type Address } from './node-address.ts'
-import type { StoredNode } from './stored-addresses.ts'
+import type { StoredNode } from './stored-cluster.ts'
 
 const FORMER_ADDRESSES = 'former-addresses'
 const COPY_MARKER = 'copied-node'
@@ -134,6 +134,23 @@ export class CopyGuard {
     throw this.#copyError()
   }
 
+  /** The configured and stored URLs of each other node that may be dialled, by node ID. Call after `check`. */
+  urlsOf(stored: readonly StoredNode[]): Map<number, readonly string[]> {
+    const { config } = this.#options
+    const ids = [...stored.map(({ id }) => id), ...config.quorumVoters.map(({ nodeId }) => nodeId)]
+    return new Map(
+      ids
+        .filter((id) => id !== config.nodeId)
+        .map((nodeId) => {
+          const endpoints = stored.flatMap(({ id, endpoints }) => (id === nodeId ? endpoints : []))
+          return [
+            nodeId,
+            peerAddresses(nodeId, config, { quorum: [], registered: this.allowed(nodeId, endpoints) }),
+          ]
+        }),
+    )
+  }
+
   /** The stored endpoints of another node that may be dialled. */
   allowed<E extends Address>(nodeId: number, endpoints: readonly E[]): readonly E[] {
     const barred = this.#barred()
@@ -154,12 +171,9 @@ export class CopyGuard {
    * proves that this is the original cluster.
    */
   #barred(): readonly FormerNode[] {
-    const isOriginal = this.#former.some(({ id, endpoints }) => {
-      const hash = this.#options.peers.addressHashOf(id)
-      // A node of an earlier release announces the address hash 0 and cannot detect copied data directories, so treat its address
-      // as unchanged.
-      return hash === 0 || hash === addressHash(endpoints)
-    })
+    const isOriginal = this.#former.some(
+      ({ id, endpoints }) => this.#options.peers.addressHashOf(id) === addressHash(endpoints),
+    )
     if (isOriginal) this.#former = []
     return this.#former
   }

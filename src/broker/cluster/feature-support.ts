@@ -4,17 +4,14 @@
  */
 import {
   FEATURES,
-  FIRST_RELEASE_FEATURES,
   finalizedVersion,
   listFeatures,
-  MILLRACE_VERSION,
-  VersionLevel,
+  needsMigration,
   type FeatureRange,
   type FinalizedFeatures,
   type NodeFeatures,
   type SupportedFeature,
 } from '../../metadata/features.ts'
-import { initialLevel } from '../../controller/features.ts'
 import type { QuorumDescription } from '../../raft/raft-options.ts'
 import type { Peers } from '../../rpc/peers.ts'
 
@@ -33,6 +30,8 @@ export interface FeatureSupportOptions {
 export class FeatureSupport {
   /** The features that this node supports. */
   readonly own: readonly SupportedFeature[]
+  /** The nodes that were found running before this node joined the quorum (migration-guard.ts). */
+  surveyed: readonly NodeFeatures[] = []
   readonly #options: FeatureSupportOptions
 
   constructor(options: FeatureSupportOptions) {
@@ -40,34 +39,28 @@ export class FeatureSupport {
     this.#options = options
   }
 
-  /** This node, every voter (including one whose removal is not committed) and every connected node. */
+  /**
+   * This node, every voter (including one whose removal is not committed) and every connected node. Before a migration, also the
+   * surveyed nodes that have not connected since.
+   */
   nodes(): readonly NodeFeatures[] {
-    const { nodeId: ownId, peers, quorum } = this.#options
+    const { nodeId: ownId, peers, quorum, image } = this.#options
     const { voters = [], committedVoters = [] } = quorum() ?? {}
     const voterIds = new Set([...voters, ...committedVoters].map(({ id }) => id))
     const connectedIds = new Set((peers()?.describe() ?? []).map(({ nodeId }) => nodeId)).add(ownId)
-    return Array.from(new Set([...voterIds, ...connectedIds]), (nodeId) => ({
+    const unseen = needsMigration(finalizedVersion(image()))
+      ? this.surveyed.filter(({ nodeId }) => this.#featuresOf(nodeId) === null)
+      : []
+    const known = Array.from(new Set([...voterIds, ...connectedIds]), (nodeId) => ({
       nodeId,
       isConnected: connectedIds.has(nodeId),
       features: this.#featuresOf(nodeId),
     }))
-  }
-
-  /**
-   * Whether the feature level allows voters records in Kafka's layout. A new cluster writes its first voters record before it
-   * finalizes a level, so the initial level is used instead.
-   *
-   * @param isNewLog - Whether the metadata log was empty when this process started.
-   */
-  allowsKafkaVoters(isNewLog: boolean): boolean {
-    const finalized = finalizedVersion(this.#options.image())
-    const level = finalized === 0 && isNewLog ? initialLevel(MILLRACE_VERSION, this.nodes()) : finalized
-    return level >= VersionLevel.KAFKA_CONFIGS
+    return [...known, ...unseen]
   }
 
   #featuresOf(nodeId: number): readonly SupportedFeature[] | null {
     if (nodeId === this.#options.nodeId) return this.own
-    const announced = this.#options.peers()?.featuresOf(nodeId) ?? null
-    return announced?.length === 0 ? FIRST_RELEASE_FEATURES : announced
+    return this.#options.peers()?.featuresOf(nodeId) ?? null
   }
 }

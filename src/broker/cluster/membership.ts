@@ -14,9 +14,11 @@ import { sleep, within } from '../../base/wait.ts'
 import type { DiskCondition } from '../../controller/disk-conditions.ts'
 import { NOT_PROBED, type Reach } from '../../controller/unreachable-leaders.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
+import { FLOOR_LEVEL } from '../../metadata/features.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { BrokerError } from '../broker-error.ts'
+import { FINALIZE_REMEDY } from './migration-guard.ts'
 
 /** The part of the controller gateway that this class needs. It rejects if no controller was reached in time. */
 export interface MembershipGateway {
@@ -95,7 +97,7 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ],
   [
     'UNSUPPORTED_VERSION',
-    'this release does not support the finalized feature levels. Run the same release as the other brokers',
+    `the cluster is below feature level ${FLOOR_LEVEL}, unless it runs a newer release than this node. ${FINALIZE_REMEDY}`,
   ],
   [
     'INCONSISTENT_CLUSTER_ID',
@@ -493,7 +495,7 @@ function refused(
   name: string,
 ): BrokerError {
   if (isDedicatedController && name === 'INVALID_REGISTRATION') {
-    const cause = `it holds replicas, or the cluster is below feature level 3. Start it with the broker role, and run \`millrace cluster upgrade\` and \`millrace broker decommission ${brokerId} --drain-only\``
+    const cause = `it holds replicas. Start it with the broker role, and run  \`millrace broker decommission ${brokerId} --drain-only\``
     return new BrokerError(
       'BROKER_NOT_REGISTERED',
       `Cannot start node ${brokerId} as a dedicated controller: ${cause}`,

@@ -2,7 +2,7 @@
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import { FLOOR_LEVEL, isVersionFinalized } from '../../metadata/features.ts'
 import type { MetadataRecordKind } from '../../metadata/records.ts'
 import { snapshotRecords } from '../../metadata/snapshot.ts'
 import type { ClusterFacts } from '../../raft/core-state.ts'
@@ -86,7 +86,7 @@ export function clusterFacts(
   const listedIds = quorumVoters.map((voter) => voter.nodeId)
   const isUnlisted = listedIds.length > 0 && !listedIds.includes(nodeId)
   return {
-    allowsFoundingId: () => isVersionFinalized(image(), VersionLevel.FOUNDING_IDENTITY),
+    allowsFoundingId: () => isVersionFinalized(image(), FLOOR_LEVEL),
     // The nodes that may not find this leader by themselves. A node looks only among the voters in its log or its settings, and a
     // recovery may have chosen a node that is in neither.
     unawareNodeIds: (isRecovered) =>

@@ -18,7 +18,6 @@ import type { LogPorts } from '../../log/log-config.ts'
 import { LogError } from '../../log/log-error.ts'
 import { parseMetaProperties } from '../../log/manager/meta-properties.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { encodeMetadataRecord } from '../../metadata/records.ts'
 import { RECOVERY_EPOCH_STEP } from '../../raft/core-state.ts'
 import type { Founding } from '../../raft/founding.ts'
@@ -177,7 +176,6 @@ async function rewrite(
   }
   await writeQuorumState(files, directory, { ...NO_STATE, leaderEpoch: id.epoch })
   const records = Array.from(recoveredRecords(image, survivor), encodeMetadataRecord)
-  const layout = isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS) ? 'kafka' : 'legacy'
   const receiver = new SnapshotReceiver(files, directory)
   try {
     let position = 0
@@ -185,7 +183,6 @@ async function rewrite(
       { ...id, records, founding },
       clock.wallTimeMs(),
       new VoterSet([self]),
-      layout,
     )) {
       await receiver.write(id, position, batch)
       position += batch.length

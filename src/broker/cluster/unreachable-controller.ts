@@ -7,7 +7,6 @@
 import type { Controller } from '../../controller/controller.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import { liveBrokers } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { RaftQuorum } from '../../raft/raft-quorum.ts'
 import type { Peers } from '../../rpc/peers.ts'
 
@@ -71,11 +70,8 @@ export function resignWhenUnreachable(
   }
 
   controller.resignsIfUnreachable = () => {
-    const { epoch, image } = controller
-    const passiveIds = isVersionFinalized(image, VersionLevel.CONTROLLER_LINKS)
-      ? []
-      : image.dedicatedControllers
-    const ids = fetchingIds().filter((id) => !passiveIds.includes(id))
+    const { epoch } = controller
+    const ids = fetchingIds()
     const isOnlyDialled = new Map<number, boolean>()
     for (const { nodeId, isDialled } of peers.describe())
       isOnlyDialled.set(nodeId, isDialled && isOnlyDialled.get(nodeId) !== false)

@@ -8,7 +8,7 @@
  * docs/development/node-identity.md has the safety argument.
  */
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
-import { isVersionFinalized, VersionLevel, type FinalizedFeatures } from '../../metadata/features.ts'
+import type { FinalizedFeatures } from '../../metadata/features.ts'
 import { QuorumError } from '../../raft/metadata-quorum.ts'
 import type { QuorumDescription } from '../../raft/raft-options.ts'
 import { VoterSet, type Endpoint, type Voter } from '../../raft/voter-set.ts'
@@ -75,7 +75,7 @@ export class VoteRenewal {
 
   async #advance(): Promise<void> {
     const { clock, logger } = this.#ports
-    while (this.#controller.isActive && allowsRenewal(this.#controller.image)) {
+    while (this.#controller.isActive) {
       const described = this.#quorum.describe()
       const nowMs = clock.monotonicMs()
       const epoch = described.leaderEpoch
@@ -127,21 +127,16 @@ export function findRenewalStep(
  */
 export function describeAwaitedVote(
   { voters, committedVoters, renewal = null }: QuorumDescription,
-  image: FinalizedFeatures,
   self: Voter,
 ): string | null {
   const intended = renewal === null ? voters : [...voters, renewal]
   const voter = intended.find(({ id }) => id === self.id)
-  if (voter === undefined || intended.length < VOTERS_MIN || !allowsRenewal(image)) return null
+  if (voter === undefined || intended.length < VOTERS_MIN) return null
   if (new VoterSet(voters).has(self) && new VoterSet(committedVoters).has(self)) return null
   if (isAtRecordedAddress(voter, self.endpoints))
     return 'This node has a new data directory, and waits for the controller to renew its vote'
   const recorded = identifyingAddresses(voter.endpoints ?? []).join(', ') || 'an unknown address'
   return `Cannot renew the vote of node ${self.id}: it belongs to another data directory at ${recorded}. If this machine replaces that one, run "millrace cluster quorum remove ${self.id}" and "millrace cluster quorum add ${self.id}"`
-}
-
-function allowsRenewal(image: FinalizedFeatures): boolean {
-  return isVersionFinalized(image, VersionLevel.VOTE_RENEWAL)
 }
 
 function findCaughtUpDirectory({ replicas }: QuorumDescription, voter: Voter, nowMs: number): string | null {

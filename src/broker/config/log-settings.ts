@@ -1,13 +1,11 @@
 /** Converts topic and broker settings into the options of logs. */
 import { DEFAULT_LOG_CONFIG, SEGMENT_BYTES_MAX, type LogConfig } from '../../log/log-config.ts'
-import type { JournalOptions } from '../../log/journal/journal.ts'
 import type { LogManagerOptions } from '../../log/manager/log-manager-options.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { isInternalTopic } from '../../metadata/topic-name.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 
 type MaintenanceOption =
   | 'reserveBytes'
@@ -77,28 +75,13 @@ export function toMaintenanceOptions(broker: BrokerConfig): Pick<LogManagerOptio
   }
 }
 
-/** @param image - Null until the broker has started. */
-export function toJournalOptions(broker: BrokerConfig, image: () => ClusterImage | null): JournalOptions {
-  const isFinalized = (level: VersionLevel): boolean => {
-    const current = image()
-    return current !== null && isVersionFinalized(current, level)
-  }
-  return {
-    bytesMax: broker.journalBytes,
-    activeLogsMin: broker.journalMinPartitions,
-    isAllowed: () => isFinalized(VersionLevel.JOURNAL),
-    allowsSyncProof: () => isFinalized(VersionLevel.JOURNAL_SYNC_PROOF),
-  }
-}
-
 /**
  * Whether the batches that this replica receives have validated timestamps (see `LogManagerOptions`). That holds for an in-sync
- * replica once the feature level is finalized: every leader then validates timestamps, and the replica already has all older
- * batches.
+ * replica: every leader validates timestamps, and the replica already has all older batches.
  */
 export function receivesValidatedBatches(image: ClusterImage, nodeId: number, log: PartitionLog): boolean {
   const isr = image.topicsById.get(log.topicId)?.partitions[log.partition]?.isr ?? []
-  return isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS) && isr.includes(nodeId)
+  return isr.includes(nodeId)
 }
 
 /** Converts Kafka's largest values, which mean "no limit", to Infinity. */

@@ -67,11 +67,6 @@ export function readProperties(
       )
     } else settings.push({ name, source, value: unmask(node.escapedValue), javaValue: unmask(node.value) })
   }
-  if (/^\s*[#!][^\n]*\r\s*log\.dir\s*=/.test(text.split('\n', 1)[0]!)) {
-    report.warnings.push(
-      `${path} has CR line ends, and earlier releases ignored its settings, including log.dir. Any data they wrote is in the default directory, millrace-data. Save the file with LF line ends to remove this warning`,
-    )
-  }
   return settings
 }
 

@@ -15,6 +15,6 @@ export interface CoordinatorKind {
   readonly find: (key: string) => number | null
   /** @returns Null if the client may look for the key's coordinator. */
   readonly findDenial: (access: Access, key: string) => Outcome | null
-  /** @returns The error if the cluster's feature level does not support this coordinator yet, or else null. */
-  readonly findUnsupported: (apiVersion: number) => Outcome | null
+  /** @returns The error if the cluster cannot have this coordinator until an operator acts, or else null. */
+  readonly findObstacle?: () => Outcome | null
 }

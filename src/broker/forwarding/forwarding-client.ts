@@ -36,7 +36,7 @@ import {
   type RetryGuard,
   type RetryOrder,
 } from '../handlers/api-declaration.ts'
-import { PRINCIPAL_SINCE_VERSION, principalFields } from '../authorization/forwarded-principal.ts'
+import { principalFields } from '../authorization/forwarded-principal.ts'
 import type { Served } from '../handlers/rule.ts'
 import type { ClientCall, LocalResponse } from '../handlers/serve-request.ts'
 
@@ -244,7 +244,6 @@ export class ForwardingClient {
     if (recordBytesMax !== undefined && services.responseBudget.isExhausted)
       await responseBudgetAvailable(services, clock.monotonicMs() + waitMs)
     const answerBytesMax = recordBytesMax === undefined ? 0 : fetchBudget.take(recordBytesMax(body))
-    const isRestricted = services.authorizer.accessOf(context, api.name) !== null
     const link = this.#linkTo(target, kind, services.limits.userOf(context))
     const afterClose = api.afterClose?.(body) ?? null
     // Decide whether the request must finish even after the client disconnects. An offset commit must only if the connection is
@@ -266,10 +265,7 @@ export class ForwardingClient {
           clientHost: context.clientHost,
           ...principalFields(context.principal),
         },
-        {
-          timeoutMs: waitMs + RESPONSE_TIMEOUT_MS,
-          version: isRestricted ? PRINCIPAL_SINCE_VERSION : undefined,
-        },
+        { timeoutMs: waitMs + RESPONSE_TIMEOUT_MS },
       )
       services.counters.forwardedCount++
       if (response.muteMs > 0)

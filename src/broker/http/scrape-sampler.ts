@@ -10,7 +10,6 @@ import { within } from '../../base/wait.ts'
 import type { Clock, Logger } from '../../env/index.ts'
 import type { DiskSpace } from '../../log/space/disk-reserve.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'
 
 /**
  * The time limit for one sample. It is well below Prometheus' default scrape timeout of 10 s, so that one stalled broker does not
@@ -72,7 +71,7 @@ export class ScrapeSampler {
     const image = this.#options.image()
     const places = [...laggedPartitions()].filter(({ topic, partition }) => {
       const leaderId = image.topicsByName.get(topic)?.partitions[partition]?.leader ?? null
-      return leaderId !== null && leaderId !== nodeId && servesOffsets(image, leaderId)
+      return leaderId !== null && leaderId !== nodeId
     })
     const endOffsets = new Map<string, Map<number, number>>()
     for (const { topic, partition, offset } of await findHighWatermarks(places))
@@ -97,10 +96,4 @@ export class ScrapeSampler {
       .finally(() => (this.#readingDisk = null)))
     return (await within(this.#clock, SAMPLE_TIMEOUT_MS, reading)) ?? null
   }
-}
-
-/** Whether a broker accepts the `offsets` peer connection. Brokers of the first release reject it. */
-function servesOffsets(image: ClusterImage, brokerId: number): boolean {
-  const features = image.brokers.get(brokerId)?.features ?? []
-  return features.some(({ name, max }) => name === MILLRACE_VERSION && max > VersionLevel.INITIAL)
 }

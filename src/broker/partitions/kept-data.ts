@@ -11,7 +11,7 @@ import type { LogManager, SetAsideRecords } from '../../log/manager/log-manager.
 import type { KeptLog } from '../../log/manager/kept-logs.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
-import { finalizedVersion, VersionLevel } from '../../metadata/features.ts'
+import { finalizedVersion, FormerLevel } from '../../metadata/features.ts'
 import type { EpochEnd } from '../../replication/follower-state.ts'
 
 /** The space limit is the smaller of `BYTES_MAX` and `VOLUME_SHARE_MAX` of the volume. It is 0 while disk space is low. */
@@ -69,10 +69,10 @@ export async function boundKeptData(source: KeptDataSource): Promise<void> {
  * an election by log comparison, and lower levels record neither.
  */
 export function mayHaveLostSince(state: PartitionImage, leaderEpoch: number, featureLevel: number): boolean {
-  if (featureLevel < VersionLevel.LOG_COMPARISON) return true
+  if (featureLevel < FormerLevel.LOG_COMPARISON) return true
   const isSameQuorum =
     leaderEpoch <= state.leaderEpoch && state.leaderEpoch - leaderEpoch < PARTITION_EPOCH_STEP / 2
-  const lossEpoch = featureLevel < VersionLevel.ACCEPTED_LOSS ? state.recoveryEpoch : state.lossEpoch
+  const lossEpoch = featureLevel < FormerLevel.ACCEPTED_LOSS ? state.recoveryEpoch : state.lossEpoch
   return !isSameQuorum || (lossEpoch ?? -1) > leaderEpoch
 }
 

@@ -32,7 +32,6 @@ import {
 } from '../../metadata/cluster-image.ts'
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
-import { isVersionFinalized, VersionLevel, finalizedVersion } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { partitionOfRemoteLog, remoteLogKey } from '../../metadata/remote-logs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
@@ -315,7 +314,7 @@ export class PartitionRegistry {
         if (
           error instanceof FileError ||
           isLossAccepted(this.#image, topic.partitions[index]!, this.#options.nodeId, served.config) ||
-          (await this.#logs.replaceDamaged(topic, index, served, this.#image)) ||
+          (await this.#logs.replaceDamaged(topic, index, served)) ||
           (await this.#logs.retryUnreadable(served.name, index, served))
         )
           indexes.push(index)
@@ -511,7 +510,7 @@ export class PartitionRegistry {
    */
   #retireIfReplaceable(partition: Partition, state: PartitionImage): boolean {
     if (!isDamaged(partition) || state.leaderEpoch <= partition.followedEpoch) return false
-    if (!isLedWithout(this.#image, state, this.#options.nodeId)) return false
+    if (!isLedWithout(state, this.#options.nodeId)) return false
     this.#retire(partition, 'NOT_LEADER_OR_FOLLOWER')
     return true
   }
@@ -561,8 +560,6 @@ export class PartitionRegistry {
       findBroker: (brokerId) => this.#image.brokers.get(brokerId),
       replicaLagMsMax: this.#cluster.replicaLagMsMax,
       disconnected: this.#cluster.disconnected,
-      comparesLogs: () => isVersionFinalized(this.#image, VersionLevel.LOG_COMPARISON),
-      guardsCommitted: () => isVersionFinalized(this.#image, VersionLevel.ACCEPTED_LOSS),
       onDispute: onReplicaFailed,
       hasLease: this.#options.hasLease,
       syncMetadata: this.#options.syncMetadata,
@@ -588,9 +585,7 @@ export class PartitionRegistry {
 
   /** The topics on this broker whose settings a metadata change affects. */
   *#reconfigured(delta: ImageDelta): IterableIterator<[name: string, served: ServedTopic]> {
-    const touchesAll =
-      finalizedVersion(delta.before) !== finalizedVersion(delta.after) ||
-      delta.changedConfigs.some(({ type }) => type === BROKER_RESOURCE)
+    const touchesAll = delta.changedConfigs.some(({ type }) => type === BROKER_RESOURCE)
     if (touchesAll) {
       yield* this.#topics
       return

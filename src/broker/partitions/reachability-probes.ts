@@ -13,7 +13,6 @@
 import type { Reach } from '../../controller/unreachable-leaders.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import { liveBrokers, type ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 
 /**
  * The number of consecutive probes with the same result after which a broker is marked reachable or unreachable. They span a
@@ -96,8 +95,7 @@ export class ReachabilityProbes {
     for (const id of this.#links.keys()) if (!ids.includes(id)) this.#links.delete(id)
     const isNeeded =
       hasUnresponsiveLeader() || isRequested() || this.reach.reachableIds.length < this.#links.size
-    // Do not probe below this feature level, because brokers of the first release would reject the probe's connection.
-    if (!isNeeded || !isVersionFinalized(image, VersionLevel.LOG_COMPARISON)) this.#links.clear()
+    if (!isNeeded) this.#links.clear()
     else for (const id of ids) void probe(id).then((hasResponded) => this.#record(id, hasResponded))
   }
 

@@ -11,7 +11,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { finalizedVersion } from '../../metadata/features.ts'
 import { mayHaveLostSince } from './kept-data.ts'
-import { comparesLogs, isCandidate, isLedWithout } from './replica-status.ts'
+import { isCandidate, isLedWithout } from './replica-status.ts'
 import { createLog } from './stray-logs.ts'
 
 export interface LogFaults {
@@ -68,10 +68,9 @@ export class ReplicaLogs {
    */
   async #quarantineOtherTopic(topic: TopicImage, index: number): Promise<void> {
     const { logs, nodeId } = this.#options
-    const image = this.#image()
     const log = logs.get(topic.name, index)
     if (log === undefined || log.topicId === topic.id || log.logEndOffset === 0) return
-    if (!comparesLogs(image) || !isCandidate(image, topic.partitions[index]!, nodeId)) return
+    if (!isCandidate(topic.partitions[index]!, nodeId)) return
     const message = `Cannot open the log ${log.directory}: it has topic ID ${log.topicId}, expected ${topic.id}`
     await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
   }
@@ -83,7 +82,6 @@ export class ReplicaLogs {
    */
   async #resolveSuspectEpoch(topic: TopicImage, index: number): Promise<void> {
     const { logs, nodeId } = this.#options
-    const image = this.#image()
     const log = logs.get(topic.name, index)
     if (log?.topicId !== topic.id || log.suspectEpoch === null) return
     const { offset, batchEpoch, checkpointEpoch } = log.suspectEpoch
@@ -96,10 +94,10 @@ export class ReplicaLogs {
       )
       return logs.repairEpoch(log)
     }
-    const candidates = state.replicas.filter((id) => isCandidate(image, state, id))
+    const candidates = state.replicas.filter((id) => isCandidate(state, id))
     const isReliedOn =
       candidates.length === 0 || [...candidates, ...(state.verifiedReplicas ?? [])].includes(nodeId)
-    if (!comparesLogs(image) || isReliedOn || offset < log.logStartOffset) {
+    if (isReliedOn || offset < log.logStartOffset) {
       this.#logger.warn(
         'The last batch of a log contradicts the leader epoch checkpoint; keeping it. Check the disk, and compare the replicas at that offset',
         { event: 'partition.epoch_unconfirmed', ...fields },
@@ -117,20 +115,16 @@ export class ReplicaLogs {
   }
 
   /**
-   * Whether to serve a log that lacks its oldest segments without waiting for an operator. Below the feature level
-   * `LOG_COMPARISON`, the answer is yes for the last electable replica, because the controller cannot compare logs to find a
-   * better leader. From that level on, it is yes only if the partition has a single replica and retention may have deleted the
-   * segments.
+   * Whether to serve a log that lacks its oldest segments without waiting for an operator. That is so only if the
+   * partition has a single replica, and retention may have deleted the segments.
    */
   #acceptsMissingStart(topic: string, index: number): boolean {
-    const { logs, nodeId } = this.#options
+    const { logs } = this.#options
     const image = this.#image()
     const error = logs.quarantined.get(logDirectoryName(topic, index))
     const state = image.topicsByName.get(topic)?.partitions[index]
     if (!(error instanceof MissingStartError) || state === undefined) return false
-    if (comparesLogs(image)) return state.replicas.length === 1 && !error.isCertain
-    const electable = [...state.isr, ...state.eligibleLeaderReplicas]
-    return state.leader === nodeId && electable.every((id) => id === nodeId)
+    return state.replicas.length === 1 && !error.isCertain
   }
 
   /** Removes the log of a partition whose topic a committed record has deleted. */
@@ -183,7 +177,7 @@ export class ReplicaLogs {
     if (log.config.durability === 'memory') return false
     const isBehind = log.sizeBytes > 0 && !state.isr.includes(nodeId)
     const mayDiffer = !isVerified || mayHaveLostSince(state, log.latestEpoch, finalizedVersion(image))
-    if (isBehind && comparesLogs(image) && mayDiffer) return true
+    if (isBehind && mayDiffer) return true
     return (await logs.listSetAside()).some(
       ({ path, cause, isRestored }) =>
         path.startsWith(`${log.directory}/`) && cause !== 'torn' && !isRestored,
@@ -216,16 +210,11 @@ export class ReplicaLogs {
    *
    * @returns Whether the log was set aside, so that a new one can be created.
    */
-  async replaceDamaged(
-    topic: TopicImage,
-    index: number,
-    served: LogFaults,
-    image: ClusterImage,
-  ): Promise<boolean> {
+  async replaceDamaged(topic: TopicImage, index: number, served: LogFaults): Promise<boolean> {
     const { logs, nodeId } = this.#options
     const partition = topic.partitions[index]
     if (partition === undefined || !logs.quarantined.has(logDirectoryName(topic.name, index))) return false
-    if (!isLedWithout(image, partition, nodeId)) return false
+    if (!isLedWithout(partition, nodeId)) return false
     return this.setDamagedAside(topic, index, served, served.faults.get(index)!)
   }
 

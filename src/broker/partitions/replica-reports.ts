@@ -6,19 +6,11 @@ import { REPORTED_EPOCHS_MAX } from '../../controller/log-comparison.ts'
 import { logDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { lastRecordEpoch } from '../../replication/follower-state.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
-import {
-  comparesLogs,
-  hasSuccessor,
-  isCandidate,
-  isCountedOn,
-  isDamaged,
-  isLossAccepted,
-} from './replica-status.ts'
+import { hasSuccessor, isCandidate, isCountedOn, isDamaged, isLossAccepted } from './replica-status.ts'
 
 export type FailedReplica = RequestOf<'ResignReplicas'>['partitions'][number]
 export type LogEnd = RequestOf<'ResignReplicas'>['logEnds'][number]
@@ -62,7 +54,7 @@ export function* failedReplicas({
       yield { topicId, partitionId, leaderEpoch, hasLog: true, isIncomplete }
     // Report a damaged replica only if another can take over. Otherwise its readable part is still served.
     else if (isDamaged(partition) && hasSuccessor(image, state, nodeId)) {
-      if (isCandidate(image, state, nodeId) || leaderEpoch <= partition.followedEpoch)
+      if (isCandidate(state, nodeId) || leaderEpoch <= partition.followedEpoch)
         yield { topicId, partitionId, leaderEpoch, hasLog: false, isIncomplete }
     }
   }
@@ -73,7 +65,7 @@ export function* failedReplicas({
     // Only a quarantined log counts as corrupt. Other failures, such as a full disk, leave the log intact.
     const isCorrupt = logs.quarantined.has(logDirectoryName(name, partitionId))
     if (isCorrupt && isLossAccepted(image, state, nodeId, partitions.topicConfig(name))) continue
-    if (isCorrupt ? isCandidate(image, state, nodeId) : isCountedOn(state, nodeId)) {
+    if (isCorrupt ? isCandidate(state, nodeId) : isCountedOn(state, nodeId)) {
       const { leaderEpoch } = state
       yield { topicId: topic.id, partitionId, leaderEpoch, hasLog: !isCorrupt, isIncomplete: isCorrupt }
     }
@@ -90,8 +82,7 @@ export function* findDisputes({ partitions }: ReplicaSource): IterableIterator<D
  * Takes the commit points (positions that cover every committed record of a partition) that the controller has yet to record. The
  * caller must send them, because their leaders commit nothing until the controller has decided.
  */
-export function* takeCommitPoints({ image, partitions }: ReplicaSource): IterableIterator<ReportedPoint> {
-  if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return
+export function* takeCommitPoints({ partitions }: ReplicaSource): IterableIterator<ReportedPoint> {
   for (const { topicId, index, commitPoints } of select(partitions, (each) => each.commitPoints.isDue)) {
     const point = commitPoints.take()
     if (point !== null) yield { topicId, partitionId: index, ...point }
@@ -102,8 +93,7 @@ export function* takeCommitPoints({ image, partitions }: ReplicaSource): Iterabl
  * Whether this broker's shutdown has stopped the commits of a partition whose commit point (a position that covers every
  * committed record) the controller has not recorded yet.
  */
-export function awaitsCommitPoints(image: ClusterImage, partitions: ReplicaSource['partitions']): boolean {
-  if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return false
+export function awaitsCommitPoints(partitions: ReplicaSource['partitions']): boolean {
   return select(partitions, ({ commitPoints }) => commitPoints.isAwaited).length > 0
 }
 
@@ -117,7 +107,6 @@ export function findLogEnds({ image, partitions, logs }: ReplicaSource): {
 } {
   const ends: LogEnd[] = []
   let isPartial = false
-  if (!comparesLogs(image)) return { ends, isPartial }
   for (const partition of select(partitions, ({ leaderId }) => leaderId === null)) {
     const { topicId, index: partitionId, leaderEpoch, stopped, log } = partition
     if (stopped !== null || log.config.durability === 'memory') continue

@@ -5,21 +5,18 @@
 import { isAvailable } from '../../controller/elections.ts'
 import { candidatesOf } from '../../controller/partition-change.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { Partition } from '../../replication/partition.ts'
 
 /** Whether another replica has every committed record and can lead now. */
 export function hasSuccessor(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
   if (partition.isr.some((id) => id !== brokerId)) return true
-  return (
-    comparesLogs(image) && candidatesOf(partition).some((id) => id !== brokerId && isAvailable(image, id))
-  )
+  return candidatesOf(partition).some((id) => id !== brokerId && isAvailable(image, id))
 }
 
 /** Whether another broker leads, and no election would rely on this broker's replica. */
-export function isLedWithout(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
-  return partition.leader !== null && !isCandidate(image, partition, brokerId)
+export function isLedWithout(partition: PartitionImage, brokerId: number): boolean {
+  return partition.leader !== null && !isCandidate(partition, brokerId)
 }
 
 /** Whether a broker's replica is in the ISR or the ELR, and so may be elected without checking its log. */
@@ -28,8 +25,8 @@ export function isCountedOn({ isr, eligibleLeaderReplicas }: PartitionImage, bro
 }
 
 /** Whether an election may rely on the replica, including an election that compares the replicas' logs. */
-export function isCandidate(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
-  return comparesLogs(image) ? candidatesOf(partition).includes(brokerId) : isCountedOn(partition, brokerId)
+export function isCandidate(partition: PartitionImage, brokerId: number): boolean {
+  return candidatesOf(partition).includes(brokerId)
 }
 
 /**
@@ -43,7 +40,7 @@ export function isLossAccepted(
   brokerId: number,
   config: Pick<TopicConfig, 'uncleanLeaderElectionEnable'>,
 ): boolean {
-  if (!comparesLogs(image) || leader !== brokerId || !isRecovering) return false
+  if (leader !== brokerId || !isRecovering) return false
   return (
     !config.uncleanLeaderElectionEnable || !replicas.some((id) => id !== brokerId && isAvailable(image, id))
   )
@@ -52,8 +49,4 @@ export function isLossAccepted(
 /** Whether a read has found corruption in a replica whose remaining records are still served. */
 export function isDamaged({ stopped, log }: Partition): boolean {
   return stopped === null && log.damage !== null
-}
-
-export function comparesLogs(image: ClusterImage): boolean {
-  return isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
 }

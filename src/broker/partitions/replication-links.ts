@@ -156,11 +156,9 @@ function linkTo(peers: Peers, leaderId: number, purpose: 'replica' | 'bulk-repli
 }
 
 function bulkLinkTo(peers: Peers, leaderId: number, bulkBytes: number): BulkLink {
-  let main: PeerChannel | undefined
   return {
     ...linkTo(peers, leaderId, 'bulk-replica'),
     bulkBytes,
-    isSupported: () => (main ??= peers.channel(leaderId, 'replica')).hasBulkLane === true,
     connect: () => {
       peers.connect(leaderId, 'bulk-replica')
       return peers.channel(leaderId, 'bulk-replica').isConnected

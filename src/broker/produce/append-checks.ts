@@ -10,7 +10,6 @@
  */
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
@@ -80,11 +79,6 @@ export class AppendChecks {
    */
   findMissing({ requiredChecks }: PartitionData, config: TopicConfig): string | null {
     const missing = requiredChecks & ~checksOf(config)
-    if (
-      (requiredChecks & CHECKS_NAME) !== 0 &&
-      !isVersionFinalized(this.#parts.image(), VersionLevel.NAMED_JOBS)
-    )
-      return `Cannot append a job with a name: ${upgradeRequired(this.#parts.image(), VersionLevel.NAMED_JOBS)}`
     if (missing === 0) return null
     if ((missing & CHECKS_NAME) !== 0)
       return "Cannot append a job with a name: the topic's retention.share.groups lists no queue. Run millrace queue create"

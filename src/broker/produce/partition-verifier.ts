@@ -25,7 +25,6 @@ export interface TransactionalWriter {
 }
 
 export interface TransactionsPort {
-  readonly isEnabled: boolean
   verifier(writer: TransactionalWriter): PartitionVerifier
 }
 

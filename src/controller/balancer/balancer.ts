@@ -11,7 +11,6 @@ import type { Clock, Logger } from '../../env/index.ts'
 import { liveBrokers, type ClusterImage } from '../../metadata/cluster-image.ts'
 import { balancerConfigOf, balancerConfigShape, isExcluded } from '../../metadata/config-runtime.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { BalanceRun } from '../../metadata/management-records.ts'
 import type { MetadataRecordInput } from '../../metadata/records.ts'
 import { findFullTarget, targetsOf } from '../../placement/disk-room.ts'
@@ -119,7 +118,7 @@ export class Balancer {
    */
   tick(): void {
     const image = this.#host.image()
-    if (this.#isRoundDue || !isVersionFinalized(image, VersionLevel.BALANCER)) return
+    if (this.#isRoundDue) return
     if (activeRun(image) === null && !balancerConfigOf(image, this.#host.staticEntries).isContinuous) return
     this.#isRoundDue = true
     void this.#turns
@@ -131,8 +130,6 @@ export class Balancer {
   async #serve(request: Request): Promise<Response> {
     const { action, throttleBytesPerSecond: throttle } = request
     const image = this.#host.image()
-    if (!isVersionFinalized(image, VersionLevel.BALANCER))
-      throw refusal('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.BALANCER))
     if (action === BalanceAction.CANCEL) {
       await this.#write(cancelRun)
       if (activeRun(image) !== null)

@@ -90,7 +90,7 @@ export class FrameBuilder {
   /**
    * Completes the frame's header and CRC.
    *
-   * @param syncedBytes - Null writes version 1, which older releases read.
+   * @param syncedBytes - Null writes version 1, for a file that appears only after it has been synced.
    * @returns The frame, borrowed until the next `add`.
    */
   seal(sequence: number, syncedBytes: number | null = null): Uint8Array {

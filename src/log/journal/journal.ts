@@ -54,13 +54,6 @@ const PADDED_COMMITS_MIN = 8
 const NO_SPACE_PAUSE_MS = 5000
 
 export interface JournalOptions {
-  /** Whether the feature level allows the journal. Once true, it stays true. */
-  readonly isAllowed: () => boolean
-  /**
-   * Whether the feature level allows two format extensions: frames that record how much of the file was synced before them, and
-   * zero padding at the end of a file. Default: no.
-   */
-  readonly allowsSyncProof?: () => boolean
   /** The limit on the total size of the journal's files. 0 disables the journal. */
   readonly bytesMax: number
   /** The journal is used while at least this many logs are being written to. */
@@ -103,7 +96,6 @@ export class Journal {
   /** Callbacks of logs that wait for the current commit to end before they revoke entries or write. */
   #waiting: (() => void)[] = []
   #pausedUntilMs = -Infinity
-  #isAllowed = false
   #isStopped = false
 
   constructor(
@@ -143,8 +135,7 @@ export class Journal {
     if (size > WRITE_BYTES_MAX || this.#isStopped) return false
     const nowMs = this.#clock.monotonicMs()
     if (this.#activity.record(member, nowMs) < this.#options.activeLogsMin) return false
-    this.#isAllowed ||= this.#options.isAllowed()
-    if (!this.#isAllowed || nowMs < this.#pausedUntilMs) return false
+    if (nowMs < this.#pausedUntilMs) return false
     const entry = { owner: member.owner, baseOffset, endOffset, chunks, size }
     if (this.#files.weight + this.#queuedWeight + weightOf(entry) > this.#options.bytesMax) return false
     member.queued(baseOffset, endOffset, size)
@@ -275,7 +266,7 @@ export class Journal {
       if (size > 0) file.members.set(member, endOffset)
     })
     // The whole file is synced at this point, because every earlier commit ended with a sync.
-    const syncedBytes = this.#options.allowsSyncProof?.() === true ? file.size : null
+    const syncedBytes = file.size
     for (const builder of commit.frames) {
       if (this.isStopped) return
       const frame = builder.seal(file.sequence, syncedBytes)
@@ -297,11 +288,11 @@ export class Journal {
 
   /** How many zeros to append to the file, so that the next commits overwrite them: see `journal-file.ts`. */
   #paddingAfter(commit: JournalCommit, file: JournalFile): number {
-    const { allowsSyncProof, bytesMax } = this.#options
+    const { bytesMax } = this.#options
     const bytes = Math.min(PADDING_BYTES_MAX, Math.floor(bytesMax * PADDING_SHARE_MAX))
     const smallBytes = bytes / PADDED_COMMITS_MIN
     if (file.paddingBytes >= smallBytes || commit.weight > smallBytes) return 0
-    if (this.#isStopped || !file.supportsPadding || allowsSyncProof?.() !== true) return 0
+    if (this.#isStopped || !file.supportsPadding) return 0
     return this.#files.weight + this.#queuedWeight + bytes <= bytesMax ? bytes : 0
   }
 

@@ -54,7 +54,7 @@ export interface LogManagerOptions {
 }
 
 export const DEFAULTS = {
-  journal: { isAllowed: (): boolean => false, bytesMax: 0, activeLogsMin: Infinity },
+  journal: { bytesMax: 0, activeLogsMin: Infinity },
   tailCacheBytes: 128 * 2 ** 20,
   retentionCheckMs: 300_000,
   producerExpiryCheckMs: 600_000,

@@ -18,8 +18,5 @@ export const avroRules: FormatRules<AvroSchema> = {
   },
   identify: printAvro,
   identifyFormerly: (schema) => (normalizes) => printAvro(schema, normalizes, true),
-  traits: ({ hasSharedImport }) => ({
-    novelty: hasSharedImport ? 'a type that several references declare' : null,
-  }),
   compare: (reader, writer) => compareAvro(reader.root, writer.root),
 }

@@ -46,8 +46,6 @@ export interface AvroSchema {
   readonly declared: readonly AvroNamed[]
   /** Whether the schema uses a type before declaring it. */
   readonly hasForwardReference: boolean
-  /** Whether several referenced schemas declare the same type. */
-  readonly hasSharedImport: boolean
 }
 
 interface Names {
@@ -72,9 +70,8 @@ export function parseAvro({ text, imports }: SchemaSource): AvroSchema {
     return { ...names, root }
   }
   // Parse each distinct text once, because one schema may be referenced under the names of several of its types.
-  const references = Array.from(new Map(imports.map((one) => [one.text, one.name])), ([source, name]) =>
-    inImport(name, () => parse(source)),
-  )
+  for (const [source, name] of new Map(imports.map((one) => [one.text, one.name])))
+    inImport(name, () => parse(source))
   const imported = new Set(types.values())
   const { root, hasForwardReference } = parse(text)
   return {
@@ -82,7 +79,6 @@ export function parseAvro({ text, imports }: SchemaSource): AvroSchema {
     imported,
     declared: [...types.values()].slice(imported.size),
     hasForwardReference,
-    hasSharedImport: references.some(({ repeats }) => repeats.length > 0),
   }
 }
 

@@ -21,14 +21,12 @@ export interface FormatRules<Parsed> {
    * gives the same results as the current one.
    */
   identifyFormerly(schema: Parsed, source: SchemaSource): ((normalizes: boolean) => string) | null
-  traits(schema: Parsed): SchemaTraits
+  traits?(schema: Parsed): SchemaTraits
   /** Why `reader` cannot read all data of `writer`; empty if it can. */
   compare(reader: Parsed, writer: Parsed, policy: CompatibilityPolicy): Finding[]
 }
 
 export interface SchemaTraits {
-  /** Describes a feature of the schema that brokers at `millrace.version` 3 cannot parse. Null if there is none. */
-  readonly novelty: string | null
   /**
    * True if the schema's Protobuf messages can be numbered in two ways (see `SchemaSource.messageIndexes`). False if the schema
    * shows which way its sender uses.

@@ -7,15 +7,13 @@ import { quote, SchemaFault } from '../core/schema-fault.ts'
 
 type Lookup = Record<string, Schema | boolean>
 
-/** Registers each `$dynamicAnchor` as a plain anchor too. @returns The URIs added to `lookup`. */
-export function addDynamicAnchors(nodes: Iterable<Schema>, lookup: Lookup): string[] {
-  return [...nodes].flatMap((node) => {
+/** Registers each `$dynamicAnchor` as a plain anchor too.  */
+export function addDynamicAnchors(nodes: Iterable<Schema>, lookup: Lookup): void {
+  for (const node of nodes) {
     const name: unknown = node['$dynamicAnchor']
     const uri = typeof name === 'string' ? `${resourceOf(node)}#${name}` : null
-    if (uri === null || uri in lookup) return []
-    lookup[uri] = node
-    return [uri]
-  })
+    if (uri !== null && !(uri in lookup)) lookup[uri] = node
+  }
 }
 
 /**

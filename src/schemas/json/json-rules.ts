@@ -17,6 +17,5 @@ export const jsonRules: FormatRules<JsonSchema> = {
   print,
   identify: print,
   identifyFormerly: (schema) => (normalizes) => print(schema, normalizes, true),
-  traits: ({ novelty }) => ({ novelty }),
   compare: compareJsonSchemas,
 }

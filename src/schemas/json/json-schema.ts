@@ -28,8 +28,6 @@ export interface JsonSchema {
   readonly written: ReadonlyMap<object, JsonObject>
   /** The reason why a `$dynamicRef` cannot be applied, or null. Validation ignores such a reference. */
   readonly dynamicFault: SchemaFault | null
-  /** See `SchemaTraits`. */
-  readonly novelty: string | null
 }
 
 const BASE = 'https://schemas.invalid/'
@@ -103,8 +101,6 @@ export function parseJsonSchema(
   const places = new Map<Schema, string>()
   const documents = new Map<string, JsonNode>()
   const written = new Map<object, JsonObject>()
-  const dynamicAnchors = new Set<string>()
-  let novelty: string | null = null
   const parse = (source: string): unknown => parseJson(source, SCHEMA_DEPTH_MAX, { numbers: 'exact' })
   const load = (name: string, json: unknown): JsonNode => {
     const node = mapNumbers(json, Number, written) as JsonNode
@@ -117,7 +113,7 @@ export function parseJsonSchema(
       throw new SchemaFault('', `an $id or $ref is invalid: ${shorten((error as Error).message)}`)
     }
     Object.assign(lookup, own)
-    for (const uri of addDynamicAnchors(nodes.keys(), lookup)) dynamicAnchors.add(uri)
+    addDynamicAnchors(nodes.keys(), lookup)
     const isOld = typeof node === 'object' && /draft-0[3-7]/.test(node.$schema ?? '')
     for (const [schema, place] of nodes) {
       modernize(schema, place, isOld)
@@ -133,12 +129,10 @@ export function parseJsonSchema(
   const document = parse(text)
   const root = load('', document)
   const find = (schema: Schema): JsonNode | undefined => {
-    if (dynamicAnchors.has(schema.__absolute_ref__ ?? '')) novelty = 'a $ref to a $dynamicAnchor'
     const found = resolve(schema, lookup, documents)
     const [address = ''] = (schema.__absolute_ref__ ?? '').split('#')
     const meta = found === undefined && !(address in lookup) ? findMetaSchema(address) : null
     if (meta === null) return found
-    novelty = 'a $ref to a meta-schema'
     load(address, parse(meta))
     return resolve(schema, lookup, documents)
   }
@@ -161,7 +155,7 @@ export function parseJsonSchema(
   const dynamicFault = ignoresDynamicReferences
     ? null
     : applyDynamicReferences(root, places, lookup, (one) => resolve(one, lookup, documents))
-  const parsed = { document, root, lookup, places, written, dynamicFault, novelty }
+  const parsed = { document, root, lookup, places, written, dynamicFault }
   const finite = new Set<Schema>()
   for (const schema of places.keys()) checkFinite(parsed, schema, new Set(), finite)
   return parsed

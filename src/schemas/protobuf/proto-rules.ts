@@ -24,8 +24,7 @@ export const protoRules: FormatRules<ProtoSchema> = {
     const former = parseProtoSchema(source, true)
     return (normalizes) => printProto(former, normalizes, true)
   },
-  traits: ({ importsFeatures, messages, countsMapEntries }) => ({
-    novelty: importsFeatures ? 'a built-in file of features' : null,
+  traits: ({ messages, countsMapEntries }) => ({
     hasTwoNumberings: countsMapEntries !== true && hasTwoNumberings(messages),
   }),
   compare: compareProto,

@@ -6,7 +6,7 @@ import type { SchemaSource } from '../core/schema-types.ts'
 import { ValueReader } from '../core/value-reader.ts'
 import { ValueWriter } from '../core/value-writer.ts'
 import { fromBase64 } from '../core/values.ts'
-import { DESCRIPTOR_FILE, findBuiltInFile, findFeaturesFile } from './built-in-files.ts'
+import { DESCRIPTOR_FILE, findBuiltInFile } from './built-in-files.ts'
 import type { FileDescriptor, MessageDescriptor } from './descriptor.ts'
 import { readMessage } from './proto-decoder.ts'
 import { writeMessage } from './proto-encoder.ts'
@@ -27,8 +27,6 @@ export interface ProtoSchema {
   readonly messages: readonly ProtoMessage[]
   /** The types of the file and its imports. */
   readonly types: ProtoTypes
-  /** Whether the schema imports a built-in file of edition features. */
-  readonly importsFeatures: boolean
   /** The types of descriptor.proto, with the custom options of the file and its imports. */
   readonly descriptorTypes: ProtoTypes
 }
@@ -119,7 +117,6 @@ function link(file: FileDescriptor, { imports }: SchemaSource): Omit<ProtoSchema
     file,
     messages: types.add(file),
     types,
-    importsFeatures: [...states.keys()].some((path) => !texts.has(path) && findFeaturesFile(path) !== null),
     descriptorTypes: states.has(DESCRIPTOR_FILE) ? types : builtInTypes(),
   }
 }

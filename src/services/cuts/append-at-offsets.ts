@@ -6,7 +6,6 @@
  * are noticed.
  */
 import { outcomeOf, SUCCESS, type Outcome } from '../../controller/operation.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { isInternalTopic } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { RESTORED_OFFSET_MAX } from '../../protocol/messages/restore-batches.ts'
@@ -48,7 +47,7 @@ export async function appendAtOffsets(
   deadlineMs: number,
 ): Promise<Outcome> {
   const { topic, startOffset, endOffset, logStartOffset } = request
-  const rejection = findRejection(services, request)
+  const rejection = findRejection(request)
   if (rejection !== null) return rejection
   const partition = services.partitions.lookup(topic, request.partition)
   if (typeof partition === 'string') return outcomeOf(partition, null)
@@ -104,10 +103,8 @@ export async function appendAtOffsets(
   return outcomeOf((await partition.deleteRecordsAs(writer, offset, deadlineMs)) ?? 'NONE', null)
 }
 
-function findRejection({ image }: BrokerServices, request: Request): Outcome | null {
+function findRejection(request: Request): Outcome | null {
   const { topic, startOffset, endOffset, logStartOffset } = request
-  if (!isVersionFinalized(image(), VersionLevel.TIERED_STORAGE))
-    return outcomeOf('UNSUPPORTED_VERSION', upgradeRequired(image(), VersionLevel.TIERED_STORAGE))
   if (isInternalTopic(topic)) return outcomeOf('INVALID_TOPIC_EXCEPTION', 'it is an internal topic')
   if (
     startOffset >= 0 &&
@@ -122,10 +119,10 @@ function findRejection({ image }: BrokerServices, request: Request): Outcome | n
  * Checks every record, and corrects the largest timestamp and the zstd windows of each batch in place. A mirror may exceed the size
  * limit and omit keys.
  *
- * @param otherCrcs - Receives the result of `correctWindows` for each batch whose windows are too small or too large.
+ * @param otherCrcs - Receives the original CRC of each batch whose windows are corrected. An earlier release may have stored that form.
  */
 async function validate(
-  { partitions, validation, image }: BrokerServices,
+  { partitions, validation }: BrokerServices,
   topic: string,
   batches: readonly Uint8Array[],
   writer: Writer,
@@ -160,25 +157,11 @@ async function validate(
     const withSameWindows = { ...result, zstdWindowBytes: undefined }
     finishBatch(batch, header, withSameWindows, usesAppendTime ? header.maxTimestamp : null)
     if (result.zstdWindowBytes === undefined) continue
-    const keepsWindows = writer.kind === 'mirror' && writer.keepsWindows === true
-    const isAllowed = !keepsWindows && isVersionFinalized(image(), VersionLevel.COPIED_ZSTD_WINDOWS)
-    otherCrcs.set(batch, correctWindows(batch, result.zstdWindowBytes, isAllowed))
+    otherCrcs.set(batch, crcAt(batch, 0))
+    fitWindows(batch.subarray(BATCH_HEADER_BYTES), result.zstdWindowBytes)
+    sealCrc(batch)
   }
   return null
-}
-
-/**
- * Gives the batch's zstd frames a window that a streaming decoder can read, if that is allowed. The correction changes the
- * CRC, and a leader of an earlier release recognizes a repeated batch only by its original CRC.
- *
- * @returns The CRC of the batch's other form (corrected or uncorrected), in which an earlier attempt may have stored it.
- */
-function correctWindows(batch: Uint8Array, windowBytes: number, isAllowed: boolean): number {
-  const originalCrc = crcAt(batch, 0)
-  const corrected = isAllowed ? batch : new Uint8Array(batch)
-  fitWindows(corrected.subarray(BATCH_HEADER_BYTES), windowBytes)
-  sealCrc(corrected)
-  return isAllowed ? originalCrc : crcAt(corrected, 0)
 }
 
 /** Whether the log, from the first batch's offset up to `endOffset`, consists of exactly a prefix of these batches. */

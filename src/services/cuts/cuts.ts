@@ -19,7 +19,6 @@ import type { Calls } from '../../broker/calls/calls.ts'
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
 import type { Clock, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { MarkStep } from '../../protocol/messages/cut.ts'
@@ -35,7 +34,6 @@ const METADATA_POLL_MS = 10
 export const HOLD_COMMITS: PeerCall<'HoldCommits', { readonly cuts: Cuts }> = {
   api: 'HoldCommits',
   connection: 'cut',
-  level: VersionLevel.TIERED_STORAGE,
   timeoutMs: 2500,
   handle: ({ cuts }, request) => cuts.participant.holdCommits(request),
 }
@@ -47,7 +45,6 @@ export const HOLD_COMMITS: PeerCall<'HoldCommits', { readonly cuts: Cuts }> = {
 export const MARK_PARTITIONS: PeerCall<'MarkPartitions', { readonly cuts: Cuts }> = {
   api: 'MarkPartitions',
   connection: 'cut',
-  level: VersionLevel.TIERED_STORAGE,
   timeoutMs: 1500,
   handle: ({ cuts }, request) => cuts.participant.markPartitions(request),
 }
@@ -145,7 +142,7 @@ export class Cuts {
    * @throws {CutError}
    */
   async hold(topics: readonly string[] | null, uploads: boolean, tenant = ''): Promise<Hold> {
-    const image = this.#getImage()
+    const image = this.#parts.image()
     const id = this.#ports.random.uuid()
     const fields = {
       cutId: id,
@@ -199,19 +196,13 @@ export class Cuts {
     return this.#updatePins(cutId, owner, MarkStep.RENEW)
   }
 
-  #getImage(): ClusterImage {
-    const image = this.#parts.image()
-    if (isVersionFinalized(image, VersionLevel.TIERED_STORAGE)) return image
-    throw new CutError(upgradeRequired(image, VersionLevel.TIERED_STORAGE))
-  }
-
   async #awaitImage(endOffset: number): Promise<ClusterImage> {
-    for (let waitedMs = 0; this.#getImage().endOffset < endOffset; waitedMs += METADATA_POLL_MS) {
+    for (let waitedMs = 0; this.#parts.image().endOffset < endOffset; waitedMs += METADATA_POLL_MS) {
       if (waitedMs >= METADATA_WAIT_MS)
         throw new CutError(`the metadata of broker ${this.#parts.nodeId} is behind`)
       await sleep(this.#ports.clock, METADATA_POLL_MS)
     }
-    return this.#getImage()
+    return this.#parts.image()
   }
 
   /**
@@ -276,7 +267,7 @@ export class Cuts {
     step: number,
   ): Promise<ResponseOf<'MarkPartitions'>['marks']> {
     const request = { cutId, step, owner, uploads: false, partitions: [] }
-    const brokers = [...this.#getImage().brokers.values()].filter(({ isFenced }) => !isFenced)
+    const brokers = [...this.#parts.image().brokers.values()].filter(({ isFenced }) => !isFenced)
     const responses = await Promise.all(brokers.map(({ id }) => this.#markAt(id, request)))
     return responses.flatMap((response) => response?.marks ?? [])
   }

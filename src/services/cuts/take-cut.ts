@@ -1,7 +1,6 @@
 /** TakeCut (API key 1032): the steps of a consistent cut, for a client that may read its topics. */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { outcomeOf, SUCCESS } from '../../controller/operation.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { CutStep } from '../../protocol/messages/cut.ts'
 import { operationBit } from '../../security/permissions.ts'
@@ -61,11 +60,6 @@ async function handleTakeCut(
   context: RequestContext,
 ): Promise<Response> {
   const image = services.image()
-  if (!isVersionFinalized(image, VersionLevel.TIERED_STORAGE))
-    return {
-      ...EMPTY,
-      ...outcomeOf('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.TIERED_STORAGE)),
-    }
   // Rejecting unknown topics also bounds the size of the topic list that is kept in memory while commits are held.
   const missing = request.topics.find((topic) => !image.topicsByName.has(topic))
   if (missing !== undefined)

@@ -8,7 +8,7 @@
  */
 import { within } from '../../base/wait.ts'
 import type { Requester } from '../../broker/authorization/authorizer.ts'
-import { PRINCIPAL_SINCE_VERSION, principalFields } from '../../broker/authorization/forwarded-principal.ts'
+import { principalFields } from '../../broker/authorization/forwarded-principal.ts'
 import type { Calls } from '../../broker/calls/calls.ts'
 import { internalContext, type PeerCall } from '../../broker/calls/peer-call.ts'
 import { syncMetadata } from '../../broker/cluster/sync-metadata.ts'
@@ -18,7 +18,6 @@ import { handleListOffsets } from '../../broker/handlers/records/list-offsets.ts
 import type { NodeParts } from '../../broker/service.ts'
 import type { BrokerServices } from '../../broker/services.ts'
 import { joinBytes } from '../../bytes/join-bytes.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { decodeResponse, encodeRequest } from '../../protocol/frame.ts'
 import { SharedQueries } from './waits.ts'
@@ -35,7 +34,6 @@ const SYNC_MS = 2000
 export const READ_RECORDS: PeerCall<'Fetch'> = {
   api: 'Fetch',
   connection: 'forward',
-  level: VersionLevel.EVENT_STREAMS,
   timeoutMs: RESPONSE_TIMEOUT_MS,
   version: 13,
   waitMs: ({ maxWaitMs }) => maxWaitMs,
@@ -45,25 +43,16 @@ export const READ_RECORDS: PeerCall<'Fetch'> = {
 export const FIND_OFFSETS: PeerCall<'ListOffsets'> = {
   api: 'ListOffsets',
   connection: 'forward',
-  level: VersionLevel.EVENT_STREAMS,
   timeoutMs: RESPONSE_TIMEOUT_MS,
   version: 10,
   handle: handleListOffsets,
 }
 
-/**
- * Forwards a Produce to a partition's leader, with the HTTP client's principal.
- *
- * This call is safe during a rolling upgrade, so it requires no feature level. A broker that is too old to apply the
- * principal does not support `PRINCIPAL_SINCE_VERSION` of the Forward API either. Such a broker cannot accept the call,
- * and so never writes the records as the wrong user.
- */
+/** Forwards a Produce to a partition's leader, with the HTTP client's principal. */
 export const FORWARD_PRODUCE: PeerCall<'Forward'> = {
   api: 'Forward',
   connection: 'forward',
-  level: VersionLevel.INITIAL,
   timeoutMs: PRODUCE_TIMEOUT_MS + RESPONSE_TIMEOUT_MS,
-  version: PRINCIPAL_SINCE_VERSION,
   timesOutLocally: true,
   handle: answerForwarded,
 }

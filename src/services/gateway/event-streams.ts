@@ -9,7 +9,6 @@ import { sleep } from '../../base/wait.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { Cancel } from '../../env/index.ts'
 import type { HttpSink, HttpSource } from '../../env/network.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { sourceTopicIdOf } from '../../metadata/mirrored-topics.ts'
 import type { BrokerAccess } from './broker-access.ts'
@@ -97,10 +96,6 @@ export class EventStreams {
     const { topics, from } = selection
     const denial = this.#findDenial(subscriber, topics)
     if (denial !== null) throw new GatewayError(40301, `Cannot open the stream: ${denial}`)
-    // Brokers of older releases do not serve the gateway's fetches, so the whole cluster must be upgraded
-    // first.
-    if (!this.#broker.calls.isAlone && !isVersionFinalized(image(), VersionLevel.EVENT_STREAMS))
-      throw unavailable(upgradeRequired(image(), VersionLevel.EVENT_STREAMS))
     const mayBeStale = topics.some((name, index) => {
       const topic = image().topicsByName.get(name)
       if (typeof from === 'number') return topic === undefined

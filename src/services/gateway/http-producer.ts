@@ -14,7 +14,6 @@ import type { PartitionResponse } from '../../broker/produce/pending-produce.ts'
 import { keyPartitioner } from '../../client/producer/partitioner.ts'
 import type { HttpRequest, Random } from '../../env/index.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import {
   CHECKS_ID,
   CHECKS_KEY,
@@ -100,17 +99,12 @@ export class HttpProducer {
     name: string,
     partition: string | undefined,
   ): Promise<Reply> {
-    const { authorizer, image, limits, partitions } = this.#broker.services
+    const { authorizer, limits, partitions } = this.#broker.services
     if (authorizer.accessOf(caller, 'Produce')?.check('WRITE', 'TOPIC', name) === false)
       throw new GatewayError(40301, `Cannot produce: WRITE on topic ${name} is required`)
     const options = parseProduceOptions(request)
-    // Reject a request with a deduplication ID until the cluster is upgraded to the feature level that
-    // supports such IDs. A leader of an older release would reject the batch too, but with a misleading
-    // error.
     const { idHeaders, idFields, handshake } = options.webhook
     const hasId = request.headers.has('idempotency-key') || idHeaders.length + idFields.length > 0
-    if (hasId && !isVersionFinalized(image(), VersionLevel.JOB_TOPICS))
-      throw new GatewayError(42202, `Cannot use an ID: ${upgradeRequired(image(), VersionLevel.JOB_TOPICS)}`)
     if (Number(request.headers.get('content-length')) > BODY_BYTES_MAX) throw tooLarge()
     await this.#awaitQuota(caller)
     const user = limits.userOf(caller)

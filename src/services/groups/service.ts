@@ -42,7 +42,6 @@ export const groupService: ServiceDefinition<
         ensureTopic: () => groups.ensureTopic(),
         find: (groupId) => groups.findCoordinator(groupId),
         findDenial: (access, groupId) => (access.check('DESCRIBE', 'GROUP', groupId) ? null : GROUP_DENIED),
-        findUnsupported: () => null,
       },
       stateKinds: [groupKind],
       metrics: (findEnd) => groupFamilies(groups.census(), findEnd),

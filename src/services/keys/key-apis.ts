@@ -1,11 +1,9 @@
 /** The declarations and handlers of the key store's APIs. Each handler calls the shard in the turn in which it starts. */
-import { refusal } from './state/change-checks.ts'
 import type { KeyShard } from './state/key-shard.ts'
 import { POLL_WAIT_MS_MAX } from './state/waiting-polls.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { KEY_RESOURCE_PREFIX, KEY_STORE_KEY_TYPE, NO_TOKEN, type KeyApi } from '../../protocol/key-limits.ts'
+import { KEY_RESOURCE_PREFIX, KEY_STORE_KEY_TYPE, type KeyApi } from '../../protocol/key-limits.ts'
 import type { BrokerServices, RequestContext } from '../../broker/services.ts'
 import { toBroker } from '../../broker/handlers/routes.ts'
 import { keyFailure, keyRules } from './key-rules.ts'
@@ -173,9 +171,6 @@ function changeKeys(
   context: RequestContext,
 ): Promise<ResponseInputOf<'ChangeKeys'>> {
   const { limits, keyKind } = services
-  const isNew = request.token !== NO_TOKEN || request.changes.some(({ ttlMs }) => ttlMs !== 0)
-  if (isNew && !isVersionFinalized(services.image(), VersionLevel.KEY_TTLS))
-    throw refusal('UNSUPPORTED_VERSION', upgradeRequired(services.image(), VersionLevel.KEY_TTLS))
   const owner = limits.userOf(context)
   const user = context.principal.name
   const response = shard.change(request, {

@@ -9,9 +9,8 @@ import { KEY_CODEC, type KeyRecord } from './state/key-record.ts'
 import { KeyShard } from './state/key-shard.ts'
 import type { NoShard } from '../../coordinator/runtime.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
-import { KEYS_TOPIC } from '../../metadata/topic-name.ts'
+import { isInternalIn, KEYS_TOPIC } from '../../metadata/topic-name.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../protocol/errors.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
@@ -29,7 +28,6 @@ const SHARD_KEY = ''
 export const DESCRIBE_LOCK: PeerCall<'DescribeLock', { readonly keys: KeyCoordination }> = {
   api: 'DescribeLock',
   connection: 'verification',
-  level: VersionLevel.KEYS,
   timeoutMs: WRITE_TIMEOUT_MS + 1000,
   handle: ({ keys }, { name }) => keys.describeLockHere(name),
 }
@@ -70,16 +68,17 @@ export class KeyCoordination {
     })
   }
 
+  /** False while a user's topic has the name of the store's. */
   get isEnabled(): boolean {
-    return isVersionFinalized(this.#parts.image(), VersionLevel.KEYS)
+    return isInternalIn(this.#parts.image(), KEYS_TOPIC)
   }
 
   apply(delta: ImageDelta): void {
     if (this.isEnabled) this.#coordinators.apply(delta)
   }
 
-  async ensureTopic(): Promise<void> {
-    if (this.isEnabled) await this.#topic.ensure()
+  ensureTopic(): Promise<void> {
+    return this.#topic.ensure()
   }
 
   findCoordinator(): number | null {

@@ -8,8 +8,7 @@ import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import { outcomeOf } from '../../controller/operation.ts'
 import type { KeyStore } from './state/key-store.ts'
-import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
-import { KEYS_TOPIC } from '../../metadata/topic-name.ts'
+import { describeTakenName, KEYS_TOPIC } from '../../metadata/topic-name.ts'
 import { KEY_STORE_KEY_TYPE } from '../../protocol/key-limits.ts'
 import type { KeyParts } from './parts.ts'
 
@@ -37,12 +36,12 @@ export const keyService: ServiceDefinition<
         ensureTopic: () => keys.ensureTopic(),
         find: () => keys.findCoordinator(),
         findDenial: (access) => (access.checkSomeKey('DESCRIBE') ? null : KEYS_DENIED),
-        findUnsupported: () =>
+        findObstacle: () =>
           keys.isEnabled
             ? null
             : outcomeOf(
-                'UNSUPPORTED_VERSION',
-                `Cannot use the key store: ${upgradeRequired(node.image(), VersionLevel.KEYS)}`,
+                'INVALID_TOPIC_EXCEPTION',
+                `Cannot use the key store: ${describeTakenName(KEYS_TOPIC)}`,
               ),
       },
       stateKinds: [keyKind],

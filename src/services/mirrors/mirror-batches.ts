@@ -81,11 +81,12 @@ async function handleMirrorBatches(
   const results = request.partitions.map((entry): Promise<Result> => {
     const failed = (error: unknown): Outcome => outcomeOf(storageErrorOf(services.logger, error), null)
     if (entry.startOffset !== DESCRIBE_END) {
-      const writer = {
-        kind: 'mirror',
-        generation: entry.generation,
-        keepsWindows: !request.ignoresWindows,
-      } as const
+      // Such a mirror would mistake a corrected zstd frame for other records.
+      if (!request.ignoresWindows)
+        return Promise.resolve(
+          outcomeOf('UNSUPPORTED_VERSION', 'the mirror process is older than 0.6.0. Upgrade it'),
+        )
+      const writer = { kind: 'mirror', generation: entry.generation } as const
       return appendAtOffsets(services, context, entry, writer, deadlineMs).catch(failed)
     }
     const turn = descriptions.at(-DESCRIPTIONS_AT_ONCE) ?? Promise.resolve()

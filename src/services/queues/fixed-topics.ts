@@ -6,7 +6,6 @@ import type { NodeParts } from '../../broker/service.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Clock } from '../../env/index.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
 import type { QueueServices } from './parts.ts'
@@ -35,7 +34,6 @@ const CALLS_AT_ONCE = 8
 export const COUNT_NAMES: PeerCall<'FindJobs', QueueServices> = {
   api: 'FindJobs',
   connection: 'forward',
-  level: VersionLevel.NAMED_JOBS,
   timeoutMs: 5000,
   timesOutLocally: true,
   handle: handleFindJobs,
@@ -53,7 +51,6 @@ export async function findFixedTopics(
   const image = node.image()
   if (names.length === 0 || !image.topicsByName.has(CONSUMER_OFFSETS_TOPIC)) return new Map()
   const causes = await findOrderedTopics(image, shares, names)
-  if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS)) return causes
   const deadlineMs = clock.monotonicMs() + NAMES_WAIT.totalMs
   const check = async (name: string): Promise<void> => {
     const topic = image.topicsByName.get(name)
@@ -95,7 +92,7 @@ function explainUnknown(
   return `partition ${index} has no leader, and may hold unfinished jobs with names, which would move to other partitions. Start a broker that has a replica of it (${partitions[index]!.replicas.join(', ')}), and add the partitions once it has a leader`
 }
 
-/** @returns Null if the partition's leader cannot tell yet. A leader of release 0.7.0 reports 0. */
+/** @returns Null if the partition's leader cannot tell yet.  */
 async function countNames(
   { image, calls }: Parts,
   place: { readonly groupId: string; readonly topicName: string; readonly partition: number },

@@ -5,7 +5,6 @@
 import { groupBy } from '../../base/group-by.ts'
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { RecordError } from '../../records/record-error.ts'
@@ -29,7 +28,6 @@ const SPANS_MAX = 10_000
 export const FIND_READY: PeerCall<'FindReady', QueueServices> = {
   api: 'FindReady',
   connection: 'offsets',
-  level: VersionLevel.QUEUE_ACTIVITY,
   timeoutMs: 2000,
   timesOutLocally: true,
   async handle(services, request) {

@@ -72,7 +72,7 @@ export const queueService: ServiceDefinition<
       coordinator: null,
       stateKinds: Object.values(queueKinds),
       async sample() {
-        const states = shares.hasActivity ? places().map(({ state }) => state) : []
+        const states = places().map(({ state }) => state)
         ages = await findReadyAges({ clock: env.clock, image: node.image, shares }, states)
         sampledMs = env.clock.monotonicMs()
       },
@@ -82,7 +82,7 @@ export const queueService: ServiceDefinition<
         if (env.clock.monotonicMs() - sampledMs > 2 * SAMPLE_TIMEOUT_MS) ages.clear()
         return [
           ...shareFamilies(reported, findEnd, env.clock.wallTimeMs()),
-          ...activityFamilies(shares.hasActivity ? reported : [], shares, ages),
+          ...activityFamilies(reported, shares, ages),
         ]
       },
       drain: () => shares.sessions.keepLocks(),

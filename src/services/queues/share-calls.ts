@@ -7,7 +7,6 @@ import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import { offsetForLeaderEpochApi } from '../../broker/handlers/records/offset-for-leader-epoch.ts'
 import { produceApi } from '../../broker/handlers/records/produce.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { ANONYMOUS } from '../../security/principal.ts'
 import type { QueueServices } from './parts.ts'
@@ -20,7 +19,6 @@ const NETWORK_MS = 1000
 
 const STATE_CALL = {
   connection: 'share-state',
-  level: VersionLevel.SHARE_GROUPS,
   timeoutMs: (config: BrokerConfig) => config.offsetsCommitTimeoutMs + NETWORK_MS,
 } as const
 
@@ -49,7 +47,6 @@ export const WRITE_STATE: PeerCall<'WriteShareState', QueueServices> = {
 export const TAKE_PERMITS: PeerCall<'TakePermits', QueueServices> = {
   ...STATE_CALL,
   api: 'TakePermits',
-  level: VersionLevel.QUEUE_CONTROLS,
   handle({ groups, shares }, request) {
     const shard = groups.findShard(request.groupId)
     if (typeof shard === 'string') return { errorCode: errorCode(shard) }
@@ -68,7 +65,6 @@ export const TAKE_PERMITS: PeerCall<'TakePermits', QueueServices> = {
 export const FIND_TRUNCATION: PeerCall<'OffsetForLeaderEpoch'> = {
   api: 'OffsetForLeaderEpoch',
   connection: 'share-state',
-  level: VersionLevel.QUEUE_TRUNCATION,
   timeoutMs: PRODUCE_TIMEOUT_MS + NETWORK_MS,
   handle: (services, request, from) =>
     offsetForLeaderEpochApi.handle(services, request, internalContext(from, ANONYMOUS)),
@@ -78,7 +74,6 @@ export const FIND_TRUNCATION: PeerCall<'OffsetForLeaderEpoch'> = {
 export const WRITE_DEAD_LETTERS: PeerCall<'Produce'> = {
   api: 'Produce',
   connection: 'dead-letters',
-  level: VersionLevel.SHARE_GROUPS,
   timeoutMs: PRODUCE_TIMEOUT_MS + NETWORK_MS,
   handle: (services, request, from) => produceApi.handle(services, request, internalContext(from, ANONYMOUS)),
 }
@@ -87,7 +82,6 @@ export const WRITE_DEAD_LETTERS: PeerCall<'Produce'> = {
 export const DESCRIBE_QUEUE: PeerCall<'DescribeShareGroupOffsets', QueueServices> = {
   api: 'DescribeShareGroupOffsets',
   connection: 'dead-letters',
-  level: VersionLevel.SHARE_GROUPS,
   timeoutMs: 10_000,
   handle: handleDescribeShareGroupOffsets,
 }

@@ -14,7 +14,6 @@ import { groupLayers } from '../../metadata/config-groups.ts'
 import { resolveConfigs } from '../../metadata/config-resolution.ts'
 import { shareConfigShape, type ShareConfig } from '../../metadata/config-share.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -111,14 +110,6 @@ export class ShareCoordination {
     })
   }
 
-  /** Why share groups cannot be used, or null. They need a feature level, because a level 1 broker cannot load their records. */
-  findUnsupported(): ShareFailure | null {
-    const image = this.#parts.image()
-    if (isVersionFinalized(image, VersionLevel.SHARE_GROUPS)) return null
-    const message = `Cannot use a share group: ${upgradeRequired(image, VersionLevel.SHARE_GROUPS)}`
-    return { error: 'UNSUPPORTED_VERSION', message }
-  }
-
   /** The group's settings as they are now. */
   configOf(groupId: string): ShareConfig {
     const entries = configsOf(this.#parts.image(), { type: GROUP_RESOURCE, name: groupId })
@@ -128,11 +119,6 @@ export class ShareCoordination {
       this.#configs.set(entries, config)
     }
     return config
-  }
-
-  /** Whether all leaders report their attempts. Until then, the counts would be too low. */
-  get hasActivity(): boolean {
-    return isVersionFinalized(this.#parts.image(), VersionLevel.QUEUE_ACTIVITY)
   }
 
   /** Runs on the group's coordinator. */
@@ -274,7 +260,6 @@ export class ShareCoordination {
       budgets: this.#budgets,
       batchBytesMax: (topic) => this.#parts.partitions.configuredFor(topic).maxMessageBytes,
       honorsNames: () =>
-        isVersionFinalized(this.#parts.image(), VersionLevel.NAMED_JOBS) &&
         this.#parts.partitions.topicConfig(partition.topic).retentionShareGroups.includes(groupId),
       onClosed: () => {
         if (this.#loaded.get(groupId)?.get(partition) === opened) this.#set(groupId, partition, null)

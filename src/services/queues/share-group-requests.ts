@@ -2,7 +2,6 @@
 import { findReadyAges } from './oldest-ready.ts'
 import type { QueueActivity } from './queue-activity.ts'
 import { countUnreadDelays } from './unread-delays.ts'
-import { UNPACKED_RETRIES_MAX } from '../../protocol/messages/queue-delivery.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
 import type { GroupShard } from '../groups/state/group-shard.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
@@ -10,7 +9,7 @@ import type { ShareFailure } from './delivery/acknowledgements.ts'
 import { RecordState } from '../groups/state/share/record-ranges.ts'
 import type { DescribedShareGroup } from '../groups/state/share/share-groups.ts'
 import type { TopicStates } from '../groups/state/share/share-states.ts'
-import { NO_OFFSET, type StoredState } from '../groups/state/share/stored-state.ts'
+import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { Handler } from '../../broker/services.ts'
@@ -124,15 +123,13 @@ export const handleDeleteShareGroupOffsets: Handler<'DeleteShareGroupOffsets', Q
   )
 
 async function withShard<Result>(
-  { groups, shares }: QueueServices,
+  { groups }: QueueServices,
   groupId: string,
   use: (shard: GroupShard) => Promise<Result>,
   fail: (failure: FailureFields) => NoInfer<Result>,
 ): Promise<Result> {
   const failed = ({ error, message }: ShareFailure): Result =>
     fail({ errorCode: errorCode(error), errorMessage: message })
-  const unsupported = shares.findUnsupported()
-  if (unsupported !== null) return failed(unsupported)
   const shard = groups.findShard(groupId)
   if (typeof shard === 'string') return failed({ error: shard, message: null })
   try {
@@ -150,15 +147,14 @@ async function withShard<Result>(
 async function describeTopic(
   services: QueueServices,
   { topicName, topicId, states: stored }: TopicStates,
-  { includeDelivery, ...forms }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
+  { includeDelivery, acceptsPackedRetries }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<GroupOffsets['topics'][number]> {
   const { shares } = services
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
   const responding = await shares.logStarts.refresh(topicName, states)
-  // A client of an earlier release would ignore packed retries, and too many of them do not fit in a response as ranges.
-  const isTooLarge = ({ ranges }: StoredState): boolean =>
-    includeDelivery && !forms.acceptsPackedRetries && ranges.retries.count > UNPACKED_RETRIES_MAX
+  // An older client would ignore packed retries, so that its copy of the queue would lack jobs.
+  const isRefused = includeDelivery && !acceptsPackedRetries
   // Read the delivery states before querying the leaders for end offsets. The states keep changing, and this order ensures that
   // no end offset is older than its state.
   const described = states.map((state, index) => ({
@@ -170,11 +166,11 @@ async function describeTopic(
       startOffset: state.startOffset,
       leaderEpoch: state.head.leaderEpoch,
       errorCode: errorCode(includeDelivery && checked[index] === null ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
-      ...(includeDelivery && !isTooLarge(state) ? { delivery: state.toDelivery(forms) } : {}),
-      ...(isTooLarge(state) && {
+      ...(includeDelivery && !isRefused ? { delivery: state.toDelivery() } : {}),
+      ...(isRefused && {
         errorCode: errorCode('UNSUPPORTED_VERSION'),
         errorMessage:
-          'Cannot describe the delivery state: it has too many retries for this client. Upgrade the client',
+          'Cannot describe the delivery state: the client is older than 0.8.0, and its copy could lack jobs. Upgrade the client',
       }),
       reachedLimit: state.reachedLimit,
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
@@ -192,7 +188,7 @@ async function describeTopic(
       (endOffsets.get(key.partition) ?? 0) > described[index]!.nextOffset &&
       described[index]!.nextOffset !== NO_OFFSET,
   )
-  const hasActivity = !includeDelivery && shares.hasActivity
+  const hasActivity = !includeDelivery
   const [unreadCounts, ages] = await Promise.all([
     countUnreadDelays(services, topicName, includeDelivery ? [] : behind),
     findReadyAges(services, hasActivity ? stored.filter(({ key }) => endOffsets.has(key.partition)) : []),

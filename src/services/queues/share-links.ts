@@ -6,7 +6,6 @@ import { findLeaderEpochEnd } from '../../broker/calls/leader-epoch-end.ts'
 import { LIST_OFFSETS, listOffsets } from '../../broker/calls/leader-offsets.ts'
 import { GROUP_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized } from '../../metadata/features.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
 import {
@@ -98,7 +97,6 @@ export class ShareLinks {
     const current = topic?.partitions[partition]
     if (topic === undefined || current === undefined || !state.predatesLoss(current.lossEpoch ?? 0))
       return state
-    if (!isVersionFinalized(image, FIND_TRUNCATION.level)) return state
     const end = await findLeaderEpochEnd(this.#calls, image, topic.name, partition, logEpoch, FIND_TRUNCATION)
     if (state.logEpoch !== logEpoch) return state
     return end === null ? null : state.truncated(end.endOffset)

@@ -5,7 +5,6 @@
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
 import { OffsetRuns } from '../../bytes/offset-runs.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { RecordError } from '../../records/record-error.ts'
@@ -21,7 +20,6 @@ const READ_BYTES_MAX = { partition: 2 ** 20, topic: 16 * 2 ** 20 }
 export const FIND_DELAYED: PeerCall<'FindDelayed', QueueServices> = {
   api: 'FindDelayed',
   connection: 'share-state',
-  level: VersionLevel.UNREAD_DELAYS,
   timeoutMs: 2000,
   timesOutLocally: true,
   handle: async (services, request) => ({ offsets: (await findDelayed(services, request)).pack() }),

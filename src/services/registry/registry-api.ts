@@ -1,6 +1,5 @@
 /** SchemaRegistry (API key 1020) and its forwarded form. The registry authorizes each route itself, as it does for HTTP. */
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { principalOf } from '../../broker/authorization/forwarded-principal.ts'
 import { anyBroker } from '../../broker/handlers/api-declaration.ts'
@@ -36,7 +35,6 @@ export const FORWARD_GRACE_MS = 25_000
 export const FORWARD_READ: PeerCall<'ForwardSchemaRequest', RegistryParts> = {
   api: 'ForwardSchemaRequest',
   connection: 'schema-reads',
-  level: VersionLevel.SCHEMA_REGISTRY,
   timeoutMs: REGISTRY_TIMEOUT_MS + FORWARD_GRACE_MS,
   handle: handleForwardedSchemaRequest,
 }

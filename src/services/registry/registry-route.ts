@@ -12,8 +12,6 @@ export interface RouteContext {
   readonly run: RunJob
   /** The client's name, if per-user limits apply to it. */
   readonly owner: string | undefined
-  /** The cause and remedy to report if a request needs feature level 4; null once that level is finalized. */
-  readonly missingUpgrade: string | null
 }
 
 /** Authorizes a request. It runs on the broker that receives the request, and again on the registry's leader. @throws {RegistryError} */

@@ -14,12 +14,10 @@ import { FORWARD_GRACE_MS, FORWARD_READ, FORWARD_WRITE } from './registry-api.ts
 import type { SchemaShard } from './state/schema-shard.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
 import type { Env } from '../../env/index.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
-import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
+import { describeTakenName, SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { isObject } from '../../schemas/core/exact-json.ts'
 import { REGISTRY_ERRORS, RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
-import { contextOf } from '../../schemas/core/subject-contexts.ts'
 import { ANONYMOUS, principalText } from '../../security/principal.ts'
 import { principalFields } from '../../broker/authorization/forwarded-principal.ts'
 import { restrictedUser } from '../../broker/authorization/restricted-user.ts'
@@ -131,7 +129,7 @@ export class RegistryServer {
   }
 
   #admit(call: RegistryCall): Admitted {
-    const { authorizer, config, coordination, image } = this.#parts
+    const { authorizer, config, coordination } = this.#parts
     const { method, requester } = call
     const [, context = '', path = '', query = ''] =
       /^(?:\/contexts\/([^/?]+)(?=\/))?([^?]*)\??(.*)$/s.exec(call.target) ?? []
@@ -148,7 +146,7 @@ export class RegistryServer {
     if (!coordination.isEnabled)
       throw new RegistryError(
         'NOT_PERMITTED',
-        `Cannot use the schema registry: ${upgradeRequired(image(), VersionLevel.SCHEMA_REGISTRY)}`,
+        `Cannot use the schema registry: ${describeTakenName(SCHEMAS_TOPIC)}`,
       )
     const { route, parameters } = match
     const input = new RegistryInput(parameters, query, call.body, context)
@@ -297,20 +295,13 @@ export class RegistryServer {
         'THROTTLED',
         `Cannot accept the request: the user's request_percentage quota is used up. Retry in ${delayMs} ms`,
       )
-    const image = this.#parts.image()
-    const missingUpgrade = isVersionFinalized(image, VersionLevel.SCHEMA_EXTENSIONS)
-      ? null
-      : upgradeRequired(image, VersionLevel.SCHEMA_EXTENSIONS)
     try {
-      if (missingUpgrade !== null && route.kind === 'write' && contextOf(input.subject) !== '')
-        throw new RegistryError('NOT_PERMITTED', `Cannot use a context: ${missingUpgrade}`)
       const startMs = clock.monotonicMs()
       const handled = route.handle({
         input,
         access,
         shard,
         owner: user ?? undefined,
-        missingUpgrade,
         run: this.#jobs.runner(deadlineMs, charge),
       })
       charge(clock.monotonicMs() - startMs)

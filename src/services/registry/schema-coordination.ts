@@ -3,9 +3,8 @@ import { SCHEMA_CODEC, type SchemaRecord } from './state/schema-record.ts'
 import { SchemaShard } from './state/schema-shard.ts'
 import type { NoShard } from '../../coordinator/runtime.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
-import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
+import { isInternalIn, SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ControllerGateway } from '../../broker/cluster/controller-gateway.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
@@ -62,8 +61,9 @@ export class SchemaCoordination {
     })
   }
 
+  /** False while a user's topic has the name of the registry's. */
   get isEnabled(): boolean {
-    return isVersionFinalized(this.#parts.image(), VersionLevel.SCHEMA_REGISTRY)
+    return isInternalIn(this.#parts.image(), SCHEMAS_TOPIC)
   }
 
   /** Whether the registry's topic exists, according to this broker's metadata. */

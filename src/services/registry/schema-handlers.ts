@@ -139,7 +139,7 @@ export const referencedBy: Handle = ({ shard, input }) =>
     )
   })
 
-export const registerSchema: Handle = ({ shard, input, owner, run, missingUpgrade }) => {
+export const registerSchema: Handle = ({ shard, input, owner, run }) => {
   const [isImport, isTrial] = [input.flag('import'), input.flag('validateOnly')]
   const registration = {
     ...input.schema,
@@ -150,7 +150,6 @@ export const registerSchema: Handle = ({ shard, input, owner, run, missingUpgrad
     isDeleted: input.body['deleted'] === true,
     messageIndexes: input.body['messageIndexes'] === 'text' ? ('text' as const) : undefined,
     owner,
-    missingUpgrade,
   }
   const assumedBytes = isTrial ? (input.number('assumedBytes') ?? 0) : undefined
   return shard.change(owner, async (state) => {

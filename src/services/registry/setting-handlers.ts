@@ -99,8 +99,8 @@ export const deleteMode: Handle = ({ shard, input: { scope: subject }, owner }) 
     result: { mode: ownMode(state, subject) },
   }))
 
-export const getHighestId: Handle = ({ shard, input, missingUpgrade }) => {
-  const abilities = { predictsImports: true, ...(missingUpgrade === null && { hasExtensions: true }) }
+export const getHighestId: Handle = ({ shard, input }) => {
+  const abilities = { predictsImports: true, hasExtensions: true }
   return shard.query(({ highestId }) => ({ id: highestId, ...(input.flag('import') && abilities) }))
 }
 

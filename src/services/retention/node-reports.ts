@@ -9,7 +9,6 @@ import type { PeerCall } from '../../broker/calls/peer-call.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { Retention } from './retention.ts'
 import { configsChecksum } from './configs-checksum.ts'
 
@@ -17,7 +16,6 @@ import { configsChecksum } from './configs-checksum.ts'
 export const DESCRIBE_RETENTION: PeerCall<'DescribeRetention', { readonly retention: Retention }> = {
   api: 'DescribeRetention',
   connection: 'repair',
-  level: VersionLevel.RETENTION_WITNESS,
   timeoutMs: 10_000,
   handle: ({ retention }) => retention.report(),
 }
@@ -66,8 +64,7 @@ export class NodeReports {
   }
 
   get isEnabled(): boolean {
-    const { calls, image } = this.#parts
-    return !calls.isAlone && isVersionFinalized(image(), DESCRIBE_RETENTION.level)
+    return !this.#parts.calls.isAlone
   }
 
   /** Requests the other nodes' clocks and settings, unless they were just fetched. Resolves when the round of requests has ended. */

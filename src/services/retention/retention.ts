@@ -13,7 +13,6 @@ import type { Cancel, Clock, Env } from '../../env/index.ts'
 import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'
 import { brokerLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
-import { finalizedVersion } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { configsChecksum } from './configs-checksum.ts'
@@ -90,9 +89,7 @@ export class Retention implements RetentionPort {
 
   apply({ before, after, changedBrokers }: ImageDelta): void {
     this.#reports.metadataChanged(
-      changedBrokers.length > 0 ||
-        before.dedicatedControllers.length !== after.dedicatedControllers.length ||
-        finalizedVersion(before) !== finalizedVersion(after),
+      changedBrokers.length > 0 || before.dedicatedControllers.length !== after.dedicatedControllers.length,
     )
   }
 

@@ -2,7 +2,6 @@
 import type { Calls } from '../../broker/calls/calls.ts'
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
 import { ScrubInterrupted, type Throttle } from '../../log/scrub/segment-cursor.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import { errorCode, type ErrorName } from '../../protocol/errors.ts'
 import type {
   ReadReplicaRequest,
@@ -18,7 +17,6 @@ import type { BrokerServices } from '../../broker/services.ts'
 export const READ_REPLICA: PeerCall<'ReadReplica'> = {
   api: 'ReadReplica',
   connection: 'repair',
-  level: VersionLevel.SEGMENT_REPAIR,
   timeoutMs: 10_000,
   handle: handleReadReplica,
 }

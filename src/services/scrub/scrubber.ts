@@ -9,10 +9,9 @@ import { sleep } from '../../base/wait.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import type { Env } from '../../env/index.ts'
 import { ScrubInterrupted } from '../../log/scrub/segment-cursor.ts'
-import { isVersionFinalized } from '../../metadata/features.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { type PartitionScrubPorts, scrubPartition } from './partition-scrub.ts'
-import { READ_REPLICA, RemoteReplica } from './replica-reads.ts'
+import { RemoteReplica } from './replica-reads.ts'
 import { scrubFamilies, ScrubCounters } from './scrub-metrics.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 
@@ -139,7 +138,7 @@ export class Scrubber {
   #replicasOf(partition: Partition): RemoteReplica[] {
     const { calls, config } = this.#options
     const image = this.#options.image()
-    if (calls.isAlone || !isVersionFinalized(image, READ_REPLICA.level)) return []
+    if (calls.isAlone) return []
     const replicas = image.topicsById.get(partition.topicId)?.partitions[partition.index]?.replicas ?? []
     return replicas
       .filter((id) => id !== config.nodeId && image.brokers.get(id)?.isFenced === false)

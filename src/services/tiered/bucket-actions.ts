@@ -7,7 +7,6 @@ import { outcomeOf, Rejection, SUCCESS } from '../../controller/operation.ts'
 import type { Clock } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
 import { quote } from '../../metadata/config-table.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { BucketAction } from '../../protocol/messages/remote-logs.ts'
 import { findKept, type ListedPoint, type Points } from './store/kept-points.ts'
@@ -33,14 +32,10 @@ export async function manageBucket(
   parts: ActionParts,
   request: Request,
 ): Promise<ResponseOf<'ManageBucket'>> {
-  const { controller, keeper } = parts
+  const { keeper } = parts
   try {
     const refusal = keeper.findRefusal()
     if (refusal !== null) throw new Rejection(refusal.error, refusal.message)
-    if (!isVersionFinalized(controller.image, VersionLevel.BUCKET_HISTORY)) {
-      const cause = upgradeRequired(controller.image, VersionLevel.BUCKET_HISTORY)
-      throw new Rejection('UNSUPPORTED_VERSION', `Cannot choose among restore points: ${cause}`)
-    }
     const points = await (request.action === BucketAction.LIST
       ? list(parts)
       : keeper.runExclusively(() => change(parts, request)))

@@ -8,7 +8,6 @@ import type { Controller } from '../../controller/controller.ts'
 import { outcomeOf, Rejection, SUCCESS } from '../../controller/operation.ts'
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { KeepRules } from './store/kept-points.ts'
@@ -119,9 +118,7 @@ export class BucketKeeper {
     if (!controller.isActive)
       return { error: 'NOT_CONTROLLER', message: 'This node is not the active controller' }
     if (!config.isRemoteStorageEnabled) return { error: 'INVALID_CONFIG', message: NOT_ENABLED }
-    if (isVersionFinalized(controller.image, VersionLevel.TIERED_STORAGE)) return null
-    const cause = upgradeRequired(controller.image, VersionLevel.TIERED_STORAGE)
-    return { error: 'UNSUPPORTED_VERSION', message: `Cannot use the bucket: ${cause}` }
+    return null
   }
 
   /**

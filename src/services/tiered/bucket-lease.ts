@@ -20,7 +20,6 @@ import {
 } from '../../controller/remote-logs.ts'
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { newClaim, type BucketClaim } from '../../metadata/remote-logs.ts'
 import { CONFLICT, OWNERS, padded } from './store/layout.ts'
 import {
@@ -75,16 +74,13 @@ export class BucketLease {
     this.#parts = parts
   }
 
-  /**
-   * Whether this cluster has verified that it wrote the bucket's newest heartbeat and restore point itself. Always true below the
-   * feature level that records this history.
-   */
+  /** Whether this cluster has verified that it wrote the bucket's newest heartbeat and restore point itself. */
   get isCurrent(): boolean {
-    return !this.#hasHistory || (this.#run.heartbeatCount > 0 && this.#run.watch === null)
+    return this.#run.heartbeatCount > 0 && this.#run.watch === null
   }
 
   get mayDelete(): boolean {
-    return !this.#hasHistory || (this.isCurrent && this.#run.heartbeatCount >= HEARTBEATS_BEFORE_DELETION)
+    return this.isCurrent && this.#run.heartbeatCount >= HEARTBEATS_BEFORE_DELETION
   }
 
   /**
@@ -98,7 +94,6 @@ export class BucketLease {
     const standing = standingOf(view, claim)
     if (standing === 'unclaimed' || standing === 'foreign') return queue.run(() => this.#claim())
     if (claim === null || standing === 'rehearsal' || standing === 'displaced' || standing === 'ahead') return
-    if (!this.#hasHistory) return standing === 'owner' ? this.#sendHeartbeat(claim) : undefined
     if (run.watch?.generation !== claim.generation) run.watch = null
     if (standing === 'owner' && run.watch === null) {
       // On the first heartbeat, also check the newest restore point, which can be more recent than the last heartbeat.
@@ -176,10 +171,6 @@ export class BucketLease {
     return (await listRestorePoints(this.#parts.bucket.store)).names.at(-1)?.generation ?? 0
   }
 
-  get #hasHistory(): boolean {
-    return isVersionFinalized(this.#parts.controller.image, VersionLevel.BUCKET_HISTORY)
-  }
-
   get #run(): Run {
     const { epoch } = this.#parts.controller
     if (this.#lastRun?.epoch !== epoch)
@@ -251,7 +242,7 @@ export class BucketLease {
     const to = { ...claim, generation: owner.generation }
     if ((await controller.decide(changeClaim, { from: claim, to })) === null) return false
     await bucket.check()
-    if (this.#hasHistory) await this.#prove(this.#run, to)
+    await this.#prove(this.#run, to)
     return true
   }
 }

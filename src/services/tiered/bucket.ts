@@ -9,7 +9,6 @@
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError, type ObjectStore } from '../../env/object-store.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { Manifests } from './store/manifests.ts'
 import {
   guardWrites,
@@ -158,9 +157,7 @@ export class Bucket {
         : owner?.ownerId === image.bucketClaim?.ownerId
           ? null
           : `it holds the data of an earlier or another cluster (${owner?.clusterId}). Run "millrace restore --from-bucket", or set another prefix`,
-      behind: isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
-        ? BEHIND
-        : `a later state of this cluster has used it. To continue, ${upgradeRequired(image, VersionLevel.BUCKET_HISTORY)}`,
+      behind: BEHIND,
       conflict: `two clusters with copies of the same disks are in conflict over it, so neither uploads or deletes anything. Stop the copy, and ${claim} on the cluster that keeps the bucket`,
       displaced: `it was given to another cluster with a copy of the same disks. Stop this cluster; to take the bucket back, ${claim}`,
       ahead: `it lacks this cluster's newest owner object. Check remote.log.storage.url and put the objects back, or ${claim}`,

@@ -1,6 +1,5 @@
 /** The calls between brokers for tiered storage. */
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
-import { VersionLevel } from '../../metadata/features.ts'
 import type { RemoteStorage } from './remote-storage.ts'
 
 interface Parts {
@@ -10,7 +9,6 @@ interface Parts {
 export const POLL_UPLOADS: PeerCall<'PollUploads', Parts> = {
   api: 'PollUploads',
   connection: 'cut',
-  level: VersionLevel.TIERED_STORAGE,
   timeoutMs: 10_000,
   handle: ({ remote }, request) => remote.uploads.poll(request),
 }
@@ -19,7 +17,6 @@ export const POLL_UPLOADS: PeerCall<'PollUploads', Parts> = {
 export const POLL_CONTROLLER: PeerCall<'CreateRestorePoint', Parts> = {
   api: 'CreateRestorePoint',
   connection: 'cut',
-  level: VersionLevel.TIERED_STORAGE,
   timeoutMs: 5000,
   handle: ({ remote }, request) => remote.createRestorePoint(request),
 }
@@ -27,7 +24,6 @@ export const POLL_CONTROLLER: PeerCall<'CreateRestorePoint', Parts> = {
 export const READ_PRODUCER_STATE: PeerCall<'ReadProducerState', Parts> = {
   api: 'ReadProducerState',
   connection: 'repair',
-  level: VersionLevel.TIERED_STORAGE,
   timeoutMs: 10_000,
   handle: ({ remote }, request) => remote.port.handleReadProducerState(request),
 }

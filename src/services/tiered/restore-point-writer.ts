@@ -6,7 +6,6 @@ import type { Tick } from '../../controller/remote-logs.ts'
 import type { ObjectStore } from '../../env/object-store.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { remoteLogKey } from '../../metadata/remote-logs.ts'
 import { withoutKeystores } from '../../metadata/config-keystores.ts'
 import { encodeSnapshot } from '../../metadata/snapshot.ts'
@@ -88,8 +87,7 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
   // Whether the restore point may be stored with partitions whose uploads are behind. Such partitions fall back on the previous
   // point. The first point after a change of the bucket's owner (generation above 1) has no previous point although the cluster
   // already has data, so it must be complete.
-  const allowsLag =
-    isVersionFinalized(parts.image(), VersionLevel.BUCKET_HISTORY) && (previous !== null || generation === 1)
+  const allowsLag = previous !== null || generation === 1
   const isRequired = (topic: string): boolean =>
     !allowsLag && parts.image().topicsByName.has(topic) && kindIn(parts.image(), topic) !== null
   const cut = await cuts.take(phasesOf, { isRequired, uploads: true })
@@ -127,9 +125,7 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
   const content = { ...holdBack(entries, previous, image), place: placeOf(tick.claim) }
   const key = restorePointKey(generation, tick.offset, timestampMs)
   const metadata = [...encodeSnapshot(withoutKeystores(image))]
-  const defaults = isVersionFinalized(image, VersionLevel.COPIED_DEFAULTS)
-    ? effectiveConfigs(brokerLayers(image, config.nodeId, config.given))
-    : {}
+  const defaults = effectiveConfigs(brokerLayers(image, config.nodeId, config.given))
   await writeRestorePoint(bucket.store, key, {
     clusterId,
     metadataOffset: image.endOffset,

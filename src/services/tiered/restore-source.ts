@@ -4,9 +4,8 @@ import { Rejection } from '../../controller/operation.ts'
 import type { ObjectStore } from '../../env/object-store.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { quote } from '../../metadata/config-table.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { remoteLogKey } from '../../metadata/remote-logs.ts'
-import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../../metadata/topic-name.ts'
+import { CONSUMER_OFFSETS_TOPIC, isInternal } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import type { RestorePointName } from './store/layout.ts'
 import type { Part } from './store/manifests.ts'
@@ -127,15 +126,14 @@ export async function findSource(
       const isWanted = (topic: SavedTopic): boolean =>
         !isRestored(topic) && (request.withGroups || topic.saved.name !== CONSUMER_OFFSETS_TOPIC)
       const topics = read.all.filter(isWanted)
-      if (topics.some(({ saved }) => !isInternalTopic(saved.name))) return { ...source, topics }
+      if (topics.some(({ saved }) => !isInternal(saved))) return { ...source, topics }
       if (!isOwner || topics.length > 0) withoutUserTopics ??= { ...source, topics }
     } else {
       const wanted = new Set(request.topics)
-      const topics = read.all.filter(({ saved }) => wanted.has(saved.name) && !isInternalTopic(saved.name))
+      const topics = read.all.filter(({ saved }) => wanted.has(saved.name) && !isInternal(saved))
       // A topic restored under another name does not count as the deleted topic. The two can share objects, because each writes
       // its new objects under its own range of manifest versions (see `writerEpochOf`).
-      const isInUse =
-        isOwn && isVersionFinalized(current, VersionLevel.BUCKET_HISTORY) ? isUnderItsName : isRestored
+      const isInUse = isOwn ? isUnderItsName : isRestored
       for (const { saved } of topics.filter(isInUse)) restoredIds.add(saved.id)
       if (
         topics.length === wanted.size &&
@@ -185,7 +183,7 @@ export async function listRemaining(
       isRestored(topic) ||
       source.image.topicsById.has(topic.saved.id) ||
       topic.copies.some(({ log }) => directories.has(log.directory))
-    const left = read.all.filter((topic) => !isInternalTopic(topic.saved.name) && !isTaken(topic))
+    const left = read.all.filter((topic) => !isInternal(topic.saved) && !isTaken(topic))
     if (left.length === 0) continue
     notes.push(
       `Not restored: ${listNames(left.map(({ saved }) => saved.name))}, and the users, ACLs and positions of an earlier cluster. They remain in restore point ${name.id}; run the restore again to get them`,

@@ -24,7 +24,7 @@ import {
   type Configs,
   type SourceConfigs,
 } from '../../metadata/copied-configs.ts'
-import { isInternalTopic } from '../../metadata/topic-name.ts'
+import { isInternal } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import type { RestoreSource, SavedTopic } from './restore-source.ts'
 import type { Manifests } from './store/manifests.ts'
@@ -69,7 +69,7 @@ export async function planConfigs(
     const own = Object.fromEntries(configsOf(source.image, { type: TOPIC_RESOURCE, name }))
     const accept = (values: Configs): SourceConfigs =>
       acceptConfigs({ own, inherited: values }, replicationFactorOf(topic.saved, request))
-    if (isInternalTopic(name)) return { id, configs: accept({}).own, notes: [] }
+    if (isInternal(topic.saved)) return { id, configs: accept({}).own, notes: [] }
     const configs = withInherited(accept({ ...inherited, ...policyShownBy(topic), ...certain }), reliable)
     // The retention limits that the saved topic inherited from defaults, and that are stricter than this cluster's defaults. They
     // came from only one node's settings, so they are not treated as certain.

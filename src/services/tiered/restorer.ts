@@ -11,9 +11,8 @@ import { changeClaim, dependsOnBucket } from '../../controller/remote-logs.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
 import { quote } from '../../metadata/config-table.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { newClaim } from '../../metadata/remote-logs.ts'
-import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../../metadata/topic-name.ts'
+import { CONSUMER_OFFSETS_TOPIC, isInternal } from '../../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { isObjectLost } from './store/object-format.ts'
@@ -166,18 +165,18 @@ export class Restorer {
     }
   }
 
-  #checkStanding({ isRehearsal, isForced, pointId, atMs }: Request): void {
+  #checkStanding(request: Request): void {
+    const { isRehearsal, isForced, pointId, atMs } = request
     const { bucket, controller } = this.#parts
     const { image } = controller
     const { standing } = bucket
     const refuse = (cause: string): never => {
       throw new Rejection('INVALID_REQUEST', `Cannot restore from ${bucket.store.url}: ${cause}`)
     }
-    if (
-      (isRehearsal || pointId !== '' || atMs >= 0) &&
-      !isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
-    )
-      refuse(upgradeRequired(image, VersionLevel.BUCKET_HISTORY))
+    if (request.topics !== null && request.withGroups && !request.acceptsPackedRetries)
+      refuse(
+        'the client is older than 0.8.0, and the queues that it restores could lack jobs. Upgrade the client',
+      )
     if (pointId !== '' && atMs >= 0) refuse('both a restore point and a time are given')
     if (standing === 'rehearsal' && !isRehearsal)
       refuse('this cluster is a rehearsal. Add --rehearse, or restore into a new cluster')
@@ -289,7 +288,6 @@ export class Restorer {
       offsets.copies,
       topicIds,
       image,
-      request,
     ).catch((error: unknown) => {
       if (!isObjectLost(error)) throw error
       const remedy = 'Put the object back, choose another point, or add --no-groups'
@@ -306,7 +304,7 @@ export class Restorer {
 function describe({ saved, copies }: SavedTopic, prefix: string): Response['topics'][number] {
   return {
     name: prefix + saved.name,
-    isInternal: isInternalTopic(saved.name),
+    isInternal: isInternal(saved),
     isCopied: copies.some(({ log }) => log.directory !== ''),
     partitions: copies.map(
       ({ log: { startOffset, endOffset, sizeBytes }, newestTimestampMs, completeToMs }) => {

@@ -2,7 +2,7 @@
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { decodeCoordinatorRecord } from '../groups/state/records/coordinator-record.ts'
 import { isShareRecord, ShareGroup } from '../groups/state/share/share-group.ts'
-import { NO_OFFSET, type PackedForms } from '../groups/state/share/stored-state.ts'
+import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { forEachInParallel } from '../../log/fs/parallel.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
@@ -21,7 +21,6 @@ export async function readSavedPositions(
   offsetsTopic: readonly PartitionCopy[],
   topicIds: ReadonlyMap<string, string>,
   image: ClusterImage,
-  forms: PackedForms,
 ): Promise<SavedPositions> {
   const shareGroups = new Map<string, ShareGroup>()
   const positions = new Map<string, Position>()
@@ -59,7 +58,7 @@ export async function readSavedPositions(
                 topic: topic.name,
                 partition,
                 offset: state.startOffset,
-                delivery: state.toDelivery(forms),
+                delivery: state.toDelivery(),
               },
         ),
       ),

@@ -4,7 +4,7 @@
  */
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { findTopicOfSubject } from '../../base/subject-names.ts'
-import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
+import { isInternal, SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { Rejection } from '../../controller/operation.ts'
 import { contextOf } from '../../schemas/core/subject-contexts.ts'
 import { schemaIdIn, versionIdOf, withReferences } from '../../schemas/core/used-schemas.ts'
@@ -29,7 +29,7 @@ export async function readSavedSchemas(
   manifests: Manifests,
   { all, topics }: RestoreSource,
 ): Promise<Uint8Array> {
-  const registry = all.find(({ saved }) => saved.name === SCHEMAS_TOPIC)?.copies[0]
+  const registry = all.find(({ saved }) => saved.name === SCHEMAS_TOPIC && isInternal(saved))?.copies[0]
   const versions = registry === undefined ? [] : await unlessLost(readVersions(manifests, registry.log))
   if (versions === null)
     throw new Rejection(

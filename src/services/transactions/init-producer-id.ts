@@ -37,7 +37,6 @@ async function initTransactional(
   apiVersion: number,
 ): Promise<Response> {
   const timeoutMs = request.transactionTimeoutMs
-  if (!transactions.isEnabled) return rejectInitProducerId('UNSUPPORTED_VERSION')
   if (timeoutMs <= 0 || timeoutMs > config.transactionTimeoutMsMax)
     return rejectInitProducerId('INVALID_TRANSACTION_TIMEOUT')
   const fenced = apiVersion >= FENCED_ERROR_VERSION ? 'PRODUCER_FENCED' : 'INVALID_PRODUCER_EPOCH'

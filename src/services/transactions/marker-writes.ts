@@ -4,7 +4,6 @@ import type { TransactionMarker } from '../../coordinator/coordinator-log.ts'
 import { errorOf } from '../../coordinator/shard-context.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { CONSUMER_OFFSETS_TOPIC, isInternalIn } from '../../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../protocol/errors.ts'
@@ -26,7 +25,6 @@ export interface MarkerPorts {
 export const WRITE_MARKERS: PeerCall<'WriteTxnMarkers', MarkerPorts> = {
   api: 'WriteTxnMarkers',
   connection: 'markers',
-  level: VersionLevel.TRANSACTIONS,
   timeoutMs: WRITE_TIMEOUT_MS + 1000,
   handle: writeMarkers,
 }
@@ -55,7 +53,6 @@ async function writeMarker(
   index: number,
   marker: TransactionMarker,
 ): Promise<ErrorName> {
-  if (!isVersionFinalized(image(), VersionLevel.TRANSACTIONS)) return 'UNSUPPORTED_VERSION'
   const { producerId, producerEpoch } = marker
   if (!Number.isSafeInteger(producerId) || producerId < 0 || producerEpoch < 0) return 'INVALID_REQUEST'
   const partition = partitions.lookup(topic, index)

@@ -7,15 +7,10 @@ import { coordinatedBy } from '../../broker/limits/coordinated-state.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import { WRITE_MARKERS } from './marker-writes.ts'
 import { ADD_PARTITIONS, TransactionCoordination, transactionTopicSpec } from './transaction-coordination.ts'
-import { outcomeOf } from '../../controller/operation.ts'
-import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
 import type { GroupParts } from '../groups/parts.ts'
 import type { TransactionParts } from './parts.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
-
-/** librdkafka sends this version of FindCoordinator, and retries every error except one about the transactional ID. */
-const LIBRDKAFKA_VERSION = 2
 
 export const transactionService: ServiceDefinition<
   TransactionParts,
@@ -41,15 +36,6 @@ export const transactionService: ServiceDefinition<
         find: (id) => transactions.findCoordinator(id),
         findDenial: (access, id) =>
           access.check('DESCRIBE', 'TRANSACTIONAL_ID', id) ? null : TRANSACTION_DENIED,
-        findUnsupported: (apiVersion) =>
-          transactions.isEnabled
-            ? null
-            : outcomeOf(
-                apiVersion === LIBRDKAFKA_VERSION
-                  ? 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
-                  : 'UNSUPPORTED_VERSION',
-                `Cannot find a transaction coordinator: ${upgradeRequired(node.image(), VersionLevel.TRANSACTIONS)}`,
-              ),
       },
       stateKinds: [kind],
       metrics: () => transactionFamilies(transactions),

@@ -13,7 +13,6 @@ import { TRANSACTION_CODEC, type TransactionRecord } from './state/transaction-r
 import { TransactionShard, type TransactionCounters } from './state/transaction-shard.ts'
 import { partitionSets } from './state/transitions.ts'
 import type { Cancel } from '../../env/index.ts'
-import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
@@ -36,7 +35,6 @@ import { handleAddPartitionsToTxn } from './transaction-requests.ts'
 export const ADD_PARTITIONS: PeerCall<'AddPartitionsToTxn', TransactionServices> = {
   api: 'AddPartitionsToTxn',
   connection: 'verification',
-  level: VersionLevel.TRANSACTIONS,
   timeoutMs: WRITE_TIMEOUT_MS + 1000,
   handle: handleAddPartitionsToTxn,
 }
@@ -106,14 +104,6 @@ export class TransactionCoordination {
     })
   }
 
-  /**
-   * Whether transactions are enabled. False while the cluster may still contain a broker of an older release, which would serve
-   * aborted records.
-   */
-  get isEnabled(): boolean {
-    return isVersionFinalized(this.#parts.image(), VersionLevel.TRANSACTIONS)
-  }
-
   get loadingCount(): number {
     return this.#coordinators.loadingCount
   }
@@ -124,17 +114,17 @@ export class TransactionCoordination {
   }
 
   apply(delta: ImageDelta): void {
-    if (this.#isClosed || !this.isEnabled || !delta.after.topicsByName.has(TRANSACTION_STATE_TOPIC)) return
+    if (this.#isClosed || !delta.after.topicsByName.has(TRANSACTION_STATE_TOPIC)) return
     this.#coordinators.apply(delta)
     if (this.#cancelRefresh === null) this.#refresh()
   }
 
-  async ensureTopic(): Promise<void> {
-    if (this.isEnabled) await this.#topic.ensure()
+  ensureTopic(): Promise<void> {
+    return this.#topic.ensure()
   }
 
   findCoordinator(transactionalId: string): number | null {
-    return this.isEnabled ? this.#coordinators.findCoordinator(transactionalId) : null
+    return this.#coordinators.findCoordinator(transactionalId)
   }
 
   /** @throws {CoordinatorFailure} (as a rejection) if the id is invalid or is not coordinated here. */
@@ -192,7 +182,7 @@ export class TransactionCoordination {
 
   findShard(transactionalId: string): TransactionShard | ErrorName {
     if (!isValidId(transactionalId)) return 'INVALID_REQUEST'
-    return this.isEnabled ? this.#coordinators.findShard(transactionalId) : 'UNSUPPORTED_VERSION'
+    return this.#coordinators.findShard(transactionalId)
   }
 
   #refresh(): void {

@@ -89,7 +89,6 @@ export async function handleTxnOffsetCommit(
     apiVersion >= LOADING_ERROR_VERSION ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'COORDINATOR_NOT_AVAILABLE'
   const reject = (error: ErrorName): ResponseInputOf<'TxnOffsetCommit'> =>
     rejectTxnOffsetCommit(request, error === 'COORDINATOR_LOAD_IN_PROGRESS' ? retry : error)
-  if (!transactions.isEnabled) return reject('UNSUPPORTED_VERSION')
   if (groupId === '') return reject('INVALID_GROUP_ID')
   if (!Number.isSafeInteger(producerId) || producerId < 0) return reject('INVALID_PRODUCER_ID_MAPPING')
   if (producerEpoch < 0) return reject('INVALID_PRODUCER_EPOCH')

@@ -1,11 +1,8 @@
 /** What the walk over all APIs does not show: effects, sessions, subscriptions, hosts and the audit log. */
 import { describe, expect, it } from 'vitest'
-import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
 import { TRANSACTIONAL } from '../../compat/differential/batches.ts'
-import { SimCluster } from '../../sim/support/sim-cluster.ts'
 import {
   acl,
-  AUTHORIZER,
   createTopics,
   errorsOf,
   EVERY_ACL,
@@ -289,18 +286,6 @@ describe('administration', () => {
       'INVALID_REQUEST',
     ])
     expect(cluster.image.acls.byId.size).toBe(1)
-  })
-
-  it('writes no ACL or quota before the upgrade is finalized', async () => {
-    const cluster = new SimCluster({ settings: { ...AUTHORIZER, 'super.users': 'User:ANONYMOUS' } })
-    for (const host of cluster.hosts) host.features = new Map([[MILLRACE_VERSION, { min: 1, max: 1 }]])
-    await cluster.begun()
-    const admin = cluster.client('admin').admin()
-    const binding = { principal: 'User:a', operation: 'READ', resourceType: 'TOPIC', resourceName: 't' }
-    await expect(cluster.run(admin.createAcls([binding]))).rejects.toThrow('millrace cluster upgrade')
-    await expect(cluster.run(admin.alterQuotas({ user: 'a' }, { producerByteRate: 1 }))).rejects.toThrow(
-      'millrace cluster upgrade',
-    )
   })
 
   it('responds SECURITY_DISABLED without an authorizer', async () => {

@@ -4,7 +4,6 @@ import { sleep as pass } from '../../../src/base/wait.ts'
 import { Calls } from '../../../src/broker/calls/calls.ts'
 import { nodePeerApis } from '../../../src/broker/dispatch/peer-apis.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'
-import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
 import { SERVICES } from '../../../src/server/services.ts'
 import { answer, PeerCluster, simWorld } from '../../rpc/support/peer-world.ts'
 
@@ -12,7 +11,6 @@ import { answer, PeerCluster, simWorld } from '../../rpc/support/peer-world.ts'
 const LONG = {
   api: 'InitProducerId',
   connection: 'cut',
-  level: 2,
   timeoutMs: 6000,
   handle: (_, { transactionTimeoutMs, producerId }) =>
     transactionTimeoutMs === 0
@@ -33,7 +31,6 @@ function withCalls(story) {
     const { clock } = world.ports('n1')
     peer.onRequest = (exchange, number) => clock.after(number, () => answer(exchange, number))
     const image = {
-      features: new Map([[MILLRACE_VERSION, 2]]),
       topicsByName: new Map([['t', { partitions: [1, 2, null, 2].map((leader) => ({ leader })) }]]),
     }
     const calls = new Calls({
@@ -87,21 +84,17 @@ it('gives a long poll its own connection, and adds its wait to the timeout', () 
   }))
 
 it('says "not sent" only if no node has seen the request', () =>
-  withCalls(async ({ calls, image, peer }) => {
+  withCalls(async ({ calls, peer }) => {
     expect(await calls.toNode(null, LONG, numbered(1))).toBe('not sent')
     expect(await calls.toNode(3, LONG, numbered(1))).toBe('not sent')
     expect(await calls.toNode(2, LONG, numbered(1), { signal: AbortSignal.abort() })).toBe('not sent')
-    image.features.set(MILLRACE_VERSION, 1)
-    expect(await calls.toNode(2, LONG, numbered(1))).toBe('not sent')
     expect(peer.requests).toEqual([])
-    image.features.set(MILLRACE_VERSION, 2)
     peer.onRequest = (exchange) => exchange.channel.close('stopping')
     expect(await calls.toNode(2, LONG, numbered(1))).toBe('unknown')
   }))
 
-it('runs the handler for this node at any level, with the defaults of a remote call', () =>
-  withCalls(async ({ calls, image }) => {
-    image.features.set(MILLRACE_VERSION, 1)
+it('runs the handler for this node , with the defaults of a remote call', () =>
+  withCalls(async ({ calls }) => {
     expect(await calls.toNode(1, LONG, numbered(9))).toMatchObject({
       errorCode: -1,
       producerId: 9,

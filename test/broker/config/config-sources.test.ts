@@ -49,7 +49,6 @@ describe('properties files', () => {
     ['broker.rack="a"', 'includes its quotes'],
     ['log.dir=$HOME/d', 'Cannot expand'],
     ['log.dir=./d # data', 'followed by a comment'],
-    ['# c\rlog.dir=d\r', 'millrace-data'],
     ['queued.max.request.bytes=-1', 'using the default, 67108864'],
   ])('warns about %j', (text, warning) =>
     expect(load(text).warnings).toEqual([expect.stringContaining(warning)]),

@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import type { Env } from '../../../src/env/index.ts'
+import { FEATURES, listFeatures } from '../../../src/metadata/features.ts'
 import { apis, type ApiName, type RequestInputOf, type ResponseOf } from '../../../src/protocol/apis.ts'
 import { errorByCode } from '../../../src/protocol/errors.ts'
 import { decodeResponse, encodeRequest } from '../../../src/protocol/frame.ts'
@@ -359,6 +360,7 @@ function insider(cluster: SimCluster): Peers {
   return new Peers(env, {
     ...{ clusterId: CLUSTER_ID, nodeId: 4, directoryId: 'disk1of4xxxxxxxxxxxxxA' },
     secret: 'what the nodes of it know',
+    features: listFeatures(FEATURES),
     addressesOf: (id) => [`ws://b${id}:${PORT}/`],
   })
 }

@@ -42,7 +42,7 @@ const firstSeed = parseNumber(flags.seed ?? flags.from)
 const count = isReplay ? 1 : parseNumber(flags.seeds)
 const baseline = await compileCommit(flags.baseline)
 const candidate = flags.candidate === undefined ? REPOSITORY : await compileCommit(flags.candidate)
-const readNotes = (root: string) => readFileSync(join(root, 'docs/operations/upgrade.md'), 'utf8')
+const readNotes = (root: string) => readFileSync(join(root, 'CHANGELOG.md'), 'utf8')
 // The list belongs to this checkout, and so do the notes that it quotes.
 const changes = selectChanges(ACCEPTED_CHANGES, readNotes(baseline), readNotes(REPOSITORY))
 

@@ -95,8 +95,8 @@ describe('an accepted change', () => {
     ])
   })
 
-  it('is in the upgrade notes, for each entry of the list', () => {
-    const notes = readFileSync(join(REPOSITORY, 'docs/operations/upgrade.md'), 'utf8')
+  it('is in the changelog, for each entry of the list', () => {
+    const notes = readFileSync(join(REPOSITORY, 'CHANGELOG.md'), 'utf8')
 
     expect(selectChanges(ACCEPTED_CHANGES, '', notes)).toEqual(ACCEPTED_CHANGES)
   })

@@ -63,7 +63,7 @@ export interface AcceptedChange {
   /** @param key - That of the finding, which names its client or topic. */
   readonly covers: (program: Program, key: string) => boolean
   readonly reason: string
-  /** Part of its line in docs/operations/upgrade.md. */
+  /** Part of its line in CHANGELOG.md. */
   readonly note: string
 }
 

@@ -101,7 +101,7 @@ export class JournalFixture {
     this.simulation = simulate(seed).simulation
     this.node = this.simulation.node('a')
     this.config = logConfig({ fileDeleteDelayMs: 10, ...config })
-    this.journal = { isAllowed: () => true, bytesMax: 2 ** 29, activeLogsMin: 1, ...journal }
+    this.journal = { bytesMax: 2 ** 29, activeLogsMin: 1, ...journal }
   }
 
   get env(): Env {

@@ -30,7 +30,6 @@ describe('Group commit', () => {
   })
 
   it.each([
-    ['the feature level does not allow it', {}, { isAllowed: () => false }],
     ['its size is 0', {}, { bytesMax: 0 }],
     ['few logs are active', {}, { activeLogsMin: 4 }],
   ])('is not used if %s', async (_reason, config, journal) => {
@@ -149,7 +148,7 @@ describe('Group commit', () => {
     await fixture.run(fixture.sleep(50))
     expect(fixture.models[0].acknowledgedEnd).toBe(4)
     await fixture.run(fixture.settle())
-    expect(disk.contents(`${HOME}/${fixture.journalFiles()[0]}`)!.length).toBeLessThan(LARGE)
+    expect(frameEnds(disk.contents(`${HOME}/${fixture.journalFiles()[0]}`)!).at(-1)).toBeLessThan(LARGE)
     await fixture.checkAfterPowerCut()
   })
 
@@ -331,7 +330,7 @@ describe('Replay', () => {
       fixture.append(0, LARGE)
       await fixture.run(fixture.round())
       const path = `${HOME}/${fixture.journalFiles()[0]}`
-      if (position >= fixture.node.disk.contents(path)!.length) break
+      if (position >= frameEnds(fixture.node.disk.contents(path)!).at(-1)) break
       fixture.node.crash()
       fixture.node.disk.flipBit(path, position, position % 8)
       await fixture.check({ mayBeIncomplete: true })

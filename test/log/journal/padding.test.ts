@@ -7,7 +7,7 @@ import { frameEnds, HOME, JournalFixture, LOSE_ALL } from './fixture.ts'
 const PADDING_BYTES = 256 * 1024
 
 async function started(journal: object = {}, seed = 'padding') {
-  const fixture = new JournalFixture(seed, {}, { allowsSyncProof: () => true, ...journal })
+  const fixture = new JournalFixture(seed, {}, journal)
   return fixture.run(fixture.start())
 }
 
@@ -45,12 +45,6 @@ describe('A padded journal', () => {
     // Large commits use up the padding and add none.
     expect(paddings).toEqual([3, 1, 0, 0, 5, 5])
     await fixture.checkAfterPowerCut()
-  })
-
-  it('is not written below feature level 3', async () => {
-    const fixture = await started({ allowsSyncProof: () => false })
-    await fixture.run(fixture.round(3))
-    expect(paddingOf(fixture)).toBe(0)
   })
 
   it('S1: counts its padding against the bound', async () => {

@@ -54,12 +54,12 @@ export const removals: Scenario = async (fixture) => {
 
 export const SCENARIOS = [
   { name: 'appends', scenario: appends, segmentBytes: 1500, journal: { bytesMax: 8192 } },
-  { name: 'removals', scenario: removals, segmentBytes: 1500, journal: { allowsSyncProof: () => true } },
+  { name: 'removals', scenario: removals, segmentBytes: 1500 },
   {
     name: 'padded appends',
     scenario: paddedAppends,
     segmentBytes: 2 ** 20,
-    journal: { bytesMax: 2 ** 16, allowsSyncProof: () => true },
+    journal: { bytesMax: 2 ** 16 },
   },
 ] as const
 

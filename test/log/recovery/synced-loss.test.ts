@@ -7,7 +7,7 @@ import { faultsIn, makeBatch, readAll } from '../support.ts'
 const SEGMENT = `${HOME}/orders-0/00000000000000000000.log`
 const BATCH_BYTES = makeBatch({ records: 2 }).length
 const NO_JOURNAL = { bytesMax: 0 }
-const PROOF = { allowsSyncProof: () => true }
+const JOURNAL = {}
 
 /** Three logs of `rounds + 1` acknowledged batches with two records each, after a power cut. */
 async function crashed(rounds: number, journal: object = NO_JOURNAL, config: object = {}) {
@@ -115,7 +115,7 @@ describe('A segment past the recovery point', () => {
       const fixture = new JournalFixture(
         `torn ${seed}`,
         { segmentBytes: 4000 },
-        seed % 2 ? PROOF : NO_JOURNAL,
+        seed % 2 ? JOURNAL : NO_JOURNAL,
       )
       await fixture.run(fixture.start())
       const { disk } = fixture.node
@@ -206,12 +206,9 @@ describe('A damaged journal', () => {
   const journalOf = (fixture: JournalFixture) => `${HOME}/${fixture.journalFiles()[0]}`
   const framesEndOf = (fixture: JournalFixture) => frameEnds(contents(fixture, journalOf(fixture))).at(-1)!
 
-  it.each([
-    ['with sync proofs', PROOF],
-    ['of the previous release', {}],
-  ])('D1: %s is kept after a flipped bit, and its logs are incomplete', async (_format, journal) => {
+  it('D1: is kept after a flipped bit, and its logs are incomplete', async () => {
     for (let position = 600; position < 1200; position += 13) {
-      const fixture = await crashed(8, journal)
+      const fixture = await crashed(8, JOURNAL)
       fixture.node.disk.flipBit(journalOf(fixture), position, position % 8)
       const before = contents(fixture, journalOf(fixture))
       await reopen(fixture)
@@ -224,14 +221,14 @@ describe('A damaged journal', () => {
   })
 
   it('D1: is recognized by a sync proof where a zeroed sector would pass for a torn write', async () => {
-    const fixture = await crashed(8, PROOF)
+    const fixture = await crashed(8, JOURNAL)
     fixture.node.disk.zero(journalOf(fixture), 512, 512)
     await reopen(fixture)
     expect(incompleteOf(fixture)).toEqual([true, true, true])
   })
 
   it('leaves a log complete that holds everything up to an entry after the damage', async () => {
-    const fixture = new JournalFixture('page cache', {}, PROOF)
+    const fixture = new JournalFixture('page cache', {}, JOURNAL)
     await fixture.run(fixture.start())
     await fixture.run(fixture.round(3))
     const length = framesEndOf(fixture)
@@ -245,7 +242,7 @@ describe('A damaged journal', () => {
   })
 
   it('D2: does not join entries across damage, which may have revoked the earlier ones', async () => {
-    const fixture = new JournalFixture('lost revocation', {}, PROOF)
+    const fixture = new JournalFixture('lost revocation', {}, JOURNAL)
     await fixture.run(fixture.start())
     await fixture.run(fixture.round(2))
     const start = framesEndOf(fixture)
@@ -259,7 +256,7 @@ describe('A damaged journal', () => {
   })
 
   it('D2: is not damaged by a lost sector in a commit of several frames', async () => {
-    const fixture = new JournalFixture('two frames', {}, PROOF)
+    const fixture = new JournalFixture('two frames', {}, JOURNAL)
     await fixture.run(fixture.start())
     const { disk } = fixture.node
     disk.latency = { ...disk.latency, sync: [500, 500] }
@@ -277,7 +274,7 @@ describe('A damaged journal', () => {
   })
 
   it('keeps its torn end, which makes no log incomplete', async () => {
-    const fixture = await crashed(3, PROOF)
+    const fixture = await crashed(3, JOURNAL)
     fixture.node.disk.cutOff(journalOf(fixture), framesEndOf(fixture) - 5)
     await reopen(fixture)
     expect(incompleteOf(fixture)).toEqual([false, false, false])
@@ -286,7 +283,7 @@ describe('A damaged journal', () => {
 
   it('D1: that cannot be read is kept, and the directory opens with incomplete logs', async () => {
     for (let after = 0; after < 6; after++) {
-      const fixture = await crashed(3, PROOF)
+      const fixture = await crashed(3, JOURNAL)
       fixture.node.disk.fail({ kind: 'read', path: isJournal, after, isSticky: true })
       await reopen(fixture)
       expect(await setAside(fixture)).toMatchObject([{ topic: null, cause: 'corrupt' }])
@@ -298,7 +295,7 @@ describe('A damaged journal', () => {
   it.each(['open', 'read'] as const)(
     'ST-10: is read again after two errors of %s, and loses nothing',
     async (kind) => {
-      const fixture = await crashed(3, PROOF)
+      const fixture = await crashed(3, JOURNAL)
       for (let count = 0; count < 2; count++) fixture.node.disk.fail({ kind, path: isJournal })
       await reopen(fixture)
       expect(fixture.node.disk.isFailing).toBe(false)
@@ -308,7 +305,7 @@ describe('A damaged journal', () => {
   )
 
   it('D1: makes a log incomplete that opens only later', async () => {
-    const fixture = await crashed(8, PROOF)
+    const fixture = await crashed(8, JOURNAL)
     fixture.node.disk.flipBit(journalOf(fixture), 700, 0)
     const heal = fixture.node.disk.fail({ kind: 'read', path: (path) => path === SEGMENT, isSticky: true })
     expect(await reopen(fixture)).toBeUndefined()
@@ -318,7 +315,7 @@ describe('A damaged journal', () => {
 
   it('ST-12: leaves its logs incomplete, wherever a power cut interrupts recovery', async () => {
     const prepare = async () => {
-      const fixture = await crashed(4, PROOF)
+      const fixture = await crashed(4, JOURNAL)
       fixture.node.disk.flipBit(journalOf(fixture), 700, 0)
       return fixture
     }

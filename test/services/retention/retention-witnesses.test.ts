@@ -1,7 +1,6 @@
 /** Whose reports count as a second opinion (docs/development/retention-design.md). */
 import { expect, it } from 'vitest'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
-import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
 import { NodeReports } from '../../../src/services/retention/node-reports.ts'
 import { Witnesses } from '../../../src/services/retention/witnesses.ts'
 
@@ -10,7 +9,6 @@ async function viewOf(nodes) {
   const all = nodes.map((node, index) => ({ id: index + 1, nodeId: index + 1, listeners: [node], ...node }))
   const image = {
     ...EMPTY_IMAGE,
-    features: new Map([[MILLRACE_VERSION, 5]]),
     brokers: new Map(all.filter((node) => !node.isController).map((node) => [node.id, node])),
     dedicatedControllers: all.filter((node) => node.isController).map(({ id }) => id),
   }

@@ -5,7 +5,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('R', 1, 28),
   ...numbered('D', 1, 12),
   ...numbered('M', 1, 6),
-  ...numbered('M', 8, 16),
+  ...numbered('M', 8, 17),
   ...numbered('P', 1, 4),
   ...numbered('G', 1, 13),
   ...numbered('CL', 1, 2),

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import {
   EMPTY_IMAGE,
+  resourceKey,
+  TOPIC_RESOURCE,
   type BrokerImage,
   type ClusterImage,
   type PartitionImage,
@@ -67,13 +69,16 @@ describe('MetadataRules', () => {
     expect(seeing(imageAt(10), ...images)).not.toThrow()
   })
 
-  it('accepts the election of a last known replica only if the leader has lost its disk', () => {
+  it('with durability=memory, accepts the election of a last known replica only if the leader has lost its disk', () => {
+    const configs = new Map([
+      [resourceKey({ type: TOPIC_RESOURCE, name: 't' }), new Map([['durability', 'memory']])],
+    ])
     const sets = { eligibleLeaderReplicas: [], lastKnownEligibleLeaders: [2] }
     const before = imageAt(10, { partition: { ...sets, leader: 3, isr: [3] }, broker: { logDirs: ['old'] } })
     const partition = { leader: 2, leaderEpoch: 4, partitionEpoch: 8, isr: [2], isRecovering: true }
     const after = (directory) => {
       const image = imageAt(11, { partition, broker: { epoch: 6, logDirs: [directory] } })
-      return { ...image, brokers: new Map([...image.brokers, [2, { ...BROKER, id: 2 }]]) }
+      return { ...image, configs, brokers: new Map([...image.brokers, [2, { ...BROKER, id: 2 }]]) }
     }
     expect(seeing(before, after('new'))).not.toThrow()
     expect(seeing(before, after('old'))).toThrow('R15: unclean election of 2')

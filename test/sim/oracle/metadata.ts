@@ -19,7 +19,6 @@ import {
   type PartitionImage,
   type TopicImage,
 } from '../../../src/metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../../src/metadata/features.ts'
 import type { PartitionTruth, Truths } from './truth.ts'
 import { checkFeatureLevels } from './features.ts'
 import { fail } from './violation.ts'
@@ -120,8 +119,7 @@ export class MetadataRules {
     for (const [index, after] of topic.partitions.entries()) {
       const truth = this.#truths.of(topic.name, topic.id, index)
       const earlier = old?.partitions[index]
-      truth.comparesLogs =
-        isVersionFinalized(image, VersionLevel.LOG_COMPARISON) && isPromisedOnDisk(image, topic.name)
+      truth.comparesLogs = isPromisedOnDisk(image, topic.name)
       if (earlier === after) continue
       this.#checkOneLeader(truth, after)
       if (earlier !== undefined) {
@@ -230,7 +228,6 @@ export class MetadataRules {
     const next = makesWay ? old.lastKnownEligibleLeaders : []
     const known = old.leader === null ? next : [old.leader, ...next]
     const isLast = known.includes(leader)
-    if (isLast && isPromisedOnDisk(image, topic)) return
     if (isLast || allowsUnclean(image, topic)) truth.forget()
     else fail('R15', `unclean election of ${leader} in ${name}, where ${known.join() || 'no node'} led last`)
   }

@@ -6,7 +6,7 @@
  * - A feature whose lowest level is 0 is left out below version 4: older Java clients fail on it.
  */
 import type { ApiVersionsRequest, ApiVersionsResponseInput } from '../../../protocol/messages/api-versions.ts'
-import { derivedLevels, FEATURES } from '../../../metadata/features.ts'
+import { FEATURES, FIXED_LEVELS } from '../../../metadata/features.ts'
 import { clientApiList } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import { recordClientSoftware } from '../../client-software.ts'
@@ -58,10 +58,9 @@ export function handleApiVersions(
   }
   recordClientSoftware(context, request)
   const image = services.image()
-  const derived = derivedLevels(image)
   const supported = [
     ...SUPPORTED,
-    ...derived.map(([name, level]) => ({ name, minVersion: level, maxVersion: level })),
+    ...Array.from(FIXED_LEVELS, ([name, level]) => ({ name, minVersion: level, maxVersion: level })),
   ]
   return {
     errorCode: 0,
@@ -71,7 +70,7 @@ export function handleApiVersions(
     supportedFeatures: supported.filter(
       ({ minVersion }) => minVersion > 0 || context.apiVersion >= LEVEL_ZERO_SINCE_VERSION,
     ),
-    finalizedFeatures: Array.from([...image.features, ...derived], ([name, level]) => ({
+    finalizedFeatures: Array.from([...image.features, ...FIXED_LEVELS], ([name, level]) => ({
       name,
       minVersionLevel: level,
       maxVersionLevel: level,

@@ -3,7 +3,6 @@ import type { Outcome } from '../../../controller/operation.ts'
 import { GROUP_RESOURCE, TOPIC_RESOURCE } from '../../../metadata/cluster-image.ts'
 import { DELETE_OPERATION, SET_OPERATION } from '../../../metadata/config-codes.ts'
 import { shareConfigShape } from '../../../metadata/config-share.ts'
-import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
 import type { OperationName } from '../../../security/acl.ts'
 import type { Access } from '../../authorization/authorizer.ts'
 import {
@@ -100,14 +99,14 @@ function denyDeadLetterTopic(
  * it checks that this user may READ the record's topic. That cannot be checked here, because the group may read other topics
  * later. A user restricted by ACLs or a token's scope cannot supply this entry.
  */
-function withSetter<C extends Change>({ context, services }: Call, change: C): C {
+function withSetter<C extends Change>({ context }: Call, change: C): C {
   if (change.resourceType !== GROUP_RESOURCE) return change
   const { deadLetterTopic, copiesDeadLetters, deadLetterSetter } = shareConfigShape
   const configs = change.configs.filter(({ name }) => name !== deadLetterSetter.name)
   const isChoice = configs.some(
     ({ name }) => name === deadLetterTopic.name || name === copiesDeadLetters.name,
   )
-  if (isChoice && isVersionFinalized(services.image(), VersionLevel.QUEUE_STATE)) {
+  if (isChoice) {
     const value = JSON.stringify({ principal: context.principal, clientHost: context.clientHost })
     configs.push({ name: deadLetterSetter.name, value, configOperation: SET_OPERATION })
   }

@@ -1,8 +1,7 @@
 /**
  * FindCoordinator (API key 10): finds the broker that coordinates a key, such as a group ID, and returns its address for this client.
  *
- * The first request creates the internal topic and waits for it. Until the feature level allows transactions, the error is
- * UNSUPPORTED_VERSION, which clients report instead of retrying.
+ * The first request creates the internal topic and waits for it.
  */
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
@@ -93,8 +92,8 @@ function find(services: BrokerServices, key: string, keyType: number, context: R
       `Cannot find a coordinator for key type ${keyType}: only types ${GROUP_KEY_TYPE} (group) and ${TRANSACTION_KEY_TYPE} (transaction) are supported`,
     )
   }
-  const unsupported = kind.findUnsupported(context.apiVersion)
-  if (unsupported !== null) return { key, ...NO_COORDINATOR, ...unsupported }
+  const obstacle = kind.findObstacle?.() ?? null
+  if (obstacle !== null) return { key, ...NO_COORDINATOR, ...obstacle }
   const id = kind.find(key)
   const broker = id === null ? undefined : services.image().brokers.get(id)
   const isLive = broker !== undefined && !broker.isFenced

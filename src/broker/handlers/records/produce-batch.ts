@@ -4,7 +4,6 @@
  *
  * Invariant: each batch ends exactly once, either in `rejectBatch` or in `PendingProduce.awaitAck`. Data plane.
  */
-import { upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import { isInternalIn } from '../../../metadata/topic-name.ts'
 import type { RequestOf } from '../../../protocol/apis.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
@@ -107,7 +106,7 @@ function checkBatch(call: ProduceCall, partition: Partition, data: PartitionData
   const framing = checkFraming(batch, config.maxMessageBytes)
   if (framing !== null) return { error: framing.error, message: framing.message }
   const header = readBatchHeader(batch, 0)
-  if (call.transaction === null && isTransactional(header.attributes) && services.transactions.isEnabled) {
+  if (call.transaction === null && isTransactional(header.attributes)) {
     return {
       error: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
       message: 'Cannot append the transactional batch: the request has no transactional id',
@@ -115,8 +114,6 @@ function checkBatch(call: ProduceCall, partition: Partition, data: PartitionData
   }
   const rejection = checkHeader(header, context.apiVersion >= ZSTD_SINCE_VERSION)
   if (rejection !== null) return withLogStart(partition, rejection)
-  if (isTransactional(header.attributes) && !services.transactions.isEnabled)
-    return { error: 'INVALID_TXN_STATE', message: transactionsDisabled(services) }
   // Skip the check that each record is in the partition of its key if the broker itself is the writer, because the broker chooses
   // the partition of a dead letter.
   const placement =
@@ -275,8 +272,4 @@ function rejectBatch(
 function withLogStart(partition: Partition, { error, message, recordErrors }: ProduceError): ProduceError {
   const logStartOffset = WITHOUT_LOG_START.has(error) ? NONE : partition.startOffset
   return { error, message, recordErrors, logStartOffset }
-}
-
-export function transactionsDisabled({ image }: BrokerServices): string {
-  return `Cannot produce in a transaction: ${upgradeRequired(image(), VersionLevel.TRANSACTIONS)}`
 }

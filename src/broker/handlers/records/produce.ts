@@ -21,13 +21,7 @@ import type { BrokerServices, RequestContext } from '../../services.ts'
 import { HANDLE_LOCALLY, type ApiDeclaration } from '../api-declaration.ts'
 import { BY_STATE } from '../api-limits.ts'
 import { toLeader } from '../routes.ts'
-import {
-  findLeader,
-  transactionsDisabled,
-  writeBatch,
-  type ProduceCall,
-  type Write,
-} from './produce-batch.ts'
+import { findLeader, writeBatch, type ProduceCall, type Write } from './produce-batch.ts'
 import {
   hasFailed,
   rejectRequest,
@@ -81,7 +75,7 @@ function handleProduce(
   request: Request,
   context: RequestContext,
 ): Response | null | Promise<Response | null> {
-  const requestError = checkRequest(services, request)
+  const requestError = checkRequest(request)
   if (requestError !== null) return rejectRequest(services, request, context, requestError)
 
   const { acks, transactionalId } = request
@@ -130,7 +124,7 @@ function handleProduce(
 }
 
 /** @returns The error that fails the whole request, or null. */
-function checkRequest(services: BrokerServices, request: Request): ProduceError | null {
+function checkRequest(request: Request): ProduceError | null {
   if (request.acks < -1 || request.acks > 1) {
     return {
       error: 'INVALID_REQUIRED_ACKS',
@@ -138,8 +132,6 @@ function checkRequest(services: BrokerServices, request: Request): ProduceError 
     }
   }
   if (request.transactionalId === null) return null
-  if (!services.transactions.isEnabled)
-    return { error: 'INVALID_TXN_STATE', message: transactionsDisabled(services) }
   // Transactions require acks=all. Otherwise a failover could lose acknowledged records of a transaction that then commits.
   if (request.acks !== -1) {
     return {

@@ -19,7 +19,6 @@ import { REDRIVE_GROUP_SUFFIX } from '../../../records/dead-letter-marks.ts'
 import { utf8Size } from '../../../bytes/utf8.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from './records/coordinator-record.ts'
@@ -281,14 +280,13 @@ export class OffsetStore {
     partition: CommitTopic['partitions'][number],
     /** The number of records already accepted from the same request. */
     recordCount: number,
-    { image, byId, metadataBytesMax, isTransactional }: CommitOptions,
+    { byId, metadataBytesMax, isTransactional }: CommitOptions,
   ): ErrorName | null {
     if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
     const stored = this.#groups.get(groupId)?.get(topic.name)?.get(partition.partitionIndex)
-    const lengthMax = isRedriveGroup(groupId)
-      ? Math.max(metadataBytesMax, redriveLengthMax(image, stored))
-      : metadataBytesMax
+    // A redrive group's metadata lists the dead letters that were handled out of order, which can be thousands.
+    const lengthMax = isRedriveGroup(groupId) ? Infinity : metadataBytesMax
     if (metadata !== null && isTooLarge(metadata, lengthMax)) return 'OFFSET_METADATA_TOO_LARGE'
     if (isTransactional === true && this.#pending.bytes + recordCount * OFFSET_BYTES > this.#bytesMax)
       return 'INVALID_COMMIT_OFFSET_SIZE'
@@ -344,15 +342,6 @@ function isRedriveGroup(groupId: string): boolean {
   return groupId.endsWith(REDRIVE_GROUP_SUFFIX)
 }
 
-/**
- * The metadata of a redrive group lists the dead letters that were handled out of order, which can be thousands. It is exempt from
- * the metadata limit only from level 8 on, because 0.6.0 could neither continue nor restore it. Below that level, a longer list that
- * 0.7.0 has stored may be kept or shortened, so that its queue can still be redriven.
- */
-function redriveLengthMax(image: ClusterImage, stored: CommittedOffset | undefined): number {
-  return isVersionFinalized(image, VersionLevel.NAMED_JOBS) ? Infinity : (stored?.metadata.length ?? 0)
-}
-
 /** Despite the setting's name, Kafka compares `offset.metadata.max.bytes` with the length in UTF-16 units. */
 function isTooLarge(metadata: string, lengthMax: number): boolean {
   return metadata.length > lengthMax || utf8Size(metadata) > STORED_STRING_BYTES_MAX
@@ -382,13 +371,13 @@ function commitRecord(
   groupId: string,
   topic: TopicImage,
   partition: CommitTopic['partitions'][number],
-  { image, nowMs }: CommitOptions,
+  { nowMs }: CommitOptions,
 ): OffsetRecord {
   return {
     kind: 'OffsetCommit',
     key: { group: groupId, topic: topic.name, partition: partition.partitionIndex },
     value: {
-      offset: storableOffset(partition.committedOffset, image),
+      offset: partition.committedOffset,
       leaderEpoch: partition.committedLeaderEpoch,
       metadata: partition.committedMetadata ?? '',
       commitTimestamp: nowMs,
@@ -396,15 +385,6 @@ function commitRecord(
       topicId: topic.id,
     },
   }
-}
-
-/**
- * A broker that supports only millrace.version 1 cannot load an offset beyond ±(2^53-1). The clamped offset is just as far
- * outside every log, so a consumer that resumes from it behaves the same.
- */
-function storableOffset(offset: number, image: ClusterImage): number {
-  if (Number.isSafeInteger(offset) || isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS)) return offset
-  return Math.sign(offset) * Number.MAX_SAFE_INTEGER
 }
 
 function tombstone(group: string, topic: string, partition: number): OffsetRecord {

@@ -29,7 +29,6 @@ import {
 } from './acknowledgements.ts'
 import { DelaySpans, isWaitingIn, type SpanPorts } from './delay-spans.ts'
 import {
-  CANCELLED_RECORDS_MAX,
   findSpan,
   gapsOf,
   hasStarted,
@@ -119,16 +118,7 @@ export type AttemptEnd = 'completed' | 'failed' | 'unused'
 export interface WindowPorts {
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallTimeMs'>
   readonly config: () => ShareConfig
-  /** Whether delay spans may be stored. Default false. */
-  readonly allowsSpans?: () => boolean
-  /**
-   * Whether the stored state may use two newer features: run-length encoded cancelled offsets, and retries with their own due
-   * time. Default false.
-   */
-  readonly allowsPacking?: () => boolean
-  /** Whether a release may leave its delivery uncounted. Default false. */
-  readonly allowsPostponing?: () => boolean
-  /** How many more retries the broker may pack. Default 0, as below `millrace.version` 9. */
+  /** How many more retries the broker may pack. Default 0. */
   readonly freeRetryCount?: () => number
   /** The random source for backoff jitter. Without it, backoffs have no jitter. */
   readonly random?: Pick<Random, 'below'>
@@ -361,7 +351,7 @@ export class DeliveryWindow {
    */
   cancelJob(offset: number): boolean {
     const needsMark = this.#ranges.find(offset) === null
-    if (needsMark && !this.#canMark()) return false
+    if (needsMark && this.#ranges.hasTooManyMarks) return false
     this.#set(plainRange(spanOf(offset), needsMark ? CANCELLED : FINISHED))
     if (needsMark && offset < this.#nextOffset) this.spans.noteCancelled(findSpan(this.spans.all, offset)!)
     this.#counts.cancelledCount++
@@ -415,7 +405,10 @@ export class DeliveryWindow {
   joinSpans(): void {
     if (this.spans.canSplit) return
     this.spans.join((gap) => {
-      if (this.#ranges.within(gap).length + this.#ranges.retries.countWithin(gap) > 0 || !this.#canMark())
+      if (
+        this.#ranges.within(gap).length + this.#ranges.retries.countWithin(gap) > 0 ||
+        this.#ranges.hasTooManyMarks
+      )
         return false
       this.#set(plainRange(gap, CANCELLED))
       return true
@@ -447,8 +440,7 @@ export class DeliveryWindow {
   offer(record: DelayedRecord, nowMs: number): void {
     const { offset, dueMs } = record
     if (offset < this.#nextOffset || this.isCancelled(offset)) return
-    const mayStartSpan =
-      this.#ranges.count(DELAYED) >= TRACKED_DELAYS_MAX && this.#ports.allowsSpans?.() === true
+    const mayStartSpan = this.#ranges.count(DELAYED) >= TRACKED_DELAYS_MAX
     const isInSpan = this.spans.offer(record, nowMs, mayStartSpan)
     if (!isInSpan && dueMs <= nowMs) return
     this.admit(offset)
@@ -697,12 +689,10 @@ export class DeliveryWindow {
   #promote(wallMs: number): boolean {
     const countMax = this.#roundCount()
     const taken = this.spans.takeDue(wallMs, countMax, this.order !== null)
-    // If cancellation marks are stored packed (as runs of offsets), keep each mark until its delay span ends. Removing marks one
-    // by one would split the runs and exceed their size limit.
-    const keepsMarks = this.#ports.allowsPacking?.() === true
+    // Keep each cancellation mark until its delay span ends. Removing marks one by one would split their runs, and exceed
+    // the size limit of the packed form.
     for (const [offset, isCancelled] of taken)
-      if (!isCancelled || !keepsMarks)
-        this.#set(plainRange(spanOf(offset), isCancelled ? FINISHED : AVAILABLE))
+      if (!isCancelled) this.#set(plainRange(spanOf(offset), AVAILABLE))
     this.#round = taken.map(([offset]) => offset)
     return taken.length > 0
   }
@@ -785,7 +775,7 @@ export class DeliveryWindow {
     // if the worker gave a reason, which blames the record, and the queue has a dead-letter topic. A record is thus never dropped
     // because of unstarted deliveries.
     const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
-    const isPostponed = attemptUse === ATTEMPT_USES.unused && this.#ports.allowsPostponing?.() === true
+    const isPostponed = attemptUse === ATTEMPT_USES.unused
     const isReturned = type === ACKNOWLEDGE_TYPES.release && (isUnstarted || isPostponed)
     if (type === ACKNOWLEDGE_TYPES.accept) this.#ports.onLockEnded?.(range, 'completed')
     else if (type !== ACKNOWLEDGE_TYPES.renew)
@@ -838,14 +828,14 @@ export class DeliveryWindow {
 
   /** @param retryAfterMs - Replaces the backoff, unless it is negative. */
   #release(range: RecordRange, backoffMs: number, reason: string, retryAfterMs = -1): void {
-    const { config, allowsPacking } = this.#ports
+    const { config } = this.#ports
     // Drop the reason when there are many ranges. Ranges with different reasons cannot merge, which matters in a large outage.
     const lastError =
       this.#ranges.all.length < EXACT_BACKOFFS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
     const available = { ...availableAgain(range), reason: lastError }
     if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
     else if (isReplaced(range)) this.#cancelReplaced(range)
-    else if (retryAfterMs >= 0 && allowsPacking?.() === true) this.#retryAfter(available, retryAfterMs)
+    else if (retryAfterMs >= 0) this.#retryAfter(available, retryAfterMs)
     else if (backoffMs === 0) this.#set(available)
     else this.#backOffWithJitter(available, backoffMs)
   }
@@ -923,11 +913,6 @@ export class DeliveryWindow {
     return this.spans.all.length + this.#ranges.retries.count > 0 && this.#order === null ? SPAN_STEP_MS : 1
   }
 
-  #canMark(): boolean {
-    if (this.#ports.allowsPacking?.() !== true) return this.#ranges.marks.count < CANCELLED_RECORDS_MAX
-    return !this.#ranges.hasTooManyMarks
-  }
-
   /**
    * Forgets the cancelled offsets in this offset range. Each whole gap between unfinished records is changed at once, which keeps
    * the number of stored changes low.
@@ -941,14 +926,9 @@ export class DeliveryWindow {
     }
   }
 
-  /**
-   * The number of delayed or failed records that counts against `WAITING_RECORDS_MAX`. Once the cluster upgrade is finalized, a
-   * range in backoff counts as one record. Until then each of its records counts, because a leader of the previous release lacks
-   * the `deliveryEndOffset` limit on splitting ranges.
-   */
+  /** The number of delayed or failed records that counts against `WAITING_RECORDS_MAX`. A range in backoff counts as one record. */
   #waitingCount(): number {
-    const mergedCount = this.#ports.allowsSpans?.() === true ? this.#ranges.mergedBackoffCount : 0
-    return this.#ranges.count(DELAYED) - mergedCount + this.#ranges.deadLetterCount
+    return this.#ranges.count(DELAYED) - this.#ranges.mergedBackoffCount + this.#ranges.deadLetterCount
   }
 
   #stored(range: RecordRange): RecordRange {

@@ -63,7 +63,7 @@ export class JobChanges {
     }
     return failure(
       'POLICY_VIOLATION',
-      'the partition remembers too many cancelled jobs that are not yet due or that no worker has reached. Try again when some are. Below feature level 6, the limit is 5,000',
+      'the partition remembers too many cancelled jobs that are not yet due or that no worker has reached. Try again when some are',
     )
   }
 

@@ -21,8 +21,6 @@ import {
 } from '../../groups/state/share/record-ranges.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { Requester } from '../../../broker/authorization/authorizer.ts'
@@ -169,20 +167,13 @@ export class SharePartition {
   constructor(ports: DeadLetterPorts, options: SharePartitionOptions) {
     const { clock, random, onDefect } = ports
     const { groupId, partition, config } = options
-    const allowsSpans = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_STATE)
-    const allowsPacking = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_CONTROLS)
-    const freeRetryCount = (): number =>
-      isVersionFinalized(ports.image(), VersionLevel.PACKED_RETRIES) ? options.budgets.retries.freeCount : 0
     this.#attempts = new Attempts(clock)
     const window = new DeliveryWindow(
       {
         clock,
         random,
         config,
-        allowsSpans,
-        allowsPacking,
-        allowsPostponing: () => mayPostpone(ports.image(), config()),
-        freeRetryCount,
+        freeRetryCount: () => options.budgets.retries.freeCount,
         timesBudget: options.budgets.times,
         onLockEnded: (span, end, dueMs) => this.#attempts.end(span, end, dueMs),
       },
@@ -904,12 +895,4 @@ export class SharePartition {
 /** The offset after the last record that the group may receive. */
 export function visibleEndOffset(partition: Partition, { isolationLevel }: ShareConfig): number {
   return isolationLevel === 'read_committed' ? partition.lastStableOffset : partition.visibleEndOffset
-}
-
-/** Whether the queue honours `ATTEMPT_USES.unused`. Otherwise the attempt counts, and the worker reports it as failed. */
-export function mayPostpone(image: ClusterImage, { ordersByKey }: ShareConfig): boolean {
-  return isVersionFinalized(
-    image,
-    ordersByKey ? VersionLevel.ORDERED_POSTPONEMENTS : VersionLevel.QUEUE_CONTROLS,
-  )
 }

@@ -5,7 +5,6 @@ import { toLeader } from '../../../broker/handlers/routes.ts'
 import { TOPIC_DENIED } from '../../../broker/handlers/rule.ts'
 import { confirmRead } from '../../../broker/produce/conditional-append.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../protocol/errors.ts'
 import { NO_JOB } from '../../../protocol/messages/queue-jobs.ts'
@@ -47,8 +46,6 @@ async function handleFindOutcome(
   const { clock, outcomes, partitions, logger } = services
   const { groupId, key, sinceMs, includesProgress, jobOffset } = request
   const image = services.image()
-  if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS))
-    return failure('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.NAMED_JOBS))
   const partition = partitions.lookup(outcomeTopic(groupId), OUTCOME_PARTITION)
   if (typeof partition === 'string') return failure(partition)
   // Make the client retry, because a new leader's high watermark may still be behind acknowledged outcomes.

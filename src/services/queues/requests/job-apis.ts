@@ -9,7 +9,6 @@ import { GROUP_DENIED, TOPIC_DENIED } from '../../../broker/handlers/rule.ts'
 import type { Access } from '../../../broker/authorization/authorizer.ts'
 import type { RequestContext } from '../../../broker/services.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import { isCopy } from '../../../metadata/mirrored-topics.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -132,11 +131,6 @@ export async function handleFindJobs(
   services: QueueServices,
   request: RequestOf<'FindJobs'>,
 ): Promise<Response> {
-  const image = services.image()
-  if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS)) {
-    const message = `Cannot find the jobs: ${upgradeRequired(image, VersionLevel.NAMED_JOBS)}`
-    return responseOf({ error: 'UNSUPPORTED_VERSION', message })
-  }
   if (request.queries.length > CHANGED_JOBS_MAX) {
     const message = `Cannot find the jobs: expected up to ${CHANGED_JOBS_MAX} queries`
     return responseOf({ error: 'INVALID_REQUEST', message })
@@ -195,7 +189,7 @@ async function handleCancelJob(
     const message = 'Cannot cancel the job: requestId must be within ±(2^53 - 1)'
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
-  const refusal = findRefusal(services, request, 'cancel the job', VersionLevel.JOB_TOPICS)
+  const refusal = findRefusal(services, request, 'cancel the job')
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) =>
     responseOf((await source.changeJobs([request.offset], null, context, request.requestId))[0]!),
@@ -218,12 +212,7 @@ async function handleChangeJobs(
     const message = `Cannot change the jobs: expected up to ${CHANGED_JOBS_MAX} jobs to cancel, or one job and a time to move it to`
     return responseOf({ error: 'INVALID_REQUEST', message })
   }
-  const refusal = findRefusal(
-    services,
-    request,
-    isMove ? 'move the job' : 'cancel the jobs',
-    VersionLevel.QUEUE_CONTROLS,
-  )
+  const refusal = findRefusal(services, request, isMove ? 'move the job' : 'cancel the jobs')
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) => {
     const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null, context)
@@ -239,11 +228,8 @@ function findRefusal(
   services: QueueServices,
   { topicName }: Request,
   attempted: string,
-  level: VersionLevel,
 ): ShareFailure | null {
   const image = services.image()
-  if (!isVersionFinalized(image, level))
-    return { error: 'UNSUPPORTED_VERSION', message: `Cannot ${attempted}: ${upgradeRequired(image, level)}` }
   if (!isCopy(image.mirrors.get(image.topicsByName.get(topicName)?.id ?? ZERO_UUID))) return null
   const message = `Cannot ${attempted}: the topic is a mirror's copy. Do that in the source cluster`
   return { error: 'POLICY_VIOLATION', message }
@@ -256,8 +242,6 @@ async function withPartition(
   commitsFirst = true,
 ): Promise<Response> {
   const { partitions, shares } = services
-  const unsupported = shares.findUnsupported()
-  if (unsupported !== null) return responseOf(unsupported)
   const partition = partitions.lookup(topicName, index)
   if (typeof partition === 'string') return responseOf({ error: partition, message: null })
   // Make the client retry, because a new leader's high watermark may still be behind existing jobs.

@@ -57,7 +57,7 @@ export async function handleShareAcknowledge(
   context: RequestContext,
 ): Promise<Response> {
   const { shares } = services
-  const member = identify(services, request)
+  const member = identify(request)
   if ('error' in member) return shareFailureResponse(member)
   const session = shares.sessions.resume(member.groupId, member.memberId, request.shareSessionEpoch)
   if ('error' in session) return shareFailureResponse(session)
@@ -83,12 +83,11 @@ export function shareFailureResponse({
   return { errorCode: errorCode(error), errorMessage: message, acquisitionLockTimeoutMs: 0, responses: [] }
 }
 
-export function identify(
-  { shares }: QueueServices,
-  { groupId, memberId }: Pick<Request, 'groupId' | 'memberId'>,
-): { readonly groupId: string; readonly memberId: string } | ShareFailure {
-  const unsupported = shares.findUnsupported()
-  if (unsupported !== null) return unsupported
+export function identify({
+  groupId,
+  memberId,
+}: Pick<Request, 'groupId' | 'memberId'>):
+  { readonly groupId: string; readonly memberId: string } | ShareFailure {
   if (groupId !== null && isValidMemberId(memberId)) return { groupId, memberId }
   const cause = groupId === null ? 'the group ID is null' : 'the member ID must have 1 to 36 characters'
   return { error: 'INVALID_REQUEST', message: `Cannot use the share session: ${cause}` }

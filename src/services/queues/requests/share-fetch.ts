@@ -7,7 +7,6 @@
 import { Turns } from '../../../base/turns.ts'
 import type { ShareFailure } from '../delivery/acknowledgements.ts'
 import type { RecordRange } from '../../groups/state/share/record-ranges.ts'
-import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import {
@@ -23,7 +22,7 @@ import type { RequestContext } from '../../../broker/services.ts'
 import type { AcquireRequest, Acquisition } from '../partition/acquisition.ts'
 import { byPriority, holdsBack } from './priorities.ts'
 import type { Loaded } from '../share-coordination.ts'
-import { mayPostpone, SharePartition } from '../partition/share-partition.ts'
+import { SharePartition } from '../partition/share-partition.ts'
 import {
   CLOSE_EPOCH,
   OPEN_EPOCH,
@@ -97,7 +96,6 @@ export async function handleShareFetch(
   if (request.workerState === WORKER_STATES.unknown) return response
   const config = shares.configOf(session.groupId)
   const { adaptsPrefetch, deliveryCountLimit, priorities, honorsNotBefore } = config
-  const delaysRetries = isVersionFinalized(services.image(), VersionLevel.QUEUE_CONTROLS)
   // Disallow prefetching if jobs get only one delivery attempt: a crash would fail every prefetched job.
   const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1
   session.isAwaited = isAwaited(session, targets)
@@ -105,14 +103,14 @@ export async function handleShareFetch(
     ...response,
     backlog:
       backlogOf(targets, servedTargets(call, targets)) |
-      (delaysRetries ? BACKLOG_BITS.delaysRetries : 0) |
+      BACKLOG_BITS.delaysRetries |
       (mayPrefetch ? BACKLOG_BITS.mayPrefetch : 0) |
       (session.isAwaited ? BACKLOG_BITS.awaitsMember : 0),
     urgency: priorities.length === 1 ? URGENCY.noPriorities : urgencyOf(call, targets),
     delayTimeMs: honorsNotBefore ? Math.floor(clock.wallTimeMs()) : 0,
     features:
       FEATURE_BITS.hasSettings |
-      (mayPostpone(services.image(), config) ? FEATURE_BITS.postpones : 0) |
+      FEATURE_BITS.postpones |
       (yields(request, context) ? FEATURE_BITS.yields : 0) |
       (config.storesOutcomes ? FEATURE_BITS.storesOutcomes : 0),
     priorities: priorities.length === 1 ? '' : priorities.join(),
@@ -183,7 +181,7 @@ function enterSession(
   context: RequestContext,
 ): ShareSession | ShareFailure {
   const { sessions } = services.shares
-  const member = identify(services, request)
+  const member = identify(request)
   if ('error' in member) return member
   const invalid = findInvalid(request)
   if (invalid !== null) return { error: 'INVALID_REQUEST', message: `Cannot fetch: ${invalid}` }

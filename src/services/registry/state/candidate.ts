@@ -160,7 +160,7 @@ async function parseOrDigest(job: ParseJob, run: RunJob): Promise<Pick<Candidate
       source: { ...job.source, imports: [] },
       references: job.references,
     })
-    const parsed = { ...digest, former: digest, objection: null, novelty: null }
+    const parsed = { ...digest, former: digest, objection: null }
     return { parsed, unchecked: error.message.slice(INVALID.length) }
   }
 }

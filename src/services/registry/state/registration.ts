@@ -42,8 +42,6 @@ export interface Registration extends SchemaInput {
   readonly isDeleted: boolean
   readonly messageIndexes: 'text' | undefined
   readonly owner: string | undefined
-  /** The cause and remedy to report if a request needs feature level 4; null once that level is finalized. */
-  readonly missingUpgrade: string | null
 }
 
 export type Registered = Pick<SubjectVersion, 'id' | 'version'> & Pick<StoredSchema, 'unchecked'>
@@ -222,17 +220,17 @@ function findId(
   )
 }
 
-/** Builds the stored form of a schema. Below feature level 4, it uses a form that level 3 brokers can find and read. */
+/** Builds the stored form of a schema.  */
 function toStored(candidate: Candidate, input: Registration, isImport: boolean): StoredSchema {
   const { parsed, references, unchecked } = candidate
   const { type } = candidate.source
-  const { owner, missingUpgrade } = input
-  const { hash, normalHash } = missingUpgrade === null ? parsed : parsed.former
-  // Choose how nested Protobuf messages are numbered (subject-numbering.ts). An imported schema specifies its numbering. From
-  // feature level 4 on, other schemas number them by the schema's text instead of by its descriptor.
-  const numbersByText = input.isImport ? input.messageIndexes === 'text' : missingUpgrade === null
+  const { owner } = input
+  const { hash, normalHash } = parsed
+  // Choose how nested Protobuf messages are numbered (subject-numbering.ts). An imported schema specifies its numbering. Other
+  // schemas number them by the schema's text instead of by its descriptor.
+  const numbersByText = !input.isImport || input.messageIndexes === 'text'
   const hasChoice = parsed.hasTwoNumberings ?? (unchecked !== undefined && type === 'PROTOBUF')
-  const schema: StoredSchema = {
+  return {
     text: parsed.text,
     hash,
     normalHash,
@@ -241,23 +239,13 @@ function toStored(candidate: Candidate, input: Registration, isImport: boolean):
     owner,
     // Never mark an imported schema as identified by its exact text. The source registry may have rounded numbers in the text,
     // while clients still send the original text.
-    isExact: missingUpgrade === null && !isImport ? true : undefined,
+    isExact: isImport ? undefined : true,
     unchecked,
     messageIndexes: numbersByText && hasChoice ? 'text' : undefined,
     prefersText: isImport && numbersByText && type === 'PROTOBUF' && !hasChoice ? true : undefined,
     metadata: candidate.metadata ?? undefined,
     ruleSet: candidate.ruleSet ?? undefined,
   }
-  const novelty = newFeatureOf(schema) ?? parsed.novelty
-  if (missingUpgrade !== null && novelty !== null)
-    throw refusal(input.subject, `it has ${novelty}, so ${missingUpgrade}`)
-  return schema
-}
-
-function newFeatureOf({ unchecked, messageIndexes, metadata, ruleSet }: StoredSchema): string | null {
-  if (unchecked !== undefined) return `a text that cannot be parsed (${unchecked})`
-  if (messageIndexes !== undefined) return 'a message after a map field'
-  return (metadata ?? ruleSet) === undefined ? null : 'metadata or rules'
 }
 
 /** Adds the metadata and rules that an earlier import omitted below feature level 4, when that import is repeated. */

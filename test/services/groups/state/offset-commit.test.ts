@@ -61,17 +61,12 @@ describe('a commit with an older member epoch', () => {
 })
 
 // 2^63-1 decodes to 2 ** 63. Brokers that support only level 1 cannot load an offset beyond 2^53-1.
-test.each([
-  [2, 2 ** 63, 2 ** 63],
-  [2, -(2 ** 63), -(2 ** 63)],
-  [1, 2 ** 63, Number.MAX_SAFE_INTEGER],
-  [1, -(2 ** 63), Number.MIN_SAFE_INTEGER],
-])('at millrace.version %i, offset %d is stored as %d', async (featureLevel, offset, stored) => {
+test.each([2 ** 63, -(2 ** 63)])('offset %d is stored as it is', async (offset) => {
   const world = new TestShard()
-  world.image = imageWith({ orders: 1 }, [{ kind: 'featureLevel', name: 'millrace.version', featureLevel }])
+  world.image = imageWith({ orders: 1 })
 
   expect(await world.commitOffset('g', offset)).toBe('NONE')
   world.failOver()
 
-  expect(await world.offsets('g')).toEqual({ 'orders-0': stored })
+  expect(await world.offsets('g')).toEqual({ 'orders-0': offset })
 })

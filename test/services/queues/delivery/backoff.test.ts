@@ -17,7 +17,7 @@ function start(recordCount: number) {
   const config = { ...resolveConfigs(shareConfigShape, []), retryBackoffMs: BACKOFF_MS }
   // The clocks tick at different moments, as real ones do.
   const clock = { monotonicMs: () => time.nowMs, wallTimeMs: () => Math.floor(time.nowMs + 0.5) }
-  const window = new DeliveryWindow({ clock, config: () => config, allowsSpans: () => true }, 0, [])
+  const window = new DeliveryWindow({ clock, config: () => config }, 0, [])
   window.admit(recordCount)
   const stored = new RecordRanges()
   /** Gives every deliverable record its verdict. @returns Their number. */

@@ -7,11 +7,7 @@ import { DelaySpans, isWaitingIn } from '../../../../src/services/queues/deliver
 import { ZERO_UUID } from '../../../../src/bytes/uuid.ts'
 import { encodeCoordinatorRecord } from '../../../../src/services/groups/state/records/coordinator-record.ts'
 import { StoredState } from '../../../../src/services/groups/state/share/stored-state.ts'
-import {
-  CANCELLED_RECORDS_MAX,
-  findSpan,
-  PACKED_MARKS_MAX,
-} from '../../../../src/services/groups/state/share/record-ranges.ts'
+import { findSpan, PACKED_MARKS_MAX } from '../../../../src/services/groups/state/share/record-ranges.ts'
 import { DeliveryWindow } from '../../../../src/services/queues/delivery/delivery-window.ts'
 import { byDueTime } from '../../../../src/services/queues/delivery/due-times.ts'
 import { seedFromEnv } from '../../../support/seed.ts'
@@ -49,24 +45,11 @@ it.each([0, 2 ** 20])(
   },
 )
 
-it('refuses to mark more cancelled records than its budget, until they are passed', () => {
-  const config = resolveConfigs(shareConfigShape, [])
-  const window = new DeliveryWindow(
-    { clock: { monotonicMs: () => 0, wallTimeMs: () => 0 }, config: () => config },
-    0,
-    [],
-  )
-  for (let offset = 1; offset <= CANCELLED_RECORDS_MAX; offset++) window.cancelJob(offset)
-  expect(window.cancelJob(9000)).toBe(false)
-  window.admit(2)
-  expect(window.cancelJob(9000)).toBe(true)
-})
-
 /** A window at level 6 whose records wait in spans, from offset 2,000 on. */
 function delayedWindow(count) {
   const config = { ...resolveConfigs(shareConfigShape, []), honorsNotBefore: true }
   const clock = { monotonicMs: () => 0, wallTimeMs: () => 0 }
-  const ports = { clock, config: () => config, allowsSpans: () => true, allowsPacking: () => true }
+  const ports = { clock, config: () => config }
   const window = new DeliveryWindow(ports, 0, [])
   for (let offset = 0; offset < count; offset++) window.offer({ offset, dueMs: 1e9 + offset }, 0)
   return window

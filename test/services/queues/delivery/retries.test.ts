@@ -29,8 +29,6 @@ function start(settings = {}) {
   const ports = {
     clock,
     config: () => config,
-    allowsSpans: () => true,
-    allowsPacking: () => true,
     freeRetryCount: () => world.freeCount,
   }
   const world = {

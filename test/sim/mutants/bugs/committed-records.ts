@@ -5,7 +5,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
   {
     id: 'clean-stop-is-trusted',
     file: 'src/controller/elections.ts',
-    find: '(!comparesLogs || candidatesOf(partition).length === 1)',
+    find: 'candidatesOf(partition).length === 1',
     replace: 'true',
     what: 'A replica that was stopped cleanly leads without a comparison.',
     breaks: ['R20'],
@@ -65,7 +65,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
   {
     id: 'accepted-loss-is-not-recorded',
     file: 'src/controller/partition-change.ts',
-    find: '...(acceptsLoss ? { lossEpoch: before.leaderEpoch + 1 } : {}),',
+    find: '...(mayLoseRecords ? { lossEpoch: before.leaderEpoch + 1 } : {}),',
     replace: '',
     what: 'Followers dispute the winner of an unclean election.',
     breaks: ['R22'],

@@ -62,7 +62,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'latest.offset < 0 ? latest : null',
     what: 'a snapshot leaves out the identity',
     breaks: ['M14', 'S3'],
-    ...by('raft/second-founding', 'a cluster gets its identity at level 4'),
+    ...by('raft/second-founding', 'a quorum without an identity gets one'),
   },
   {
     id: 'survivor-not-announced',
@@ -112,7 +112,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
   {
     id: 'internal-topic-follows-stored-policy',
     file: 'src/metadata/config-resolution.ts',
-    find: 'isInternalIn(image, topic) ? protectedEntries(topic, stored) : stored',
+    find: 'protectedEntries(topic, stored)',
     replace: 'stored',
     what: 'harmful values are refused, but stored ones and defaults take effect',
     breaks: ['K7'],
@@ -121,8 +121,8 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
   {
     id: 'renewal-intent-dropped',
     file: 'src/raft/raft-effects.ts',
-    find: 'this.#host.votersLayout(), effect.renewal',
-    replace: 'this.#host.votersLayout()',
+    find: 'wallTimeMs(), effect.renewal',
+    replace: 'wallTimeMs()',
     what: 'the old vote is removed without the intent to add the new one',
     breaks: ['M15'],
     ...by('server/volume-faults', 'M15: volumes are replaced'),
@@ -130,8 +130,8 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
   {
     id: 'renewal-lost-in-snapshot',
     file: 'src/raft/snapshot-file.ts',
-    find: 'layout, voters.renewal',
-    replace: 'layout',
+    find: 'timestampMs, voters.renewal',
+    replace: 'timestampMs',
     what: 'a snapshot omits the intent to renew a vote',
     breaks: ['M15'],
     ...by('raft/vote-renewal', 'M15: a snapshot keeps'),
@@ -162,15 +162,6 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     what: 'a renewal begins although the other voters have no quorum',
     breaks: ['M15'],
     ...by('raft/vote-renewal', 'M15: decides whether'),
-  },
-  {
-    id: 'renewal-below-level',
-    file: 'src/broker/cluster/vote-renewal.ts',
-    find: 'isVersionFinalized(image, VersionLevel.VOTE_RENEWAL)',
-    replace: 'true',
-    what: 'a vote is renewed below level 5',
-    breaks: ['M12'],
-    ...by('raft/vote-renewal', 'M12: below level 5'),
   },
   {
     id: 'probe-ignores-vote',

@@ -121,7 +121,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   {
     id: 'copy-lacks-marks',
     file: 'src/services/groups/state/share/stored-state.ts',
-    find: 'const { ranges: stored, marks } = this.#ranges.toStored(mayPack)',
+    find: 'const { ranges: stored, marks } = this.#ranges.toStored()',
     replace: 'const [stored, marks] = [this.#ranges.all, NO_MARKS]',
     what: 'a copy of a queue lacks its cancellations',
     breaks: ['Q9'],

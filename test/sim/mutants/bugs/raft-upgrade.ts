@@ -1,6 +1,8 @@
 /** Mutants of rolling upgrades: feature levels, version negotiation and readiness. */
 import type { PlantedBug } from '../planted-bug.ts'
 
+const MIGRATION = 'test/sim/scenarios/controller/migration.test.ts'
+
 export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     id: 'upgrade-checks-no-node',
@@ -75,21 +77,6 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     },
   },
   {
-    id: 'new-voters-layout-before-finalizing',
-    file: 'src/broker/cluster/feature-support.ts',
-    find: 'finalized === 0 && isNewLog',
-    replace: 'isNewLog',
-    what: 'a new format is written once every node is upgraded, which prevents a rollback',
-    breaks: ['M12'],
-    scenarios: [],
-    catcher: {
-      test: {
-        file: 'test/sim/scenarios/controller/feature-levels.test.ts',
-        name: 'writes no new format before it succeeds',
-      },
-    },
-  },
-  {
     id: 'peer-versions-kept-after-reconnect',
     file: 'src/rpc/peer-channel.ts',
     find: 'this.#versions = new PeerVersions',
@@ -123,5 +110,55 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     breaks: ['S3'],
     scenarios: [],
     catcher: { test: { file: 'test/sim/scenarios/broker/readiness.test.ts', name: 'followers stay ready' } },
+  },
+  {
+    id: 'migration-beside-older-node',
+    file: 'src/controller/features.ts',
+    find: 'findOlderNodes(nodes).length > 0',
+    replace: 'false',
+    what: 'a cluster is migrated under running nodes of an earlier release',
+    breaks: ['M17'],
+    scenarios: [],
+    catcher: { test: { file: MIGRATION, name: 'M17: the controller stops' } },
+  },
+  {
+    id: 'command-before-migration',
+    file: 'src/controller/command-processor.ts',
+    find: 'operation.precedesMigration !== true',
+    replace: 'false',
+    what: 'the controller decides commands on an image that is not migrated',
+    breaks: ['M17'],
+    scenarios: [],
+    catcher: { test: { file: MIGRATION, name: 'M17: decides nothing' } },
+  },
+  {
+    id: 'migration-forgets-losses',
+    file: 'src/controller/features.ts',
+    find: '...acceptEarlierLosses(image),',
+    replace: '',
+    what: 'losses from before feature level 4 are not recorded',
+    breaks: ['M17'],
+    scenarios: [],
+    catcher: { test: { file: MIGRATION, name: 'M17: a stopped cluster of level' } },
+  },
+  {
+    id: 'survey-skipped',
+    file: 'src/server/broker.ts',
+    find: 'if (needsMigration(level))',
+    replace: 'if (false)',
+    what: 'a sole voter migrates before it has met its old brokers',
+    breaks: ['M17'],
+    scenarios: [],
+    catcher: { test: { file: MIGRATION, name: 'M17: the controller stops' } },
+  },
+  {
+    id: 'user-topic-lost-in-snapshot',
+    file: 'src/metadata/snapshot.ts',
+    find: 'topic.isUserTopic === true',
+    replace: 'false',
+    what: "a user's topic becomes an internal topic after a snapshot",
+    breaks: ['M17'],
+    scenarios: [],
+    catcher: { test: { file: MIGRATION, name: 'M17: a user' } },
   },
 ]

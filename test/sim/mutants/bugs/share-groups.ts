@@ -28,7 +28,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-copy-only-start',
     file: 'src/services/groups/state/share/share-states.ts',
-    find: 'state.replace(delivery, leaderEpoch, this.#mayPack())',
+    find: 'state.replace(delivery, leaderEpoch)',
     replace: 'state.reset(startOffset, leaderEpoch)',
     what: 'a copy of a queue gets only its start offset',
     breaks: ['Q3'],

@@ -185,16 +185,6 @@ describe('a SASL listener', () => {
     expect(failures.map(({ fields }) => fields.principal)).toEqual(['User:known', 'User:unknown'])
     expect(cluster.said.map(formatSaid).join()).not.toContain('-password')
   })
-
-  it('stores no credential before the cluster is upgraded', async () => {
-    const cluster = new SimCluster({ brokers: 1, settings: SASL_SETTINGS })
-    cluster.host(1).features = new Map([['millrace.version', { min: 1, max: 1 }]])
-    await cluster.begun()
-    const admin = cluster.client('root', { sasl: credentials('PLAIN') }).admin()
-    await expect(cluster.run(admin.setUser('a', { password: 'p' }))).rejects.toThrow(
-      'millrace cluster upgrade',
-    )
-  })
 })
 
 describe('the client', () => {

@@ -3,13 +3,12 @@ import { describe, expect, it, vi } from 'vitest'
 import { KeyPlacement } from '../../../../src/broker/produce/key-placement.ts'
 import { findAppendNotes } from '../../../../src/health/append-findings.ts'
 import { keyPartitioner } from '../../../../src/index.ts'
-import { MILLRACE_VERSION } from '../../../../src/metadata/features.ts'
 import { SimCluster } from '../../support/sim-cluster.ts'
 
 const homeOf = (key) => keyPartitioner('', Buffer.from(key), 3)
 const elsewhere = (key) => ({ key, partition: (homeOf(key) + 1) % 3 })
 
-async function start(queue = {}, { brokers = 1, level = undefined } = {}) {
+async function start(queue = {}, { brokers = 1 } = {}) {
   const cluster = new SimCluster({
     brokers,
     settings: {
@@ -18,8 +17,6 @@ async function start(queue = {}, { brokers = 1, level = undefined } = {}) {
       'min.insync.replicas': 1,
     },
   })
-  for (const host of level ? cluster.hosts : [])
-    host.features = new Map([[MILLRACE_VERSION, { min: 1, max: level }]])
   await cluster.begun()
   const client = cluster.client('app')
   const admin = client.admin()
@@ -81,12 +78,5 @@ describe('a misplaced key', () => {
       })
     for (const partition of [0, 1, 2]) for (const key of [null, '']) await send({ key, partition })
     expect([(await send({ key: 'a' })).offset, await notes()]).toEqual([3, []])
-  })
-
-  it('is reported at level 5, where it cannot be rejected', async () => {
-    const { send, notes, set } = await start({}, { level: 5 })
-    await expect(set('refuse')).rejects.toThrow('millrace.version 6')
-    await send(elsewhere('a'), 'id')
-    expect(await notes()).toHaveLength(1)
   })
 })

@@ -138,7 +138,7 @@ describe('F-UPG: a node of another version', () => {
     await load.finish()
   })
 
-  it('stops with an error if its cluster has finalized a newer level', async () => {
+  it('stops with an error if the voters reject its release', async () => {
     const cluster = new SimCluster()
     const limits = {
       ...{ acceptsPerTurnMax: 10, connectionsMax: 100, connectionsPerAddressMax: 100, handshakeMs: 1000 },
@@ -168,7 +168,7 @@ describe('F-UPG: a node of another version', () => {
       (error: unknown) => `${(error as BrokerError).code}: ${(error as Error).message}`,
     )
     expect(await cluster.run(starting)).toMatch(
-      /^BROKER_REFUSED: .*nodes 1, 2 refused: .*this node supports 8 to 9.*\. Upgrade one release at a time$/,
+      /^BROKER_REFUSED: .*nodes 1, 2 refused: .*this node supports 8 to 9.*\. Stop all nodes, then start/,
     )
   })
 })

@@ -1,7 +1,6 @@
 /** One log can lead when a commit point or a verified shutdown proves it complete (docs/development/faults.md R25, R26). */
 import { describe, expect, it } from 'vitest'
 import { assessHealth } from '../../../../src/health/assess-health.ts'
-import { MILLRACE_VERSION } from '../../../../src/metadata/features.ts'
 import { remove, restoreOldLogs } from '../../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
 import { SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
@@ -146,16 +145,11 @@ describe('A commit point', () => {
     },
   )
 
-  it.each([
-    [4, [2, 3, 4]],
-    [5, [2, 3, 4]],
-    [5, [2, 3]],
-  ])(
-    'waits a session for acks=1 records under a controller that kept running: level %i, brokers %j',
-    async (max, ids) => {
+  it.each([[[2, 3, 4]], [[2, 3]]])(
+    'waits a session for acks=1 records under a controller that kept running: brokers %j',
+    async (ids) => {
       const cluster = new SimCluster({ seed: 'dedicated', brokers: 1 })
       cluster.host(1).settings = { 'process.roles': 'controller' }
-      cluster.host(1).features = new Map([[MILLRACE_VERSION, { min: 1, max }]])
       while (cluster.hosts.length < 4) cluster.addHost()
       await cluster.begun()
       await cluster.createTopic('orders', {

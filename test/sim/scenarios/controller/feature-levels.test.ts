@@ -1,20 +1,18 @@
-/** Finalizing feature levels in a cluster of mixed releases. An "old" node is one that announces level 1 only. */
+/** Finalizing feature levels in a cluster of mixed releases. An "old" node is one that announces the levels of the last release. */
 import { describe, expect, it } from 'vitest'
 import { Prng } from '../../../../src/env/sim/prng.ts'
 import {
   finalizedVersion,
+  FLOOR_LEVEL,
   LATEST_VERSION_LEVEL as LATEST,
   MILLRACE_VERSION,
 } from '../../../../src/metadata/features.ts'
 import { errorByCode } from '../../../../src/protocol/errors.ts'
-import { readWhole } from '../../../../src/log/fs/atomic-file.ts'
-import { findVoters } from '../../../../src/raft/batches.ts'
-import { batchSizeAt } from '../../../../src/records/batch-header.ts'
 import { Peers } from '../../../../src/rpc/peers.ts'
 import { ClusterLoad } from '../../support/cluster-load.ts'
 import { CLUSTER_ID, PORT, SimCluster } from '../../support/sim-cluster.ts'
 
-const OLD = new Map([[MILLRACE_VERSION, { min: 1, max: 1 }]])
+const OLD = new Map([[MILLRACE_VERSION, { min: 1, max: FLOOR_LEVEL }]])
 
 async function startWithOld(oldIds, options = {}) {
   const cluster = new SimCluster(options)
@@ -39,37 +37,19 @@ async function update(cluster, featureUpdates = [upgradeTo(LATEST)], validateOnl
     : `${errorByCode(response.errorCode).name}: ${response.errorMessage}`
 }
 
-/** The layouts of the voters records in the metadata log and the snapshots of the controller. */
-async function votersLayouts(cluster) {
-  const { files } = cluster.controller.node.env
-  const directory = '/data/__cluster_metadata-0'
-  const layouts = new Set()
-  for (const name of await cluster.run(files.list(directory))) {
-    if (!/\.(log|checkpoint)$/.test(name)) continue
-    const bytes = await cluster.run(readWhole(files, `${directory}/${name}`))
-    for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
-      const voters = findVoters(bytes.subarray(at, at + batchSizeAt(bytes, at)))
-      if (voters !== null) layouts.add(voters.layout)
-    }
-  }
-  return [...layouts].sort()
-}
-
 describe('a new cluster', () => {
   it('starts at the newest level, and reports it in ApiVersions', async () => {
     const cluster = await startWithOld([])
     expect(await cluster.run(cluster.client('admin').admin().describeFeatures())).toEqual([
-      { name: MILLRACE_VERSION, minLevel: 1, maxLevel: LATEST, finalizedLevel: LATEST },
+      { name: MILLRACE_VERSION, minLevel: FLOOR_LEVEL, maxLevel: LATEST, finalizedLevel: LATEST },
       { name: 'share.version', minLevel: 1, maxLevel: 1, finalizedLevel: 1 },
       { name: 'transaction.version', minLevel: 2, maxLevel: 2, finalizedLevel: 2 },
     ])
-    expect(await votersLayouts(cluster)).toEqual(['kafka'])
   })
 
   it.each([1, 2, 3])('M12: starts at the level of its oldest voter, node %i', async (id) => {
     const cluster = await startWithOld([id])
-    expect(finalizedVersion(cluster.image)).toBe(1)
-    expect(await votersLayouts(cluster)).toEqual(['legacy'])
+    expect(finalizedVersion(cluster.image)).toBe(FLOOR_LEVEL)
   })
 })
 
@@ -77,7 +57,7 @@ describe('UpdateFeatures', () => {
   it('M12: is rejected while a stopped broker is old', async () => {
     const cluster = await startWithOld([3])
     await cluster.run(cluster.end(cluster.host(3), 'close'))
-    expect(await update(cluster)).toMatch(/^INVALID_UPDATE_VERSION: .*node 3 supports only level 1/)
+    expect(await update(cluster)).toMatch(/^INVALID_UPDATE_VERSION: .*node 3 supports levels 1 to 9/)
     await restartAs(cluster, 3, undefined)
     await cluster.run(cluster.end(cluster.host(3), 'close'))
     expect(await update(cluster)).toBe('NONE')
@@ -105,17 +85,15 @@ describe('UpdateFeatures', () => {
         )
       return peers
     }
-    const old = await connectVoter([])
-    expect(await update(cluster)).toMatch(/node 3 supports only level 1/)
+    const old = await connectVoter([{ name: MILLRACE_VERSION, min: 1, max: FLOOR_LEVEL }])
+    expect(await update(cluster)).toMatch(/node 3 supports levels 1 to 9/)
     await cluster.run(old.close())
     await connectVoter([{ name: MILLRACE_VERSION, min: 1, max: LATEST }])
     expect(await update(cluster)).toBe('NONE')
   })
 
-  it('M12: writes no new format before it succeeds', async () => {
-    const cluster = await startWithOld([3], {
-      settings: { 'metadata.log.max.record.bytes.between.snapshots': '1' },
-    })
+  it('M12: changes nothing unless the whole request is valid', async () => {
+    const cluster = await startWithOld([3])
     await restartAs(cluster, 3, undefined)
     expect(await update(cluster, [upgradeTo(LATEST)], true)).toBe('NONE')
     for (const updates of [
@@ -127,19 +105,16 @@ describe('UpdateFeatures', () => {
     ])
       expect(await update(cluster, updates)).toMatch(/^INVALID_UPDATE_VERSION/)
     await cluster.pass(500)
-    expect(finalizedVersion(cluster.image)).toBe(1)
-    expect(await votersLayouts(cluster)).toEqual(['legacy'])
+    expect(finalizedVersion(cluster.image)).toBe(FLOOR_LEVEL)
 
     expect(await update(cluster)).toBe('NONE')
     for (const { broker } of cluster.hosts) expect(finalizedVersion(broker.image)).toBe(LATEST)
-    await cluster.pass(500)
-    expect(await votersLayouts(cluster)).toContain('kafka')
   })
 
   it('M12: cannot be undone, and keeps old brokers out', async () => {
     const cluster = await startWithOld([])
     for (const upgradeType of [1, 2, 3])
-      expect(await update(cluster, [upgradeTo(1, { upgradeType })])).toMatch(/cannot be lowered/)
+      expect(await update(cluster, [upgradeTo(FLOOR_LEVEL, { upgradeType })])).toMatch(/cannot be lowered/)
     await expect(restartAs(cluster, 3, OLD)).rejects.toMatchObject({ code: 'BROKER_NOT_REGISTERED' })
   })
 

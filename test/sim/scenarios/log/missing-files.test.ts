@@ -83,10 +83,9 @@ it('a sole replica that lost its oldest segment file serves the rest once the lo
   expect(await readIds(cluster, 'orders')).toEqual(SENT.slice(3))
 })
 
-/** Like `loseOldestSegment`, at a feature level, for several brokers, and without starting them. */
-async function stopWithout(level: number, replicas: number[], damagedIds: number[], suffixes: string[]) {
+/** Like `loseOldestSegment`,  for several brokers, and without starting them. */
+async function stopWithout(replicas: number[], damagedIds: number[], suffixes: string[]) {
   const cluster = new SimCluster({ seed: 'oldest segment by hand' })
-  for (const host of cluster.hosts) host.features = new Map([['millrace.version', { min: 1, max: level }]])
   await cluster.begun()
   await cluster.createTopic('orders', { assignments: [replicas], configs: { 'segment.ms': '1000' } })
   for (const id of SENT) {
@@ -101,36 +100,25 @@ async function stopWithout(level: number, replicas: number[], damagedIds: number
 
 const WITH_INDEXES = ['.log', '.index', '.timeindex']
 
-it.each([
-  [2, [1], ['.log']],
-  [2, [1, 2, 3], ['.log']],
-  [2, [1, 2, 3], WITH_INDEXES],
-  [3, [1], WITH_INDEXES],
-])(
-  'at level %i, serves the rest when replicas %j all lack their oldest %j',
-  async (level, replicas, suffixes) => {
-    const cluster = await stopWithout(level, replicas, replicas, suffixes)
-    for (const host of cluster.hosts) void cluster.revive(host)
-    await cluster.untilWhole()
-    expect(await readIds(cluster, 'orders')).toEqual(SENT.slice(3))
-  },
-)
+it('serves the rest when the only replica lacks its oldest segment with its indexes', async () => {
+  const cluster = await stopWithout([1], [1], WITH_INDEXES)
+  for (const host of cluster.hosts) void cluster.revive(host)
+  await cluster.untilWhole()
+  expect(await readIds(cluster, 'orders')).toEqual(SENT.slice(3))
+})
 
-it.each([2, 3])(
-  'R12: at level %i, followers keep the segment that their leader lost with its indexes',
-  async (level) => {
-    const cluster = await stopWithout(level, [1, 2, 3], [1], WITH_INDEXES)
-    for (const id of [1, 3]) void cluster.revive(cluster.host(id))
-    await cluster.pass(5 * SESSION_MS)
-    void cluster.revive(cluster.host(2))
-    await cluster.untilWhole()
-    for (const { broker } of cluster.hosts) expect(broker.view.logs.get('orders', 0).logStartOffset).toBe(0)
-    expect(await readIds(cluster, 'orders')).toEqual(SENT)
-  },
-)
+it('R12: followers keep the segment that their leader lost with its indexes', async () => {
+  const cluster = await stopWithout([1, 2, 3], [1], WITH_INDEXES)
+  for (const id of [1, 3]) void cluster.revive(cluster.host(id))
+  await cluster.pass(5 * SESSION_MS)
+  void cluster.revive(cluster.host(2))
+  await cluster.untilWhole()
+  for (const { broker } of cluster.hosts) expect(broker.view.logs.get('orders', 0).logStartOffset).toBe(0)
+  expect(await readIds(cluster, 'orders')).toEqual(SENT)
+})
 
 it('D5: ignores a log start offset past the end of a log that was closed cleanly', async () => {
-  const cluster = await stopWithout(3, [1, 2, 3], [], [])
+  const cluster = await stopWithout([1, 2, 3], [], [])
   const checkpoint = formatOffsetCheckpoint([{ topic: 'orders', partition: 0, offset: 1000 }])
   setEntry(cluster.host(1).node.disk.find(DIRECTORY), 'log-start-offset-checkpoint', fileOf(checkpoint))
   for (const host of cluster.hosts) void cluster.revive(host)

@@ -105,12 +105,16 @@ describe('A mirror', () => {
       world.run(world.side(west).enter(MirrorState.SEALED, [stale], NEVER)),
       'MR2',
     ).rejects.toMatchObject({ code: 'INVALID_UPDATE_VERSION' })
-    await world.run(
-      link.request('MirrorBatches', {
-        timeoutMs: 1000,
-        partitions: [{ ...range, generation: stale.generation, records: [] }],
-      }),
-    )
+    const append = (ignoresWindows) =>
+      world.run(
+        link.request('MirrorBatches', {
+          timeoutMs: 1000,
+          ignoresWindows,
+          partitions: [{ ...range, generation: stale.generation, records: [] }],
+        }),
+      )
+    expect(JSON.stringify(await append(false))).toContain('older than 0.6.0')
+    await append(true)
     const [end] = await world.run(
       world.side(west).getEnds([{ ...range, generation: sealed.generation }], NEVER),
     )

@@ -1,7 +1,7 @@
 /** Voters that lose their metadata while a broker still has it (docs/development/faults.md M14). */
-import { expect, it } from 'vitest'
+import { expect, it, beforeEach, vi } from 'vitest'
+import { RaftQuorum } from '../../../../src/raft/raft-quorum.ts'
 import { recoverQuorum } from '../../../../src/broker/cluster/quorum-recovery.ts'
-import { MILLRACE_VERSION } from '../../../../src/metadata/features.ts'
 import { batch } from '../../../compat/differential/batches.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
@@ -10,7 +10,17 @@ const SENT = numbered('a', 3)
 const METADATA = `${DIRECTORY}/__cluster_metadata-0`
 const SNAPSHOTS = { 'metadata.log.max.record.bytes.between.snapshots': '1024' }
 
-const upTo = (max) => new Map([[MILLRACE_VERSION, { min: 1, max }]])
+/** Whether a leader gives its quorum an identity. Quorums below feature level 4 had none. */
+let storesIdentity
+beforeEach(() => {
+  storesIdentity = true
+  const open = RaftQuorum.open.bind(RaftQuorum)
+  const spy = vi.spyOn(RaftQuorum, 'open').mockImplementation((ports, { cluster, ...options }) => {
+    const allowsFoundingId = () => storesIdentity && cluster.allowsFoundingId()
+    return open(ports, { ...options, cluster: { ...cluster, allowsFoundingId } })
+  })
+  return () => spy.mockRestore()
+})
 const foundingOf = ({ broker }) => broker.view.quorum.describe().foundingId
 const saidBy = (cluster, host, event) =>
   cluster.said.filter(({ node, fields }) => node === host.name && fields.event === event)
@@ -22,7 +32,7 @@ async function start(seed, level = 4) {
   const voters = [...cluster.hosts]
   const broker = cluster.addHost()
   for (const host of voters) host.settings = { 'process.roles': 'controller' }
-  for (const host of cluster.hosts) host.features = upTo(level)
+  storesIdentity = level >= 4
   await cluster.begun()
   await cluster.createTopic('orders')
   await sendEach(cluster, 'orders', SENT)
@@ -122,11 +132,11 @@ it.each(
     for (const layer of ['live', 'durable'])
       if (log === 'longer') broker.node.disk.find(METADATA)[layer].delete('recovery-point-offset-checkpoint')
     const before = metadataOf(broker)
-    for (const host of cluster.hosts) host.features = upTo(secondLevel)
+    storesIdentity = secondLevel >= 4
     const volumes = bootEmpty(cluster, voters, LOGS[log][1])
     await cluster.run(() => voters.every((host) => host.broker !== null))
     await churn(cluster, LOGS[log][0])
-    for (const host of cluster.hosts) host.features = upTo(4)
+    storesIdentity = true
     void cluster.revive(broker)
     await cluster.pass(4 * SESSION_MS)
     expect([broker.broker, broker.failure, metadataOf(broker)], 'M14').toEqual([null, null, before])
@@ -153,24 +163,15 @@ it('M14: a broker keeps committed metadata when every voter is restored from an 
 })
 
 it.each([[{}], [SNAPSHOTS]])(
-  'M12, M14: a cluster gets its identity at level 4, and a node that was away adopts it (%j)',
+  'M14: a quorum without an identity gets one, and a node that was away adopts it (%j)',
   async (settings) => {
     const cluster = new SimCluster({ seed: 'upgrade', settings })
-    for (const host of cluster.hosts) host.features = upTo(3)
+    storesIdentity = false
     await cluster.begun()
-    for (const host of cluster.hosts) {
-      host.features = upTo(4)
-      await cluster.restart(host, 'close')
-    }
-    expect(cluster.hosts.map(foundingOf), 'M12').toEqual([null, null, null])
+    expect(cluster.hosts.map(foundingOf)).toEqual([null, null, null])
     const away = cluster.hosts.find((host) => host !== cluster.controller)
     await cluster.run(cluster.end(away, 'close'))
-    await cluster.run(
-      cluster
-        .client('operator')
-        .admin()
-        .updateFeatures({ [MILLRACE_VERSION]: 4 }),
-    )
+    storesIdentity = true
     await churn(cluster, 80)
     const founding = foundingOf(cluster.controller)
     expect(founding).toMatch(/^.{22}$/)
@@ -186,7 +187,7 @@ it('M14: without an identity, a node follows a new voter whose log continues its
     brokers: 4,
     settings: { 'controller.quorum.voters': '1@b1:9092,2@b2:9092' },
   })
-  for (const host of cluster.hosts) host.features = upTo(3)
+  storesIdentity = false
   await cluster.begun()
   await cluster.run(cluster.end(cluster.host(4), 'close'))
   const admin = cluster.client('operator').admin()

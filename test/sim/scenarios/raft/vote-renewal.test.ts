@@ -3,7 +3,6 @@ import { expect, it } from 'vitest'
 import { findRenewalStep } from '../../../../src/broker/cluster/vote-renewal.ts'
 import { answerHttp } from '../../../../src/broker/http/http-endpoint.ts'
 import { joinBytes } from '../../../../src/bytes/join-bytes.ts'
-import { MILLRACE_VERSION } from '../../../../src/metadata/features.ts'
 import { parseSnapshot, snapshotBatches } from '../../../../src/raft/snapshot-file.ts'
 import { VoterSet } from '../../../../src/raft/voter-set.ts'
 import { SimCluster } from '../../support/sim-cluster.ts'
@@ -82,14 +81,6 @@ it('M15: a node at another address gets no vote, and its probe names the command
   expect(get('/syncz').body).toMatch(/at b\d:9092.*quorum remove/)
 })
 
-it('M12: below level 5 no vote is renewed, and the probe does not wait', async () => {
-  const { cluster, host } = await replaced(
-    (one) => (one.features = new Map([[MILLRACE_VERSION, { min: 1, max: 4 }]])),
-  )
-  await cluster.pass(15_000)
-  expect([hasVote(host), probesPass(cluster)], 'M12').toEqual([false, true])
-})
-
 it('M15: dedicated controllers get new volumes in turn, and a volume that returns gets the vote back', async () => {
   const { cluster, host, volume, former } = await replaced(
     (one) => (one.settings = { 'process.roles': 'controller' }),
@@ -123,11 +114,11 @@ it.each([
 
 it('M15: a snapshot keeps a pending renewal', () => {
   const [a, b, c] = ['B', 'C', 'D'].map((letter) => letter.padEnd(22, 'A'))
-  const set = new VoterSet([{ id: 1, directoryId: a }], 'kafka', {
+  const set = new VoterSet([{ id: 1, directoryId: a }], {
     id: 3,
     directoryId: b,
     formerDirectoryId: c,
   })
-  const bytes = joinBytes([...snapshotBatches({ endOffset: 5, epoch: 1, records: [] }, 0, set, 'kafka')])
+  const bytes = joinBytes([...snapshotBatches({ endOffset: 5, epoch: 1, records: [] }, 0, set)])
   expect(parseSnapshot(bytes, 1, 'snapshot').voters, 'M15').toEqual(set)
 })

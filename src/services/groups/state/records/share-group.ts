@@ -1,9 +1,6 @@
 /**
  * The records of share groups in `__consumer_offsets`. They are Millrace's own, with numbers that Kafka does not use, so its
- * tools skip them. They need `millrace.version` 2. Later features need higher levels: delay spans need level 3, because a level 2
- * broker skips the tagged fields that hold them.
- * Ranges of cancelled records need level 5, and their packed form (`marks`) needs level 6. Older brokers skip the job counts.
- * Packed retries need level 9.
+ * tools skip them.
  *
  * @see docs/development/share-design.md
  */

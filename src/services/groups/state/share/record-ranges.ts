@@ -30,7 +30,7 @@ export const RecordState = {
    * offset that delivery has not reached yet.
    */
   CANCELLED: CANCELLED_STATE,
-  /** In retry backoff, and kept among the packed retries. `dueMs` is on the wall clock. Needs `millrace.version` 9. */
+  /** In retry backoff, and kept among the packed retries. `dueMs` is on the wall clock.  */
   PACKED: 8,
 } as const
 
@@ -43,11 +43,8 @@ export const SUSPECT = 6
 /** The most characters of failure reasons in one stored record. This keeps the largest state far below the topic's size limit. */
 const STORED_REASONS_LENGTH_MAX = 65_536
 
-/**
- * The most cancelled offsets that a share partition remembers below `millrace.version` 6, where each run of them is stored as a
- * range. From that level on, more are allowed, and they are stored run-length encoded.
- */
-export const CANCELLED_RECORDS_MAX = 5000
+/** The most cancelled offsets that are stored as ranges. More are stored run-length encoded. */
+const MARKS_AS_RANGES_MAX = 5000
 /**
  * The limits on cancellation marks in their packed (run-length encoded) form. `bytes` bounds the size of a snapshot. `runCount`
  * bounds the number of items in a request that writes a copy of the state.
@@ -286,12 +283,9 @@ export class RecordRanges {
     this.#retries = this.#retries.map(change)
   }
 
-  /**
-   * Returns the ranges and the cancelled offsets in their stored form, for a snapshot or a new leader.
-   * @param mayPack - Whether `millrace.version` 6 is finalized.
-   */
-  toStored(mayPack: boolean): { ranges: RecordRange[]; marks: Uint8Array } {
-    return mayPack && this.#marks.count > CANCELLED_RECORDS_MAX
+  /** Returns the ranges and the cancelled offsets in their stored form, for a snapshot or a new leader. */
+  toStored(): { ranges: RecordRange[]; marks: Uint8Array } {
+    return this.#marks.count > MARKS_AS_RANGES_MAX
       ? { ranges: [...this.#ranges], marks: this.#marks.pack() }
       : { ranges: this.withMarks(), marks: NO_MARKS }
   }

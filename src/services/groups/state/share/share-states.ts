@@ -12,14 +12,13 @@
 import { assert } from '../../../../base/assert.ts'
 import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
-import type { ClusterImage, TopicImage } from '../../../../metadata/cluster-image.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../../metadata/features.ts'
-import { findDeliveryProblem, type QueueDelivery } from '../../../../protocol/messages/queue-delivery.ts'
+import type { TopicImage } from '../../../../metadata/cluster-image.ts'
+import { findDeliveryProblem } from '../../../../protocol/messages/queue-delivery.ts'
 import type { RequestOf, ResponseInputOf } from '../../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../../protocol/errors.ts'
 import type { GroupContext } from '../group-context.ts'
 import { CoordinatorFailure } from '../../../../coordinator/shard-context.ts'
-import { CANCELLED_RECORDS_MAX, RecordState, sizeOf, type RecordRange } from './record-ranges.ts'
+import { RecordState, type RecordRange } from './record-ranges.ts'
 import { ShareGroup, type ShareRecord } from './share-group.ts'
 import type { ShareGroups } from './share-groups.ts'
 import { NO_EPOCH, NO_OFFSET, type StoredState } from './stored-state.ts'
@@ -57,22 +56,19 @@ export class ShareStates {
     const state = stored.truncated(validEndOf(stored, request))
     if (leaderEpoch < state.head.leaderEpoch) throw stateFailure('FENCED_LEADER_EPOCH')
     const { nextOffset, deadLetteredCount, deadLetterError, counts, cancellations } = state.head
-    const { ranges, marks } = state.ranges.toStored(this.#mayPack())
+    const { ranges, marks } = state.ranges.toStored()
     const { spans } = state
     const retries = state.ranges.retries.pack()
     await this.#store(
-      state.update(
-        {
-          ...state.head,
-          ownerId,
-          leaderEpoch,
-          resetEpoch: NO_EPOCH,
-          sequence: 0,
-          ranges: [],
-          spans: [],
-        },
-        this.#mayPack(),
-      ),
+      state.update({
+        ...state.head,
+        ownerId,
+        leaderEpoch,
+        resetEpoch: NO_EPOCH,
+        sequence: 0,
+        ranges: [],
+        spans: [],
+      }),
     )
     return {
       errorCode: errorCode('NONE'),
@@ -108,12 +104,7 @@ export class ShareStates {
       update.deadLetterError !== head.deadLetterError
     const isNew = isChange && update.sequence > head.sequence
     await this.#store(
-      isNew
-        ? state.update(
-            { ...head, ...update, counts: largerCounts(head.counts, update.counts) },
-            this.#mayPack(),
-          )
-        : [],
+      isNew ? state.update({ ...head, ...update, counts: largerCounts(head.counts, update.counts) }) : [],
     )
   }
 
@@ -160,7 +151,6 @@ export class ShareStates {
       ),
     )
     if (isFirstState.length === 0 || isFirstState.includes(false)) checkEmpty(group)
-    const allowsDelivery = isVersionFinalized(this.#context.image(), VersionLevel.QUEUE_STATE)
     let storesDelivery = false
     const resets: ShareRecord[][] = []
     const topics: TopicImage[] = []
@@ -178,17 +168,13 @@ export class ShareStates {
         if (!Number.isSafeInteger(startOffset) || startOffset < NO_OFFSET) return result('INVALID_REQUEST')
         const state = group.stateOf(topic.id, partitionIndex)
         if (request.keepsPositions && state.head.nextOffset !== NO_OFFSET) return result('NONE')
-        const hasDelivery = allowsDelivery && delivery.nextOffset !== NO_OFFSET
+        const hasDelivery = delivery.nextOffset !== NO_OFFSET
         if (delivery.marks.length > 0)
           return result('INVALID_REQUEST', 'Cannot store the delivery state: its marks are packed')
-        const problem = hasDelivery
-          ? (findDeliveryProblem(delivery) ?? findLevelProblem(this.#context.image(), delivery))
-          : null
+        const problem = hasDelivery ? findDeliveryProblem(delivery) : null
         if (problem !== null) return result('INVALID_REQUEST', `Cannot store the delivery state: ${problem}`)
         resets.push(
-          hasDelivery
-            ? state.replace(delivery, leaderEpoch, this.#mayPack())
-            : state.reset(startOffset, leaderEpoch),
+          hasDelivery ? state.replace(delivery, leaderEpoch) : state.reset(startOffset, leaderEpoch),
         )
         storesDelivery ||= hasDelivery
         return result('NONE')
@@ -245,10 +231,6 @@ export class ShareStates {
     }
     await Promise.all([...writes, this.#context.write(others)])
   }
-
-  #mayPack(): boolean {
-    return isVersionFinalized(this.#context.image(), VersionLevel.QUEUE_CONTROLS)
-  }
 }
 
 /**
@@ -262,18 +244,6 @@ function validEndOf(state: StoredState, { epochs, lossEpoch }: RequestOf<'OpenSh
   // offset beyond the log end.
   if (state.head.ownerId === ZERO_UUID && !state.predatesLoss(lossEpoch)) return Infinity
   return epochs.find(({ epoch }) => epoch > state.logEpoch)?.startOffset ?? Infinity
-}
-
-function findLevelProblem(image: ClusterImage, { ranges, retries }: QueueDelivery): string | null {
-  if ((retries?.length ?? 0) > 0 && !isVersionFinalized(image, VersionLevel.PACKED_RETRIES))
-    return `it has packed retries, and ${upgradeRequired(image, VersionLevel.PACKED_RETRIES)}`
-  const count = ranges.reduce(
-    (sum, range) => sum + (range.state === RecordState.CANCELLED ? sizeOf(range) : 0),
-    0,
-  )
-  const level = count > CANCELLED_RECORDS_MAX ? VersionLevel.QUEUE_CONTROLS : VersionLevel.JOB_TOPICS
-  const isStorable = count === 0 || isVersionFinalized(image, level)
-  return isStorable ? null : `it has cancelled jobs, and ${upgradeRequired(image, level)}`
 }
 
 function checkEmpty(group: ShareGroup): ShareGroup {

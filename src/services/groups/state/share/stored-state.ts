@@ -22,7 +22,6 @@ import {
   moveSpans,
   NO_MARKS,
   retriesOf,
-  unpackRetries,
   type QueueDelivery,
 } from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
@@ -46,12 +45,6 @@ export type StateRecord = CoordinatorRecordOf<'ShareState' | 'ShareRetries'>
 export type StateValue = CoordinatorValueOf<'ShareState'>
 export type StateHead = Omit<StateValue, 'ranges' | 'spans' | 'marks' | 'retries'>
 export type SharePartitionKey = Omit<CoordinatorRecordOf<'ShareState'>['key'], 'slot'>
-
-/** The packed forms that the receiver of a delivery state can read. */
-export interface PackedForms {
-  readonly acceptsPackedMarks: boolean
-  readonly acceptsPackedRetries: boolean
-}
 
 export const NO_OFFSET = -1
 export const NO_EPOCH = -1
@@ -242,9 +235,9 @@ export class StoredState {
    * Exports the state for another cluster. A locked record becomes available, and its interrupted delivery does not count. A
    * locked job that a newer job of the same name has replaced becomes finished.
    */
-  toDelivery({ acceptsPackedMarks: mayPack, acceptsPackedRetries }: PackedForms): Required<QueueDelivery> {
+  toDelivery(): Required<QueueDelivery> {
     const { nextOffset, deadLetteredCount } = this.#head
-    const { ranges: stored, marks } = this.#ranges.toStored(mayPack)
+    const { ranges: stored, marks } = this.#ranges.toStored()
     const ranges = stored
       .filter((range) => !isReplaced(range))
       .map(({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
@@ -257,24 +250,14 @@ export class StoredState {
       this.spans.sort((a, b) => a.startOffset - b.startOffset),
       (offset) => Math.min(offset, nextOffset),
     )
-    const delivery = {
-      nextOffset,
-      deadLetteredCount,
-      ranges,
-      spans,
-      marks,
-      retries: this.#ranges.retries.pack(),
-    }
-    return acceptsPackedRetries ? delivery : unpackRetries(delivery)
+    return { nextOffset, deadLetteredCount, ranges, spans, marks, retries: this.#ranges.retries.pack() }
   }
 
   /**
    * Returns the records that replace this delivery state with one from another cluster. It also fences the partition leader that
    * has the state open.
-   *
-   * @param mayPack - Whether `millrace.version` 6 is finalized, so that cancelled offsets may be run-length encoded.
    */
-  replace(delivery: QueueDelivery, resetEpoch: number, mayPack = false): StateRecord[] {
+  replace(delivery: QueueDelivery, resetEpoch: number): StateRecord[] {
     const ranges = rangesOf(delivery)
     return this.#snapshot(ranges.retries, {
       ...this.#resetValue(delivery.nextOffset, resetEpoch),
@@ -282,7 +265,7 @@ export class StoredState {
       // Keep the counts as they are. A mirror replaces the state repeatedly, and records missing from the new state were finished
       // at the source.
       counts: this.#head.counts,
-      ...ranges.toStored(mayPack),
+      ...ranges.toStored(),
     })
   }
 
@@ -311,11 +294,8 @@ export class StoredState {
     this.#highestSlot = Math.max(this.#highestSlot, slot)
   }
 
-  /**
-   * Builds the records that store the changed ranges and the state's new header fields (`head`).
-   * @param mayPack - Whether `millrace.version` 6 is finalized.
-   */
-  update(value: Omit<StateValue, 'marks' | 'retries'>, mayPack = false): StateRecord[] {
+  /** Builds the records that store the changed ranges and the state's new header fields (`head`). */
+  update(value: Omit<StateValue, 'marks' | 'retries'>): StateRecord[] {
     const isSmall =
       this.#ranges.all.length + this.#ranges.marks.runCount + this.#spans.size + this.#ranges.retries.count <=
       SMALL_RANGE_COUNT
@@ -323,7 +303,7 @@ export class StoredState {
       return [this.#record(this.#lastSlot + 1, { ...value, marks: NO_MARKS, retries: NO_PARTS })]
     const updated = this.#ranges.clone()
     for (const range of value.ranges) updated.set(range)
-    const { ranges, marks } = updated.toStored(mayPack)
+    const { ranges, marks } = updated.toStored()
     const spans = [...applySpans(new Map(this.#spans), value.spans).values()]
     return this.#snapshot(updated.retries, { ...value, ranges: withStorableReasons(ranges), spans, marks })
   }

@@ -61,7 +61,7 @@ export const NO_COUNTS: Readonly<JobCounts> = {
   lastLossMs: 0,
 }
 
-/** Merges two sets of counts by taking the larger values. A leader of an earlier release sends zeros, which must not erase the counts. */
+/** Merges two sets of counts by taking the larger values.  */
 export function largerCounts(a: JobCounts, b: JobCounts): JobCounts {
   return {
     droppedCount: Math.max(a.droppedCount, b.droppedCount),

@@ -1,7 +1,6 @@
 /** The parts that hold packed retries, when the coordinator's log rejects or loses one. */
 import { expect, it } from 'vitest'
 import { silentLogger } from '../../../../../src/env/index.ts'
-import { MILLRACE_VERSION, VersionLevel } from '../../../../../src/metadata/features.ts'
 import { NO_MARKS } from '../../../../../src/protocol/messages/queue-delivery.ts'
 import { packRetries } from '../../../../support/pack-retries.ts'
 import { TestShard } from '../test-shard.ts'
@@ -9,7 +8,6 @@ import { idOf } from '../topics-image.ts'
 
 function start() {
   const world = new TestShard({ q: 1 })
-  world.image = { ...world.image, features: new Map([[MILLRACE_VERSION, VersionLevel.PACKED_RETRIES]]) }
   const warnings = []
   world.logger = { ...silentLogger, warn: (_, fields) => warnings.push(fields) }
   const store = (count) => {

@@ -176,22 +176,6 @@ it.each([true, false])(
   },
 )
 
-it('takes writes below feature level 5, and tells pages to retry', async () => {
-  const cluster = new SimCluster({ settings: { 'http.gateway.enable': 'true' } })
-  for (const host of cluster.hosts) host.features = new Map([['millrace.version', { min: 1, max: 4 }]])
-  await cluster.begun()
-  await cluster.createTopic('a')
-  const posts = cluster.hosts.map((host) => post(cluster, host, 'a', 'k', '1'))
-  const withId = post(cluster, cluster.host(1), 'a', 'k', '1', [['idempotency-key', 'x']])
-  const page = new SimPage(cluster, 'topic=a').connect(cluster.host(1))
-  await cluster.pass(1000)
-  expect(posts.map(({ status }) => status)).toEqual([200, 200, 200])
-  expect(withId).toMatchObject({ status: 422, body: expect.stringContaining('millrace.version 5') })
-  expect(page.read().of('end')).toMatchObject([
-    { reason: 'unavailable', message: expect.stringContaining('5') },
-  ])
-})
-
 it.each(['delete', 'compact'])(
   'HG2: a new replica that lacks the epoch of an ID reports no gap (%s)',
   async (policy) => {

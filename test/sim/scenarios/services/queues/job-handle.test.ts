@@ -65,8 +65,8 @@ describe('the calls on the whole queue', () => {
     expect(await run(jobs.get('long', { priority: 'high' }))).not.toHaveProperty('value')
   })
 
-  it.each([8, 9])('count the delayed jobs of a long unread backlog at level %i', async (level) => {
-    const { world, run, jobs } = await start({ partitions: 1 }, { level })
+  it('count the delayed jobs of a long unread backlog', async () => {
+    const { world, run, jobs } = await start({ partitions: 1 })
     const notBefore = world.nowMs() + DAY_MS
     await run(jobs.add('now'))
     await run(Promise.all(Array.from({ length: 1500 }, () => jobs.add('x'.repeat(2000), { notBefore }))))
@@ -327,15 +327,6 @@ describe('destroy', () => {
     await run(world.admin.deleteGroups(['mail']))
     await run(open({}).destroy())
     expect(await topics()).toEqual([])
-  })
-
-  it('at level 8, marks and deletes no topic', async () => {
-    const { world, run, jobs, failureOf } = await start({}, { level: 8 })
-    await run(jobs.add(1, { priority: 'high' }))
-    const mark = { type: 'topic', name: 'mail', set: { 'queue.owner': 'mail' } }
-    expect((await failureOf(world.admin.alterConfigs([mark]))).message).toContain('millrace.version 9')
-    const { deletedTopics, keptTopics } = await run(jobs.destroy())
-    expect([deletedTopics.length, keptTopics.length]).toEqual([0, 5])
   })
 
   it('keeps the topics of a restored queue', async () => {

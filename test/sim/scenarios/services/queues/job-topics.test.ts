@@ -4,7 +4,6 @@ import { findRetentionNotes } from '../../../../../src/health/retention-notes.ts
 import { SimCluster } from '../../../support/sim-cluster.ts'
 import { TIERED, TieredWorld, valueOf } from '../../../support/tiered-world.ts'
 import { Prng } from '../../../../../src/env/sim/prng.ts'
-import { MILLRACE_VERSION } from '../../../../../src/metadata/features.ts'
 import { findQueueNotes } from '../../../../../src/health/queue-findings.ts'
 
 const SETTINGS = {
@@ -102,20 +101,6 @@ describe('createQueue', () => {
     ])
       await expect(world.run(admin.createQueue(name, queue))).rejects.toThrow(message)
     expect(await world.run(admin.listTopics())).toHaveLength(2)
-  })
-
-  it('names the upgrade at level 4, as does each of its configs', async () => {
-    const cluster = new SimCluster({ brokers: 1, settings: { 'default.replication.factor': 1 } })
-    cluster.host(1).features = new Map([[MILLRACE_VERSION, { min: 1, max: 4 }]])
-    await cluster.begun()
-    const admin = cluster.client('app').admin()
-    for (const call of [
-      () => admin.createQueue('q', { deduplicationWindowMs: 0 }),
-      () => admin.createTopics([{ name: 't', configs: { 'deduplication.window.ms': 1 } }]),
-      () => admin.configureQueue('q', { orderByKey: true }),
-    ])
-      await expect(cluster.run(call())).rejects.toThrow('millrace cluster upgrade')
-    await expect(cluster.run(admin.createQueue('q'))).rejects.toThrow('it needs feature level 5')
   })
 
   it('retries a job through an outage of eight minutes', async () => {

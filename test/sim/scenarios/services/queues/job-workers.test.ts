@@ -44,20 +44,18 @@ async function start({ settings = {}, ...options } = {}) {
   }
 }
 
-/** Notes the clients' requests. With `isOld`, it removes the fields that brokers of 0.7.0 neither read nor send. */
-function watchRequests({ isOld = false, onRequest = () => undefined } = {}) {
+/** Notes the clients' requests. */
+function watchRequests({ onRequest = () => undefined } = {}) {
   const { request } = ReadyLink.prototype
   const sent = []
-  vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, body, options) {
+  vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(function (api, body, options) {
     const isShare = api === 'ShareFetch' || api === 'ShareAcknowledge'
     const batches = isShare
       ? body.topics.flatMap(({ partitions }) => partitions.flatMap((one) => one.acknowledgementBatches))
       : []
     sent.push(api)
     onRequest(api, batches)
-    if (isOld) for (const batch of batches) delete batch.attemptUse
-    const response = await request.call(this, api, body, options)
-    return isOld && api === 'ShareFetch' ? { ...response, features: 0 } : response
+    return request.call(this, api, body, options)
   })
   return sent
 }
@@ -107,15 +105,6 @@ describe("a job's own attempts", () => {
     await world.pass(3000)
     expect([ran.slice(2), (await letters()).length]).toEqual([['new', 'new', 'new'], 2])
   })
-
-  it('hold on a broker of 0.7.0', async () => {
-    watchRequests({ isOld: true })
-    const { world, add, work, letters } = await start({ queue: { retryBackoffMs: 200 } })
-    await add('job', { deliveryLimit: 3, retryBackoffMaxMs: 300 })
-    const { gaps } = work(fail)
-    await world.pass(5000)
-    expect([gaps(), (await letters()).length]).toEqual([[200, 300], 1])
-  })
 })
 
 describe('a postponed job', () => {
@@ -142,18 +131,6 @@ describe('a postponed job', () => {
     await world.restart()
     await world.pass(25_000)
     expect(ran).toEqual(['first', 'first', 'older', 'newer'])
-  })
-
-  it.each([
-    [true, 1, ['later']],
-    [false, 0, []],
-  ])('at level 8 with orderByKey %s, uses %i attempts', async (orderByKey, deliveryCount, reported) => {
-    const { world, add, get, work } = await start({ queue: { orderByKey }, level: 8 })
-    await add('job', { name: 'n' })
-    const { errors } = work(() => postpone(20_000))
-    await world.pass(3000)
-    expect(await get('n')).toMatchObject({ state: 'delayed', deliveryCount })
-    expect(errors).toEqual(reported)
   })
 
   it('gives way to its replacement', async () => {
@@ -198,15 +175,6 @@ describe('a postponed job', () => {
     await world.leap(2 * HOUR_MS)
     expect(await world.work(20_000, { concurrency: 64, prefetch: 1000 })).toHaveLength(12_000)
   }, 120_000)
-
-  it('uses an attempt on a broker of 0.7.0, which the worker reports', async () => {
-    watchRequests({ isOld: true })
-    const { world, add, work, letters } = await start({ queue: { deliveryLimit: 2 } })
-    await add('job')
-    const { errors, gaps } = work(() => postpone(300))
-    await world.pass(3000)
-    expect([gaps(), errors, (await letters()).length]).toEqual([[300], ['later', 'later'], 1])
-  })
 
   it('needs a boolean', () => {
     expect(() => new RetryError('later', { usesAttempt: 0 })).toThrow('usesAttempt')
@@ -324,8 +292,7 @@ describe('a running worker', () => {
     expect([worker.ran, worker.errors]).toEqual([[1, 2], []])
   }, 120_000)
 
-  it.each([false, true])('follows added outcomes and priorities (broker of 0.7.0: %s)', async (isOld) => {
-    watchRequests({ isOld })
+  it('follows added outcomes and priorities', async () => {
     const { world, add, work, busyFor } = await start(THREE)
     await add('long')
     const worker = work((job) => (job.value === 'long' ? busyFor(20_000) : job.priority))
@@ -333,7 +300,7 @@ describe('a running worker', () => {
     const resultOf = async (settings, priority) => {
       const jobs = world.newClient().jobs('q', settings)
       await world.run(jobs.get('none'))
-      if (isOld) await world.pass(4000)
+
       const startMs = world.nowMs()
       const result = await world.run(jobs.add('job', { priority }).then((job) => job.result()))
       expect(world.nowMs() - startMs).toBeLessThan(2000)

@@ -149,35 +149,6 @@ it('the text by which a mirror notices changed positions follows the packed retr
   ])
 })
 
-it('at level 8, packs nothing, names the limit on retries, and takes copied retries as ranges', async () => {
-  const world = await QueueWorld.start({ level: 8 })
-  const worker = await fail(world, 16_000)
-  expect(findQueueNotes([await world.describe()])).toMatchObject([
-    { advice: expect.stringContaining('cluster upgrade') },
-  ])
-  await world.run(worker.close())
-  const write = (count) => {
-    const table = new PackedRetries()
-    const retry = { dueMs: world.nowMs() + HOUR_MS, deliveryCount: 1, isSuspect: false, isMoved: true }
-    table.set(
-      { startOffset: 0, endOffset: count },
-      Array.from({ length: count }, (_, offset) => ({ ...retry, offset })),
-    )
-    const delivery = { nextOffset: count, deadLetteredCount: 0, ranges: [], spans: [], retries: table.pack() }
-    return world.run(
-      writeQueuePositions(
-        Admin.requestsOf(world.admin),
-        'q',
-        [{ topic: 'q', partition: 0, offset: 0, delivery }],
-        {},
-      ),
-    )
-  }
-  await write(500)
-  await expect(write(50_001)).rejects.toThrow('millrace.version 9')
-  expect((await world.describe()).delayed).toBe(500)
-}, 120_000)
-
 it('counts the delayed jobs of a paused queue, except cancelled ones and those beyond the first MiB', async () => {
   const world = await QueueWorld.start({ brokers: 3, queue: { paused: true } })
   const delayed = { value: 'later', dueMs: world.nowMs() + HOUR_MS }

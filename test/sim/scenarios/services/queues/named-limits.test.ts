@@ -1,4 +1,4 @@
-/** The limits of names and outcomes: memory, marks, a full disk, and feature levels below 8. */
+/** The limits of names and outcomes: memory, marks and a full disk. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { PACKED_MARKS_MAX } from '../../../../../src/services/groups/state/share/record-ranges.ts'
 import { OutcomeIndex } from '../../../../../src/services/queues/outcome-index.ts'
@@ -152,48 +152,4 @@ it('J8: forgets the names and replacements that a full disk has rolled back', as
   expect(await add('again', 'kept')).toMatchObject({ duplicate: true, offset: 0 })
   expect(await add('new', 'lost')).toMatchObject({ offset: 2 })
   expect(await world.work()).toEqual(['"old"', '"plain"', '"new"'])
-})
-
-describe('at feature level 7', () => {
-  const topicsOf = (world) => [...world.cluster.image.topicsByName.keys()].sort()
-
-  it('a plain handle creates its queue, and adds and runs jobs', async () => {
-    const { world } = await start({ level: 7 })
-    const jobs = world.client.jobs('plain', { deliveryLimit: 3, outcomes: false, priorities: ['normal'] })
-    await world.run(jobs.add('first', { id: 'once', key: 'k' }))
-    expect(await world.run(jobs.add('again', { id: 'once', key: 'k' }))).toMatchObject({ duplicate: true })
-    await world.run(world.client.jobs('bare').add('bare'))
-    const ran = []
-    for (const handle of [jobs, world.client.jobs('bare')])
-      void handle.run(({ value }) => void ran.push(value))
-    await world.pass(3000)
-    expect(ran.sort()).toEqual(['bare', 'first'])
-  })
-
-  it('M12: names are refused, and nothing is appended', async () => {
-    const { world, jobs, add } = await start({ level: 7 })
-    await expect(add(1, 'n')).rejects.toThrow('millrace.version 8')
-    await expect(world.run(jobs.get('n'))).rejects.toThrow('millrace.version 8')
-    await expect(world.run(jobs.cancel('n'))).rejects.toThrow('millrace.version 8')
-    expect(await world.run(jobs.add(2))).toMatchObject({ offset: 0 })
-  })
-
-  it.each([{ priorities: ['urgent', 'normal'] }, { outcomes: true }, { retryJitterPercent: 10 }])(
-    'M12: %j is refused before any topic is created',
-    async (settings) => {
-      const { world } = await start({ level: 7 })
-      const before = topicsOf(world)
-      const calls = [
-        () => world.client.jobs('new', settings).add(1),
-        () => world.admin.createQueue('new', settings),
-        () => world.admin.createQueue('q', settings),
-        () => world.admin.configureQueue('q', settings),
-        // A handle changes no jitter of a queue that exists.
-        ...('retryJitterPercent' in settings ? [] : [() => world.client.jobs('q', settings).add(1)]),
-      ]
-      for (const call of calls)
-        await expect(world.run(call())).rejects.toThrow(/(feature level|millrace\.version) 8/)
-      expect(topicsOf(world)).toEqual(before)
-    },
-  )
 })

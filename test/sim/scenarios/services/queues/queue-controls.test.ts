@@ -306,28 +306,6 @@ it('a job with one attempt becomes a dead letter at its first failure, unless th
   await expect(QueueWorld.start({ settings, queue: { deliveryLimit: 1 } })).rejects.toThrow('at least')
 })
 
-it('M12: the controls and more than 5,000 marks need level 6', async () => {
-  const world = await withReminders(5002, { level: 5 })
-  const { admin } = world
-  for (const call of [
-    () => admin.pauseQueue('q'),
-    () => admin.configureQueue('q', { rateLimit: 1 }),
-    () => admin.configureQueue('q', { deliveryLimit: 1 }),
-    () => admin.cancelJobs('q', [jobAt(1)]),
-    () => admin.runJobNow('q', jobAt(1)),
-  ])
-    await expect(world.run(call())).rejects.toThrow('millrace.version 6')
-  expect(await world.run(admin.cancelJob('q', jobAt(1)))).toBe(true)
-  const ranges = [{ startOffset: 1, endOffset: 5002, state: 7, deliveryCount: 0, dueMs: 0, isSuspect: false }]
-  const delivery = { nextOffset: 0, deadLetteredCount: 0, ranges, spans: [] }
-  const topics = [{ topicName: 'q', partitions: [{ partitionIndex: 0, startOffset: 0, delivery }] }]
-  const { responses } = await world.cluster.call(world.cluster.host(1), 'AlterShareGroupOffsets', 0, {
-    groupId: 'q',
-    topics,
-  })
-  expect(responses[0].partitions[0].errorMessage).toContain('millrace.version 6')
-})
-
 describe('in simulated time', () => {
   it.each([
     { brokers: 1, jobMs: 2 },

@@ -170,11 +170,10 @@ describe('a queue with three priorities, outcomes and dead letters', () => {
 
 describe('a queue that apply has created', () => {
   it.each([
-    ['is destroyed with its topic', 9, ['queues', 0], []],
-    ['keeps a topic that the file lists separately', 9, ['topics', 0], ['new']],
-    ['keeps its topics at level 8', 8, ['queues', 0], ['new', 'new-dead-letters']],
-  ])('%s', async (_, level, path, kept) => {
-    const world = await QueueWorld.start({ level })
+    ['is destroyed with its topic', ['queues', 0], []],
+    ['keeps a topic that the file lists separately', ['topics', 0], ['new']],
+  ])('%s', async (_, path, kept) => {
+    const world = await QueueWorld.start()
     const file = {
       topics: [{ path, name: 'new', configs: new Map() }],
       queues: [{ path: ['queues', 0], name: 'new', topic: 'new', settings: {} }],

@@ -1,19 +1,16 @@
 /** Share groups at their coordinator: membership, assignment, the offset admin APIs, and group ids of another type. */
 import { describe, expect, it } from 'vitest'
-import { MILLRACE_VERSION } from '../../../../../src/metadata/features.ts'
 import {
   ACCEPT,
   callCoordinator,
   describeOffsets,
   GROUP,
   nameOf,
-  OFFSETS_TOPIC,
   produce,
   RawMember,
   startShareCluster,
   TOPIC,
 } from '../../../support/raw-share.ts'
-import { SimCluster } from '../../../support/sim-cluster.ts'
 
 const partitionsOf = ({ assignment }) => assignment.topicPartitions.flatMap(({ partitions }) => partitions)
 const describeGroup = async (cluster) =>
@@ -116,26 +113,6 @@ describe('membership', () => {
     expect((await callCoordinator(cluster, 'ListGroups', 5, { typesFilter: ['Share'] })).groups).toEqual([
       { groupId: GROUP, groupType: 'share', protocolType: 'share', groupState: 'Stable' },
     ])
-  })
-
-  it('writes nothing before the feature level allows it', async () => {
-    const settings = {
-      'default.replication.factor': '1',
-      'min.insync.replicas': '1',
-      'offsets.topic.num.partitions': '1',
-    }
-    const cluster = new SimCluster({ brokers: 1, settings })
-    cluster.host(1).features = new Map([[MILLRACE_VERSION, { min: 1, max: 1 }]])
-    await cluster.begun()
-    await cluster.createTopic(TOPIC)
-    await cluster.call(cluster.host(1), 'FindCoordinator', 4, { keyType: 0, coordinatorKeys: [GROUP] })
-    const a = await RawMember.join(cluster, 'a')
-    for (const response of [a.response, await a.heartbeat(0, [TOPIC]), await alterOffsets(cluster, 0)])
-      expect([nameOf(response.errorCode), response.errorMessage]).toEqual([
-        'UNSUPPORTED_VERSION',
-        expect.stringContaining('millrace cluster upgrade'),
-      ])
-    expect(cluster.host(1).broker.view.partitions.lookup(OFFSETS_TOPIC, 0).log.logEndOffset).toBe(0)
   })
 })
 

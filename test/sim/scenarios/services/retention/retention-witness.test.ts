@@ -1,7 +1,6 @@
 /** No machine's clock or settings file deletes anything alone, and retention still works (docs/development/retention-design.md). */
 import { describe, expect, it } from 'vitest'
 import { findRetentionNotes } from '../../../../../src/health/retention-notes.ts'
-import { MILLRACE_VERSION } from '../../../../../src/metadata/features.ts'
 import { makeWrong } from '../../../generator/wrong-machine.ts'
 import { DIRECTORY, SimCluster } from '../../../support/sim-cluster.ts'
 import { TIERED, TieredWorld, valueOf } from '../../../support/tiered-world.ts'
@@ -117,9 +116,9 @@ describe('logs', () => {
     expect(Math.max(...sizes())).toBe(0)
   })
 
-  it.each([4, 5])('frees a disk that is too full for new metadata, at level %i', async (max) => {
+  it('frees a disk that is too full for new metadata', async () => {
     const prepare = (cluster) => {
-      cluster.addHost().features = new Map([[MILLRACE_VERSION, { min: 1, max }]])
+      cluster.addHost()
       cluster.host(2).settings = { 'log.disk.reserve.bytes': 0 }
     }
     const configs = { 'retention.ms': 8000 }
@@ -156,14 +155,6 @@ describe('logs', () => {
     await cluster.call(cluster.host(1), 'UnregisterBroker', 0, { brokerId: 2 })
     await cluster.pass(1500)
     expect([starts(), await notes()]).toEqual([[COUNT], []])
-  })
-
-  it('needs no witness below level 5', async () => {
-    const prepare = (cluster) =>
-      (cluster.host(2).features = new Map([[MILLRACE_VERSION, { min: 1, max: 4 }]]))
-    const { spoil, starts } = await start({ prepare })
-    await spoil(3, SHORT)
-    expect(starts()).toEqual([0, 0, COUNT])
   })
 
   it('W1: a dedicated controller confirms the time, and no default', async () => {

@@ -2,19 +2,16 @@
 import { describe, expect, it } from 'vitest'
 import { assessHealth } from '../../../../../src/health/assess-health.ts'
 import { LogError } from '../../../../../src/log/log-error.ts'
-import { MILLRACE_VERSION } from '../../../../../src/metadata/features.ts'
 import {
   bytesOf,
   LOG,
   logged,
   metric,
   nextPass,
-  SCRUB_SETTINGS,
   scrubWorld,
   segmentsOf,
   TOPIC,
 } from '../../../support/scrub-world.ts'
-import { SimCluster } from '../../../support/sim-cluster.ts'
 
 const RECORD_POSITION = 100
 const first = (host) => segmentsOf(host)[0]
@@ -213,22 +210,6 @@ describe('The scrub', () => {
       await cluster.pass(7000)
       expect(logged(cluster, 'scrub.replacing'), 'D11').not.toContain(host.name)
     })
-  })
-
-  it('sends no repair request to an older release', async () => {
-    const cluster = new SimCluster({ settings: SCRUB_SETTINGS })
-    cluster.host(2).features = new Map([[MILLRACE_VERSION, { min: 1, max: 1 }]])
-    await cluster.begun()
-    await cluster.createTopic(TOPIC)
-    await cluster.run(
-      cluster
-        .client('writer')
-        .producer()
-        .send({ topic: TOPIC, value: 'x'.repeat(100) }),
-    )
-    flip(cluster.host(1))
-    await cluster.run(() => logged(cluster, 'scrub.unrepaired').length > 0)
-    expect(cluster.said.filter(({ fields }) => fields['purpose'] === 'repair')).toEqual([])
   })
 
   it('keeps to its rate, and reads nothing when it is disabled', async () => {

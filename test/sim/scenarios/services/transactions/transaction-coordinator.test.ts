@@ -1,6 +1,5 @@
 /** The transaction coordinator in a cluster of three, with late, repeated and invalid requests (docs/development/faults.md TX-6 to TX-17). */
 import { describe, expect, it } from 'vitest'
-import { MILLRACE_VERSION } from '../../../../../src/metadata/features.ts'
 import { buildEndTransactionMarker } from '../../../../../src/records/control-batch.ts'
 import { GatewayCluster } from '../../../support/gateway.ts'
 import {
@@ -14,7 +13,6 @@ import {
   startCluster,
   STATE_TOPIC,
 } from '../../../support/raw-transactions.ts'
-import { SimCluster } from '../../../support/sim-cluster.ts'
 
 it('verifies partitions only while the run-time setting says so', async () => {
   const cluster = await startCluster()
@@ -376,36 +374,6 @@ describe('The transaction coordinator', () => {
       expect(
         transactionStates.map((each) => `${each.transactionalId} ${each.transactionState}`).sort(),
       ).toEqual(['a Empty', 'b Empty', 'c Empty'])
-  })
-
-  it('stores nothing until the feature level allows transactions', async () => {
-    const cluster = new SimCluster()
-    cluster.host(3).features = new Map([[MILLRACE_VERSION, { min: 1, max: 1 }]])
-    await cluster.begun()
-    await cluster.createTopic('t', { partitions: 2 })
-    const call = (...request) => cluster.call(cluster.host(1), ...request)
-    const find = async (version) =>
-      nameOf((await call('FindCoordinator', version, { key: 'id', keyType: 1 })).errorCode)
-    const level = async () =>
-      (await cluster.run(cluster.client('admin').admin().describeFeatures())).find(
-        ({ name }) => name === 'transaction.version',
-      )?.finalizedLevel
-    // Version 2 is librdkafka's, which retries every other error.
-    expect([await find(2), await find(3), await level()]).toEqual([
-      'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
-      'UNSUPPORTED_VERSION',
-      undefined,
-    ])
-    const producer = Object.assign(new RawProducer(cluster, 2), { producerId: 1, producerEpoch: 0 })
-    for (const transactionalId of ['id', null])
-      expect(await producer.produce(0, { transactionalId })).toBe('INVALID_TXN_STATE')
-    expect(await sendAbortMarker(cluster, producer, 0)).toBe('UNSUPPORTED_VERSION')
-    expect([...cluster.image.topicsByName.keys()]).toEqual(['t'])
-    cluster.host(3).features = undefined
-    await cluster.restart(cluster.host(3), 'close')
-    await cluster.untilWhole()
-    await call('UpdateFeatures', 2, { featureUpdates: [{ feature: MILLRACE_VERSION, maxVersionLevel: 2 }] })
-    expect([await find(3), await level()]).toEqual(['NONE', 2])
   })
 })
 

@@ -1,16 +1,17 @@
 /**
- * Reads the nodes' addresses from the metadata log on disk, including uncommitted records. The metadata image has the addresses
- * only after a leader is found.
+ * Reads the nodes' addresses and the feature level from the metadata log on disk, including uncommitted records. The metadata
+ * image has them only after a leader is found.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
+import { MILLRACE_VERSION } from '../../metadata/features.ts'
 import { decodeMetadataRecord } from '../../metadata/records.ts'
 import { committedBatches } from '../../raft/log-reader.ts'
 import type { OpenedMetadataLog } from '../../raft/metadata-log.ts'
 import type { Endpoint, Voter } from '../../raft/voter-set.ts'
 
 const READ_BYTES = 1024 * 1024
-/** The record type of Kafka's RegisterBrokerRecord. Other records are not decoded, which would double the cost of the replay. */
-const REGISTRATION_TYPE = 0
+/** The types of Kafka's RegisterBrokerRecord and FeatureLevelRecord. Other records are not decoded, which would double the cost of the replay. */
+const READ_TYPES: readonly number[] = [0, 12]
 
 /** A node's stored endpoints. A node can have two entries: first as a voter, then as a broker. */
 export interface StoredNode {
@@ -18,19 +19,27 @@ export interface StoredNode {
   readonly endpoints: readonly Endpoint[]
 }
 
+export interface StoredCluster {
+  readonly nodes: readonly StoredNode[]
+  /** The level of `millrace.version`; 0 for a new log. */
+  readonly level: number
+}
+
 /** @throws {QuorumError | MetadataError} If the log is corrupt. */
-export async function readStoredAddresses(
+export async function readStoredCluster(
   { log, snapshot }: OpenedMetadataLog,
   voters: readonly Voter[],
-): Promise<readonly StoredNode[]> {
+): Promise<StoredCluster> {
+  let level = 0
   const brokers = new Map<number, StoredNode>()
   const read = (records: Iterable<Uint8Array>): void => {
     for (const bytes of records) {
       const frame = new ByteReader(bytes)
       frame.uvarint()
-      const record = frame.uvarint() === REGISTRATION_TYPE ? decodeMetadataRecord(bytes) : null
+      const record = READ_TYPES.includes(frame.uvarint()) ? decodeMetadataRecord(bytes) : null
       if (record?.kind === 'registerBroker')
         brokers.set(record.brokerId, { id: record.brokerId, endpoints: record.endPoints })
+      if (record?.kind === 'featureLevel' && record.name === MILLRACE_VERSION) level = record.featureLevel
     }
   }
   read(snapshot?.records ?? [])
@@ -44,7 +53,8 @@ export async function readStoredAddresses(
       offset = batch.endOffset
     }
   }
-  return [...voters, ...brokers.values()].flatMap(({ id, endpoints = [] }) =>
+  const nodes = [...voters, ...brokers.values()].flatMap(({ id, endpoints = [] }) =>
     endpoints.length === 0 ? [] : [{ id, endpoints }],
   )
+  return { nodes, level }
 }
