@@ -66,15 +66,12 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect(broker.env).toContainEqual({ name: 'MILLRACE_PROBE_PORT', value: String(port) })
   })
 
-  it.each([{ image: { tag: '0.3.0' } }, { probes: { port: 0 } }])(
-    'probes an earlier image as before: %j',
-    async (values) => {
-      const [broker] = (await renderPod({ ...TWO_PROCESSES, ...values })).containers
-      expect(broker.readinessProbe.exec.command.at(-1)).toContain(
-        '{ length: 2 }, (_, index) => ask(9092 + index)',
-      )
-    },
-  )
+  it('probes with a command if probes.port is 0', async () => {
+    const [broker] = (await renderPod({ ...TWO_PROCESSES, probes: { port: 0 } })).containers
+    expect(broker.readinessProbe.exec.command.at(-1)).toContain(
+      '{ length: 2 }, (_, index) => ask(9092 + index)',
+    )
+  })
 
   it('secures a release in steps, each of which keeps the listener that the previous pods dial', async () => {
     const second = { ...BOTH_LISTENERS, interBrokerListener: 'secure' }

@@ -6,9 +6,11 @@ import { delimiter, join } from 'node:path'
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
 import { Client } from '../../../src/index.ts'
+import { FLOOR_LEVEL } from '../../../src/metadata/features.ts'
 import { BrokerProcess, MAIN } from '../../support/broker-process.ts'
 import { run } from '../../support/child-process.ts'
 import { reservePortRange } from '../../support/free-ports.ts'
+import { buildPreviousRelease } from '../../support/previous-release.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { expand, POD_DOMAIN, render, renderPod, SECOND_PORT, TWO_PROCESSES } from './chart.ts'
@@ -128,6 +130,36 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
       await brokers[3].kill()
       await expect.poll(async () => (await check({ replicas: 3 })).text, PATIENTLY).toContain('may proceed')
     })
+
+    it.each([1, 8, 9])(
+      'lets pods at feature level %i be replaced one at a time only from the floor on',
+      async (level) => {
+        const main = await buildPreviousRelease(level)
+        const oldPort = await reservePortRange(1)
+        for (const id of [0, 1])
+          await BrokerProcess.forTest({
+            main,
+            directory: temporaryDirectory('old-pod'),
+            host: `127.0.0.1${id}`,
+            port: oldPort,
+          })
+        const values = { port: oldPort, replicas: 2, voters: 1, upgradeCheck: { waitSeconds: 30 } }
+        const two = { replicas: 2, processes: 1 }
+        expect(await check(values, two)).toEqual(
+          level < FLOOR_LEVEL
+            ? {
+                code: 1,
+                text: expect.stringMatching(
+                  new RegExp(`level ${level}, .* needs ${FLOOR_LEVEL}.*cluster upgrade.*replicas=0`, 's'),
+                ),
+              }
+            : { code: 0, text: 'The upgrade may proceed\n' },
+        )
+        expect((await check({ ...values, replicas: 0 }, two)).code).toBe(0)
+        expect((await check({ ...values, replicas: 1 }, { ...two, replicas: 1 })).code).toBe(0)
+      },
+      600_000,
+    )
 
     it('stops a restart while a pod is down, but neither a forced one nor a change that restarts nothing', async () => {
       await brokers[0].kill()

@@ -8,9 +8,10 @@ import dns from 'node:dns'
 import { existsSync, readFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
+import net from 'node:net'
 import { isAbsolute, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createSecureContext } from 'node:tls'
+import tls, { createSecureContext } from 'node:tls'
 
 const REQUEST_MS = 5000
 const COMMAND_MS = 60_000
@@ -18,6 +19,11 @@ const POLL_MS = 1000
 /** Of `millrace start --processes`. */
 const NODE_ID_STRIDE = 10_000
 const EXIT_USAGE = 2
+/** The lowest feature level of a cluster that a pod of this release can join. */
+const FLOOR_LEVEL = 9
+const FEATURE = 'millrace.version'
+/** ApiVersions, version 3, from the software `helm` of version `1`. Every release responds to it without a login. */
+const API_VERSIONS = Buffer.from('00000013' + '0012000300000001ffff00' + '0568656c6d023100', 'hex')
 const OVERRIDE = 'To upgrade anyway, as to repair a broken cluster, add --set upgradeCheck.force=true'
 
 const plan = JSON.parse(process.env.PLAN)
@@ -42,6 +48,8 @@ async function findProblems(running) {
   // Pods that could not start are reported alone, without a wait.
   const obstacles = plan.restarts ? [...findSecretProblems(), ...findImageProblems()] : []
   if (obstacles.length > 0) return obstacles
+  const tooOld = plan.restarts ? await findLowLevel(running) : []
+  if (tooOld.length > 0) return tooOld
   return [...(plan.restarts ? await findPodsOutOfSync(running) : []), ...findRemovedBrokers(running)]
 }
 
@@ -128,6 +136,50 @@ async function discoverPods() {
   return { replicas, processes: 1 }
 }
 
+async function findLowLevel(running) {
+  // A sole pod stops the whole cluster, which then migrates.
+  if (running.replicas < 2) return []
+  const levels = await Promise.all(
+    Array.from({ length: running.replicas }, (_, index) => askLevel(podHost(index))),
+  )
+  // Pods that do not respond are reported as out of sync.
+  const level = Math.max(...levels)
+  if (level === 0 || level >= FLOOR_LEVEL) return []
+  return [
+    `Cannot restart the pods one at a time: the cluster is at feature level ${level}, and this release needs ${FLOOR_LEVEL}`,
+    `If the pods run 0.8.0, finalize that release first:\n  ${plan.client.exec.replace('COMMAND', 'cluster upgrade')}`,
+    'Otherwise stop all pods: upgrade with --set replicas=0, wait until they are gone, and upgrade again with your replicas. The cluster then migrates by itself',
+  ]
+}
+
+/** @returns The finalized feature level that a pod reports, or 0 if it does not respond. */
+function askLevel(host) {
+  const options = {
+    host,
+    port: plan.peers.port,
+    signal: AbortSignal.timeout(REQUEST_MS),
+    ...peerCredentials(),
+  }
+  return new Promise((resolve) => {
+    const socket = (plan.peers.tls ? tls : net).connect(options)
+    let response = Buffer.alloc(0)
+    socket.on('data', (chunk) => {
+      response = Buffer.concat([response, chunk])
+      if (response.length < 4 || response.length < 4 + response.readUInt32BE()) return
+      // The finalized features come last, each as its name and its level. The first release reports none.
+      const position = response.lastIndexOf(FEATURE)
+      resolve(position < 0 ? 1 : response.readInt16BE(position + FEATURE.length))
+      socket.destroy()
+    })
+    for (const event of ['error', 'close']) socket.on(event, () => resolve(0))
+    socket.write(API_VERSIONS)
+  })
+}
+
+function peerCredentials() {
+  return plan.peers.tls ? (readCredentials() ?? { rejectUnauthorized: false }) : {}
+}
+
 async function findPodsOutOfSync(running) {
   const replicas = Math.min(running.replicas, plan.replicas)
   // A sole pod protects no other.
@@ -167,7 +219,7 @@ function describeOutOfSync(causes) {
 /** It connects as a new pod would. @returns Why the broker is not in sync, or null. */
 function askSync(host, port) {
   const options = { host, port, path: '/syncz', agent: false, signal: AbortSignal.timeout(REQUEST_MS) }
-  if (plan.peers.tls) Object.assign(options, readCredentials() ?? { rejectUnauthorized: false })
+  Object.assign(options, peerCredentials())
   return new Promise((resolve) => {
     const request = (plan.peers.tls ? https : http).get(options, (response) => {
       let body = ''

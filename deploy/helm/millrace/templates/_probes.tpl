@@ -26,12 +26,10 @@ livenessProbe:
 {{- if or (eq (include "millrace.listeners" . | fromJson).peers.clientAuth "required") (ne (include "millrace.processes" .) "1") }}true{{ end -}}
 {{- end -}}
 
-{{/* The number for --probe-port. Empty if it is not needed, or the image may lack it. It steps over the ports of listeners. */}}
+{{/* The number for --probe-port. Empty if it is not needed. It steps over the ports of listeners. */}}
 {{- define "millrace.probePort" -}}
 {{- $port := kindIs "invalid" (.Values.probes).port | ternary 8099 (.Values.probes).port | int -}}
-{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
-{{- $isEarlierImage := and (ne $tag .Chart.AppVersion) (regexMatch "^v?0[.][1-4][.]" $tag) -}}
-{{- if and $port (include "millrace.needsOwnProbe" .) (not $isEarlierImage) -}}
+{{- if and $port (include "millrace.needsOwnProbe" .) -}}
 {{- $taken := list -}}
 {{- range (include "millrace.listeners" . | fromJson).all }}{{ range .ports }}{{ $taken = append $taken (int .port) }}{{ end }}{{ end -}}
 {{- range $taken }}{{ if has $port $taken }}{{ $port = add1 $port | int }}{{ end }}{{ end -}}
