@@ -1,4 +1,4 @@
-/** Imports from a foreign registry, exact values through the command, and the schemas that the last release stored. */
+/** Imports from a foreign registry, exact values through the command, and the schemas that 0.2.0 stored. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -7,12 +7,12 @@ import { expect, it, onTestFinished } from 'vitest'
 import { Client, silentLogger } from '../../src/index.ts'
 import { runSchemaJob } from '../../src/schemas/run-schema-job.ts'
 import { startBroker } from '../../src/testing.ts'
+import { FORMAT_VERSION } from '../../src/transfer/backup/manifest.ts'
 import { exactCase, isKept, scalarOf } from '../schemas/exact-values.ts'
 import { proto3, record, sourceOf } from '../schemas/support.ts'
-import { BrokerProcess, MAIN } from '../support/broker-process.ts'
-import { buildPreviousRelease } from '../support/previous-release.ts'
 import { runCommand } from '../support/run-command.ts'
 import { seedFromEnv } from '../support/seed.ts'
+import { startNodes, unpack } from '../support/stored/fixture.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const NESTED = proto3(
@@ -139,7 +139,7 @@ it('imports every subject that it can, as its dry run predicts, and catches up',
   const directory = join(temporaryDirectory('schema-backup'), 'backup')
   const restored = await open()
   await run(`backup ${directory}`)
-  expect(JSON.parse(readFileSync(join(directory, 'manifest.json'), 'utf8')).version).toBe(3)
+  expect(JSON.parse(readFileSync(join(directory, 'manifest.json'), 'utf8')).version).toBe(FORMAT_VERSION)
   expect(await restored.run(`restore ${directory}`)).toMatchObject({ code: 0 })
   expect(await restored.schemas.export()).toEqual(await schemas.export())
 }, 60_000)
@@ -258,118 +258,31 @@ it('consumes what the command produced, or refuses to produce it', async () => {
   expect(count).toBeGreaterThan(10)
 }, 120_000)
 
-it('keeps the schemas of the last release, and stores nothing that it cannot read before level 4', async () => {
-  const previous = process.env.PREVIOUS_RELEASE_MAIN ?? (await buildPreviousRelease(3))
-  const directory = temporaryDirectory('schema-upgrade')
-  const withRelease = async (main, work) => {
-    const broker = await BrokerProcess.forTest({ directory, main })
-    const client = new Client({ bootstrap: broker.bootstrap, logger: silentLogger })
-    await work(client.schemas(), broker).finally(() => client.close())
-    await broker.kill()
-  }
-  const definitions = async (name) => {
-    const options =
-      proto3(`import "google/protobuf/descriptor.proto"; enum L { NONE = 0; } message P { string s = 1; L l = 2; float f = 3; }
-      extend google.protobuf.MessageOptions { P p = 50001; } message ${name} { option (p) = { s: "a" f: 0.1 }; }`)
-    const described = await runSchemaJob({
-      kind: 'serialize',
-      source: sourceOf('PROTOBUF', options.replace(name, `${name}2`)),
-    })
-    return [
-      { type: 'PROTOBUF', schema: NESTED.replace('A', name) },
-      { type: 'PROTOBUF', schema: options },
-      { type: 'PROTOBUF', schema: described.result },
-      { type: 'JSON', schema: `{"title":"${name}","maximum":0.1234567890123456789,"minimum":0.0}` },
-      { type: 'JSON', schema: { title: name, $dynamicAnchor: 'a', items: { $dynamicRef: '#a' } } },
-      {
-        schema: `{"type":"record","name":"${name}","fields":[{"name":"a","type":"double","default":1.0000000000000000001}]}`,
-      },
-    ].map((definition, index) => ({ subject: `${name}${index}`, ...definition }))
-  }
-  const stored = []
-  const store = async (schemas, name) => {
-    for (const one of await definitions(name))
-      stored.push({ ...one, id: await schemas.register(one.subject, one) })
-  }
-  const expectFound = async (schemas) => {
-    for (const { id, ...one } of stored) {
-      const copy = await schemas.register(`copy-${one.subject}`, one)
-      expect(
-        [(await schemas.lookUp(one.subject, one)).id, (await schemas.serde(one)).id, copy],
-        one.subject,
-      ).toEqual([id, id, id])
-    }
-  }
-  const novelties = [
-    { subject: ':.eu:a', schema: '"int"' },
-    { subject: 'b', schema: '"int"', metadata: { properties: { a: 'b' } } },
-    { subject: 'c', type: 'JSON', schema: { $ref: 'http://json-schema.org/draft-07/schema#' } },
-    {
-      subject: 'd',
-      type: 'PROTOBUF',
-      schema: 'edition = "2023"; import "google/protobuf/go_features.proto"; message A {}',
-    },
-  ]
-  const unchecked = {
-    highestId: 0,
-    settings: {},
-    subjects: [],
-    versions: [
-      { subject: 'e', version: 1, id: 900, type: 'JSON', schema: PATTERN, references: [], isDeleted: false },
-    ],
-  }
+it('adds metadata to a schema of level 3, finds it by its descriptor, and numbers new messages anew', async () => {
+  const { root, contents } = unpack('level-3')
+  const [broker] = await startNodes(root, 'main', contents)
+  onTestFinished(() => broker.kill())
+  await using client = new Client({ bootstrap: broker.bootstrap, logger: silentLogger })
+  const schemas = client.schemas()
+  const stored = (name) => contents.schemas.find(({ subject }) => subject === name)
 
-  const foreign = {}
-  const url = await foreignRegistry(foreign)
+  const { id, definition } = stored('numbers')
   const metadata = { properties: { owner: 'a' } }
-  /** As the last release did, it leaves out what the cluster cannot store. */
-  const importForeign = async (broker, id) => {
-    foreign[`owned${id}`] = [{ id, schema: avro(), metadata }]
-    foreign[`nested${id}`] = [{ id: id + 1, schemaType: 'PROTOBUF', schema: NESTED.replace('A', `A${id}`) }]
-    expect(await runCommand(['schema', 'import', url, '-b', broker.bootstrap])).toMatchObject({
-      code: 0,
-      err: expect.stringMatching(/metadata, which is left out[^]*counts map entries/),
-    })
-  }
+  const url = await foreignRegistry({
+    numbers: [{ id, schemaType: 'JSON', schema: definition.schema, metadata }],
+  })
+  expect(await runCommand(['schema', 'import', url, '-b', broker.bootstrap])).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('gets the metadata'),
+  })
+  expect(await schemas.getSchema(id)).toMatchObject({ metadata })
 
-  await withRelease(previous, async (schemas, broker) => {
-    await importForeign(broker, 100)
-    await store(schemas, 'Old')
-  })
-  await withRelease(MAIN, async (schemas, broker) => {
-    await importForeign(broker, 200)
-    await store(schemas, 'Mixed')
-    await expectFound(schemas)
-    for (const one of novelties)
-      await expect(schemas.register(one.subject, one)).rejects.toThrow('cluster upgrade')
-    await expect(schemas.import(unchecked)).rejects.toThrow('cluster upgrade')
-  })
-  await withRelease(previous, expectFound)
-  await withRelease(MAIN, async (schemas, broker) => {
-    expect(await runCommand(['cluster', 'upgrade', '--yes', '-b', broker.bootstrap])).toMatchObject({
-      code: 0,
-    })
-    for (const one of novelties) await schemas.register(one.subject, one)
-    expect(await schemas.import(unchecked)).toBe(1)
-    expect(await runCommand(['schema', 'import', url, '-b', broker.bootstrap])).toMatchObject({
-      code: 0,
-      err: expect.stringContaining('gets the metadata'),
-    })
-    for (const id of [100, 200]) expect(await schemas.getSchema(id)).toMatchObject({ metadata })
-    await store(schemas, 'New')
-    await expectFound(schemas)
-    const idOf = (subject) => stored.find((one) => one.subject === subject).id
-    const read = async (subject) =>
-      (await schemas.toJson(Uint8Array.of(0, 0, 0, idOf(subject) >> 8, idOf(subject), 4, 0, 2))).json
-    expect([await read('Old0'), await read('Mixed0'), await read('New0')]).toEqual([
-      '{"b":""}',
-      '{"b":""}',
-      '{"c":""}',
-    ])
-    const { result } = await runSchemaJob({
-      kind: 'serialize',
-      source: sourceOf('PROTOBUF', stored[1].schema),
-    })
-    expect((await schemas.lookUp('Old1', { type: 'PROTOBUF', schema: result })).id).toBe(idOf('Old1'))
-  })
-}, 300_000)
+  const options = stored('options')
+  const source = sourceOf('PROTOBUF', options.definition.schema)
+  const { result } = await runSchemaJob({ kind: 'serialize', source })
+  expect((await schemas.lookUp('options', { type: 'PROTOBUF', schema: result })).id).toBe(options.id)
+
+  const newId = await schemas.register('new', { type: 'PROTOBUF', schema: NESTED.replace('A', 'New') })
+  const read = async (each) => (await schemas.toJson(Uint8Array.of(0, 0, 0, each >> 8, each, 4, 0, 2))).json
+  expect([await read(stored('nested').id), await read(newId)]).toEqual(['{"b":""}', '{"c":""}'])
+})

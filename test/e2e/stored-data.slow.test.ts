@@ -7,7 +7,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Client, silentLogger, text, verifyDataDirectory } from '../../src/index.ts'
-import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
+import { FLOOR_LEVEL, LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
 import { startBroker } from '../../src/testing.ts'
 import { FORMAT_VERSION } from '../../src/transfer/backup/manifest.ts'
 import { userKind } from '../../src/transfer/state/users.ts'
@@ -57,6 +57,7 @@ describe.each(RELEASE_LEVELS)('the data directory of level %i', (level) => {
       contents.topics.push(contents.journaled)
     }
     const first = await open(root, 'main', contents)
+    await expectLevel(first, level)
     await expectAll(first.client, contents)
     expect((await first.client.admin().listTopics()).map(({ name }) => name)).not.toContain('deleted')
     for (const topic of contents.topics) {
@@ -66,10 +67,12 @@ describe.each(RELEASE_LEVELS)('the data directory of level %i', (level) => {
     await expectKeys(first.client, contents.keys, ['key', 'value', 'revision', 'ttlMs'])
     if (level >= 2) await endOpenTransaction(first.client)
     await writeMore(first.client, contents)
+    await first.client.admin().updateFeatures({ 'millrace.version': LATEST_VERSION_LEVEL })
     await first.end('kill')
 
     // Every delay has passed by then.
     const second = await open(root, 'main', contents, { aheadMs: 2 * DAY_MS })
+    await expectLevel(second, LATEST_VERSION_LEVEL)
     for (const topic of contents.topics) await expectRecords(second.client, topic)
     await expectOffsets(second.client, contents.offsets)
     await expectSecurity(second.client, contents)
@@ -167,22 +170,44 @@ describe.each(levelsFrom(4))("the mirror's copy of level %i", (level) => {
   })
 })
 
-it.each([1, 2])(
-  "keeps a user's topic of level %i that has the name of a later internal topic",
-  async (level) => {
+describe.each([1, 2])("a user's topic of level %i with the name of a later internal topic", (level) => {
+  const STORES = {
+    __millrace_keys: (client) => client.keys().put('key', 'value'),
+    __millrace_schemas: (client) => client.schemas().register('subject', { schema: '"int"' }),
+  }
+
+  it('stays an ordinary topic, and only its store is unavailable until it is deleted', async () => {
     const { root, contents } = unpack(`taken-names-${level}`)
-    for (const end of ['kill', 'stop']) {
-      const cluster = await open(root, 'main', contents)
-      const { client } = cluster
+    const names = contents.topics.map(({ name }) => name)
+    const expectOrdinary = async ({ client }) => {
+      expect((await client.admin().listTopics()).map(({ name }) => name).sort()).toEqual(names)
+      for (const [name, use] of Object.entries(STORES)) {
+        if (names.includes(name)) await expect(use(client)).rejects.toThrow(name)
+        else expect(await use(client)).toBeGreaterThan(0)
+      }
       for (const topic of contents.topics) {
+        await append(client.producer(), topic)
         await expectRecords(client, topic)
         expect(await overridesOf(client, topic.name)).toEqual({})
-        await append(client.producer(), topic)
       }
-      await cluster.end(end)
     }
-  },
-)
+    const first = await open(root, 'main', contents)
+    await expectLevel(first, level)
+    await expectOrdinary(first)
+    await first.end('kill')
+    const second = await open(root, 'main', contents)
+    await expectOrdinary(second)
+
+    const { client, bootstrap } = second
+    for (const command of [['backup'], ['restore', '--prefix', 'copy']]) {
+      const { code, err } = await runCommand([...command, join(root, 'backup'), '-b', bootstrap])
+      expect(code, err).toBe(0)
+    }
+    await client.admin().deleteTopics(names)
+    for (const topic of contents.topics) await expectRecords(client, { ...topic, name: `copy${topic.name}` })
+    for (const use of Object.values(STORES)) expect(await use(client)).toBeGreaterThan(0)
+  })
+})
 
 async function open(root, name, contents, options) {
   const nodes = await startNodes(root, name, contents, options)
@@ -195,7 +220,6 @@ async function open(root, name, contents, options) {
   }
   onTestFinished(() => end('kill'))
   await knowEachOther(addresses)
-  if (!root.includes('taken-names')) await expectLevel({ bootstrap: addresses[0] })
   return { nodes, client, bootstrap: addresses[0], end }
 }
 
@@ -211,10 +235,13 @@ async function startEmpty(bucket) {
   return { client: broker.client({ logger: silentLogger }), restore }
 }
 
-async function expectLevel({ bootstrap }) {
-  await expect
-    .poll(() => runCommand(['cluster', 'upgrade', '--yes', '-b', bootstrap]), PATIENCE)
-    .toMatchObject({ code: 0 })
+/** A cluster below the floor migrates by itself at its first start, and any other keeps its level until it is finalized. */
+async function expectLevel({ nodes, client }, level) {
+  const migrationsOf = () =>
+    nodes.flatMap(({ log }) => log).filter((line) => line.includes('controller.cluster_migrated'))
+  await expect.poll(migrationsOf, PATIENCE).toHaveLength(level < FLOOR_LEVEL ? 1 : 0)
+  const feature = (await client.admin().describeFeatures()).find(({ name }) => name === 'millrace.version')
+  expect(feature.finalizedLevel).toBe(level < FLOOR_LEVEL ? LATEST_VERSION_LEVEL : level)
 }
 
 /** Compares what every kind of copy keeps. */
