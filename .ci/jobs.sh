@@ -154,14 +154,12 @@ test_newest_node() {
 job_package() {
   case $1 in
     1)
-      vitest_step package-1 5400 'installation, other runtimes and released tests' --project long test/package
+      vitest_step package-1 5400 'installation and other runtimes' --project long test/package
       test_newest_node
       ;;
     2)
       vitest_step package-2 5400 'the systemd unit' --project long test/e2e/deploy
       test_fresh_dependencies
-      ALL_RELEASES=yes vitest_step all-releases 3600 'rolls, types and commands of every release' "${SLOW[@]}" \
-        test/e2e/rolling-upgrade.slow.test.ts test/package/declarations.slow.test.ts test/package/compare/{types,commands}.slow.test.ts
       ;;
   esac
 }

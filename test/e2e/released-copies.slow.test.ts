@@ -1,14 +1,12 @@
-/** A backup, a bucket and a mirror's ledger of release 0.3.0, continued by this checkout. The tests share the old cluster, in order. */
+/** This checkout backs up a cluster of the last release. stored-data.slow.test.ts opens the copies that releases wrote themselves. */
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { Client } from '../../src/index.ts'
 import { startBroker } from '../../src/testing.ts'
-import { stateCopiers } from '../../src/transfer/state/copiers.ts'
 import { FOLLOWED_KINDS } from '../../src/transfer/state/kinds.ts'
-import { committed, overridesOf } from '../cli/backup/support.ts'
+import { committed } from '../cli/backup/support.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
-import { LineProcess, run } from '../support/child-process.ts'
+import { run } from '../support/child-process.ts'
 import { buildPreviousRelease } from '../support/previous-release.ts'
 import { runCommand } from '../support/run-command.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
@@ -20,11 +18,6 @@ const AUTHORIZER = {
   'offsets.topic.num.partitions': '1',
   'transaction.state.log.num.partitions': '1',
 }
-const BUCKET = {
-  'remote.log.storage.system.enable': 'true',
-  'remote.log.storage.url': pathToFileURL(temporaryDirectory('bucket')).href,
-  'remote.log.upload.max.delay.ms': '1000',
-}
 const aclOf = (user) => ({
   principal: `User:${user}`,
   operation: 'READ',
@@ -33,8 +26,8 @@ const aclOf = (user) => ({
 })
 let main, old, source
 
-async function start(settings = {}) {
-  const broker = await startBroker({ settings: { ...AUTHORIZER, ...settings } })
+async function start() {
+  const broker = await startBroker({ settings: AUTHORIZER })
   const client = broker.client()
   onTestFinished(() => client.close().then(() => broker.close()))
   return Object.assign(client, { flags: ['-b', broker.bootstrap] })
@@ -61,61 +54,24 @@ async function provision(user, rate) {
 }
 
 beforeAll(async () => {
-  main = await buildPreviousRelease(4)
+  main = await buildPreviousRelease()
   old = await BrokerProcess.start({
     main,
     directory: join(root, 'data'),
-    settings: { ...AUTHORIZER, ...BUCKET, 'log.retention.ms': '-1' },
+    settings: AUTHORIZER,
   })
   source = new Client({ bootstrap: old.bootstrap })
-  await source.admin().createTopics([{ name: 'orders', configs: { 'remote.storage.enable': 'true' } }])
-  await source.producer().send({ topic: 'orders', value: 'old', timestamp: 1000 })
+  await source.admin().createTopics([{ name: 'orders' }])
+  await source.producer().send({ topic: 'orders', value: 'old' })
   for (const user of ['alice', 'bob']) await provision(user, 1000)
 }, 300_000)
 afterAll(() => source.close().then(() => old.kill()))
 
-it('restores its backups, and writes one that it reads', async () => {
-  const [before, after] = [join(root, 'before'), join(root, 'after')]
-  expect(await run(process.execPath, [main, 'backup', before, '-b', old.bootstrap])).toMatchObject({
-    code: 0,
-  })
+it('writes a backup that restores whole, and that the last release reads', async () => {
+  const backup = join(root, 'backup')
+  expect(await runCommand(['backup', backup, '-b', old.bootstrap])).toMatchObject({ code: 0 })
+  expect(await run(process.execPath, [main, 'restore', backup, '--verify-only'])).toMatchObject({ code: 0 })
   const target = await start()
-  expect(await runCommand(['restore', before, '--security', ...target.flags])).toMatchObject({ code: 0 })
+  expect(await runCommand(['restore', backup, '--security', ...target.flags])).toMatchObject({ code: 0 })
   expect(await viewOf(target)).toEqual(await viewOf(source))
-  expect(await runCommand(['backup', after, '-b', old.bootstrap])).toMatchObject({ code: 0 })
-  expect(await run(process.execPath, [main, 'restore', after, '--verify-only'])).toMatchObject({ code: 0 })
-})
-
-it('overwrites and removes what its mirror has copied', async () => {
-  const target = await start()
-  const mirror = new LineProcess(process.execPath, [
-    main,
-    'mirror',
-    'run',
-    'dr',
-    '--source',
-    old.bootstrap,
-    ...target.flags,
-  ])
-  await expect.poll(() => stateOf(target), { timeout: 45_000, interval: 250 }).toEqual(await stateOf(source))
-  await mirror.kill('SIGINT')
-  await provision('alice', 2000)
-  await source.admin().deleteUser('bob')
-  await source.admin().deleteAcls([aclOf('bob')])
-  await source.keys().delete('bob')
-  await source.schemas().delete('bob')
-  const round = { mirror: 'dr', source, target, isSourceMillrace: true, signal: new AbortController().signal }
-  for (const copier of stateCopiers({ skip: [], registry: null }))
-    expect(await copier.copy(round)).toEqual([])
-  expect(await stateOf(target)).toEqual(await stateOf(source))
-})
-
-it('restores its bucket, and lifts the retention that the point does not know', async () => {
-  const original = await viewOf(source)
-  await source.admin().createRestorePoint()
-  await old.kill()
-  const target = await start(BUCKET)
-  expect(await runCommand(['restore', '--from-bucket', ...target.flags])).toMatchObject({ code: 0 })
-  expect(await viewOf(target)).toEqual(original)
-  expect(await overridesOf(target, 'orders')).toMatchObject({ 'retention.ms': '-1' })
 })

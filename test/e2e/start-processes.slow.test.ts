@@ -259,7 +259,7 @@ describe('one machine', () => {
 describe('a change of the number of processes', () => {
   it('takes over the data of a released broker, and gives up a process only after its decommission', async () => {
     const directory = temporaryDirectory('processes')
-    const released = await BrokerProcess.forTest({ directory, main: await buildPreviousRelease(2) })
+    const released = await BrokerProcess.forTest({ directory, main: await buildPreviousRelease() })
     await connect([released.bootstrap])
       .admin()
       .createTopics([{ name: 'events', partitions: 2 }])

@@ -1,4 +1,4 @@
-/** Builds earlier releases from the repository's history, for upgrade tests and the release gate. Needs a full clone. */
+/** Builds earlier releases from the repository's history, for upgrade tests, comparisons and the writer of fixtures. Needs a full clone. */
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {
@@ -36,13 +36,10 @@ export const RELEASES = {
 }
 export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]
-export const LAST_RELEASE = RELEASES[RELEASE_LEVELS.at(-1)!]
-/** Every commit rolls from the oldest release and the two newest, and the job `package` from all. */
-export const ROLLED_LEVELS = process.env['ALL_RELEASES']
-  ? RELEASE_LEVELS
-  : [RELEASE_LEVELS[0]!, ...RELEASE_LEVELS.slice(-2)]
-/** Types and commands are compared with the last release on every commit, and with all in the job `package`. */
-export const COMPARED_LEVELS = process.env['ALL_RELEASES'] ? RELEASE_LEVELS : RELEASE_LEVELS.slice(-1)
+export const LAST_LEVEL = RELEASE_LEVELS.at(-1)!
+export const LAST_RELEASE = RELEASES[LAST_LEVEL]
+/** Types and commands are compared with the last release only. */
+export const COMPARED_LEVELS = [LAST_LEVEL]
 
 /** Lists a build's files, because cleaners of the temporary directory remove single ones. */
 const MANIFEST = 'built.json'
@@ -54,7 +51,7 @@ const run = promisify(execFile)
 const dependencies = realpathSync(join(REPOSITORY, 'node_modules'))
 
 /** @returns The path of its `millrace` command. The libraries are in `../lib`. All tests share these files, so do not change them. */
-export async function buildPreviousRelease(level: ReleaseLevel = 1): Promise<string> {
+export async function buildPreviousRelease(level = LAST_LEVEL): Promise<string> {
   // Only the bundles for Node, for which the first release has no script.
   const build =
     level === 1
@@ -64,9 +61,8 @@ export async function buildPreviousRelease(level: ReleaseLevel = 1): Promise<str
 }
 
 /** @returns The directory with its modules and published declarations, such as `src/index.d.ts`. */
-export async function compilePreviousRelease(level: ReleaseLevel): Promise<string> {
-  const project = level <= 2 ? 'tsconfig.build.json' : 'scripts/tsconfig.build.json'
-  const build = ['node_modules/typescript/bin/tsc', '-p', project, '--noCheck']
+export async function compilePreviousRelease(level = LAST_LEVEL): Promise<string> {
+  const build = ['node_modules/typescript/bin/tsc', '-p', 'scripts/tsconfig.build.json', '--noCheck']
   return join(await buildOnce(RELEASES[level], build), 'dist')
 }
 

@@ -1,4 +1,4 @@
-/** Clients keep running while their address moves to a copy that 0.3.0 began, and the way back to Kafka of docs/operations/migration.md. */
+/** Clients keep running while their address moves to a copy that the last release began, and the way back to Kafka of docs/operations/migration.md. */
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -66,7 +66,7 @@ it.skipIf(javaClient.missing !== null || librdkafka.missing !== null)(
   'Java, librdkafka, kafkajs and a queue worker keep running through a switch',
   { timeout: 400_000 },
   async () => {
-    const [east, west, released] = await Promise.all([startSite(), startSite(), buildPreviousRelease(4)])
+    const [east, west, released] = await Promise.all([startSite(), startSite(), buildPreviousRelease()])
     const address = await movableAddress(east)
     const [source, target] = [clientOf(east), clientOf(west)]
     const sides = ['dr', '--source', east.bootstrap[0], '-b', west.bootstrap[0]]

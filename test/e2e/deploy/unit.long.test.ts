@@ -3,7 +3,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node
 import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
 import { PACKAGE_VERSION } from '../../../src/base/build-info.ts'
-import { buildPreviousRelease, RELEASE_LEVELS } from '../../support/previous-release.ts'
+import { buildPreviousRelease } from '../../support/previous-release.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
@@ -27,7 +27,7 @@ skipUnless(allOf([...ROOT_TOOLS, tool('systemd-nspawn')]))('On a minimal Debian,
       const npm = (...args) =>
         succeed('npm', [...args, '--ignore-scripts', '--cache', join(home, '.npm')], { cwd: home })
       const pack = async (directory) => `./${await npm('pack', '--silent', directory)}`
-      const released = join(await buildPreviousRelease(RELEASE_LEVELS.at(-1)), '../../..')
+      const released = join(await buildPreviousRelease(), '../../..')
       const { version } = JSON.parse(readFileSync(join(released, 'package.json'), 'utf8'))
       await npm('install', '--global', '--prefix', join(root, 'usr/local'), await pack(released))
       // This installation only fills the cache.
