@@ -39,8 +39,8 @@ const PORTABLE_SCENARIOS = {
 const AFFECTED_JOBS = [
   [/^(\.github\/|scripts\/release\.js$|docs\/reference\/(performance|other-workloads)\.md$)/, []],
   [/^test\/package\/release-command\.slow\.test\.ts$/, []],
-  // The release gate looks there for the corrections that it permits.
-  [/^CHANGELOG\.md$/, ['package']],
+  // That comparison looks there for the changes that it accepts.
+  [/^CHANGELOG\.md$/, ['regressions']],
   [/^(CONTRIBUTING\.md|SECURITY\.md|docs\/(api|development)\/)/, QUICK_TEST_JOBS],
   // Tests follow the manual's commands and recipes.
   [/\.md$/, [...QUICK_TEST_JOBS, 'extended', 'compat', 'kubernetes']],
@@ -58,7 +58,8 @@ const AFFECTED_JOBS = [
   [/\.test\.ts$/, QUICK_TEST_JOBS],
   [/^(bench|src\/console|deploy\/helm)\//, [...QUICK_TEST_JOBS, 'extended', 'kubernetes']],
 ]
-const GATE = { releases: 'test/support/previous-release.ts', lists: 'test/package/release-gate.ts' }
+const RELEASES_FILE = 'test/support/previous-release.ts'
+const CORRECTIONS_FILE = 'test/package/compare/corrections.ts'
 
 class Refusal extends Error {}
 
@@ -302,20 +303,24 @@ function isHeadTested(version) {
 
 /** @param {string} version @param {string} hash - The release's commit. */
 function addToGate(version, hash) {
-  const levels =
-    /VersionLevel = \{(.*?)^\}/ms.exec(git('show', `${hash}:src/metadata/features.ts`))?.[1] ?? ''
-  const level = [...levels.matchAll(/^ {2}[A-Z_]+: (\d+),/gm)].at(-1)?.[1]
+  const features = git('show', `${hash}:src/metadata/features.ts`)
+  const level = /^export const LATEST_VERSION_LEVEL = (\d+)$/m.exec(features)?.[1]
   if (level === undefined)
     throw new Refusal('src/metadata/features.ts has no feature level. Adapt scripts/release.js')
   const isLatest = read('package.json').includes(`"version": "${version}"`)
-  if (!isLatest || read(GATE.releases).includes(`'${hash.slice(0, 8)}'`)) return
-  const reason = `Later commits are compared with it and upgraded from it. Feature level ${level}\nis closed.`
+  if (!isLatest || read(RELEASES_FILE).includes(`'${hash.slice(0, 8)}'`)) return
+  const reason = `Later commits are compared with it and upgraded from it, and must open its\nfixture. Feature level ${level} is closed.`
   commit(`Add ${version} to the release gate\n\n${reason}`, () => {
     // A release without a new level replaces the last one of that level.
     const end = new RegExp(`(RELEASES = \\{[^}]*?\\n)(?:  ${level}: .*\\n)?\\}`)
-    replaceIn(GATE.releases, end, `$1  ${level}: '${hash.slice(0, 8)}',\n}`)
-    replaceIn(GATE.lists, /^(const MOVED\b[^=\n]*= )(\{\}|\{$.*?^\})/ms, '$1{}')
-    replaceIn(GATE.lists, /^(const EXCEPTIONS\b[^=\n]*= )(\[\]|\[$.*?^\])/ms, '$1[]')
+    replaceIn(RELEASES_FILE, end, `$1  ${level}: '${hash.slice(0, 8)}',\n}`)
+    // They describe differences from the release before, and would now fail as unneeded.
+    replaceIn(
+      CORRECTIONS_FILE,
+      /^(export const \w+: readonly Correction\[\] = )(\[[^\n]*\]|\[$.*?^\])$/gms,
+      '$1[]',
+    )
+    execFileSync('bash', ['scripts/write-fixtures.sh', level], { stdio: 'inherit' })
   })
 }
 

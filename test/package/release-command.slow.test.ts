@@ -13,6 +13,7 @@ import { temporaryDirectory } from '../support/temp-directory.ts'
 const SCRIPT = join(REPOSITORY, 'scripts/release.js')
 const VERSION = '99.0.0'
 const OLD_VERSION = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8')).version
+const CORRECTIONS = 'test/package/compare/corrections.ts'
 const COPIED = [
   'README.md',
   'package.json',
@@ -21,7 +22,7 @@ const COPIED = [
   'deploy/helm/millrace/Chart.yaml',
   'src/base/build-info.ts',
   'src/metadata/features.ts',
-  'test/package/release-gate.ts',
+  CORRECTIONS,
   'test/support/previous-release.ts',
   'test/support/suites.ts',
 ]
@@ -57,6 +58,7 @@ function start() {
     'scripts/generate.js',
     `(await import('node:fs')).writeFileSync('generated.md', process.env.npm_package_version)`,
   )
+  change('scripts/write-fixtures.sh', 'test ! -e "$CONTROL/fixtures.fail" && echo "$@" >fixtures.txt')
   change('CHANGELOG.md', `# Changelog\n\n## ${VERSION} (unreleased)\n\n## ${OLD_VERSION}\n`)
   writeFileSync(join(control, 'runs'), '')
   const runs = () =>
@@ -77,8 +79,12 @@ function start() {
   return { cwd, env, git, read, change, runs, release, set, unset: (name) => rmSync(join(control, name)) }
 }
 
-it('sets the version, tests a fresh clone, and writes the commit, the tag and the entry in the gate', () => {
-  const { cwd, git, read, runs, release } = start()
+it('sets the version, tests a fresh clone, and writes the commit, the tag, the entry in the gate and the fixture', () => {
+  const { cwd, git, read, change, runs, release } = start()
+  const entry = "{ covers: /[a]/, note: 'b' }"
+  const listsOf = (...values) =>
+    values.map((value, index) => `export const LIST_${index}: readonly Correction[] = ${value}\n`).join('')
+  change(CORRECTIONS, listsOf('[]', `[${entry}]`, `[\n  ${entry},\n]`))
   expect(release()).toEqual({ status: 0, stderr: '', ran: ['commit', 'sweeps-10', 'systems-1'] })
   const [, seed, clone] = runs()[0]
   expect([clone === cwd, existsSync(clone)]).toEqual([false, false])
@@ -100,11 +106,21 @@ it('sets the version, tests a fresh clone, and writes the commit, the tag and th
   expect(read('test/support/previous-release.ts')).toContain(
     `',\n  ${LATEST_VERSION_LEVEL}: '${released.slice(0, 8)}',\n}`,
   )
-  expect(read('test/package/release-gate.ts')).toMatch(
-    /^const MOVED.* = \{\}\n\n.*\nconst EXCEPTIONS.* = \[\]\n\n/m,
-  )
+  expect(git('show', 'HEAD:fixtures.txt')).toBe(String(LATEST_VERSION_LEVEL))
+  expect(read(CORRECTIONS)).toContain(listsOf('[]', '[]', '[]'))
+  expect(read(CORRECTIONS)).not.toMatch(/: readonly Correction\[\] = (?!\[\]$)/m)
   const head = git('rev-parse', 'HEAD')
   expect([release(), git('rev-parse', 'HEAD')]).toEqual([{ status: 0, stderr: '', ran: [] }, head])
+})
+
+it('adds no release to the gate without its fixture, and continues there', () => {
+  const { git, release, set, unset } = start()
+  set('fixtures.fail')
+  expect(release().status).toBe(1)
+  expect([git('log', '-1', '--format=%s'), git('status', '--porcelain')]).toEqual([`Release ${VERSION}`, ''])
+  unset('fixtures.fail')
+  expect(release()).toEqual({ status: 0, stderr: '', ran: [] })
+  expect(git('show', 'HEAD:fixtures.txt')).toBe(String(LATEST_VERSION_LEVEL))
 })
 
 it('repeats a failed shard with its seed, and other shards only if a change can affect them', () => {
