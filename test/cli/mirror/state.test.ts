@@ -127,6 +127,17 @@ it('copies all state, follows changes and revocations, and writes nothing for an
   expect(sent.filter((api) => !/^(Describe|List|Get|Export|Metadata)/.test(api))).toEqual([])
 })
 
+it('copies IP quotas and mutation rates', async () => {
+  const [source, target] = await pair()
+  await source.admin().alterQuotas({ ip: '192.0.2.1' }, { connectionCreationRate: 5 })
+  await source.admin().alterQuotas({ user: 'alice' }, { controllerMutationRate: 7 })
+  expect(await mirror(source, target).copy()).toEqual([])
+  expect(await target.admin().describeIpQuotas()).toMatchObject([
+    { ip: '192.0.2.1', connectionCreationRate: 5 },
+  ])
+  expect(await target.admin().describeQuotas()).toMatchObject([{ user: 'alice', controllerMutationRate: 7 }])
+})
+
 it('writes nothing to a source without keys or schemas', async () => {
   const [source, target] = await pair({})
   const { copy, compare, open } = mirror(source, target)
