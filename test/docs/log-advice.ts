@@ -70,12 +70,12 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.queue_topic_kept':
     'The topic keeps its records, and a new queue of the same name runs its jobs again. If nothing needs them, run the logged command.',
   'client.priorities_unchecked':
-    'A client of 0.7.0 that added a priority at the same moment may have overwritten the list. Check it with `millrace queue describe`, or restart the process.',
+    'A process that replaced or reordered the priorities at the same moment may have overwritten the list. Check it with `millrace queue describe`, or restart the process.',
   'client.queue_setup_retry': 'The worker starts once the cluster is available.',
   'client.retry_delay_ignored':
-    'The job is retried after the backoff of its queue. [Upgrade](../operations/upgrade.md) the cluster.',
+    'The job is retried after the backoff of its queue. The broker is Apache Kafka or another product.',
   'client.postponement_counted':
-    'The job counts as failed, and becomes a dead letter at the delivery limit. [Upgrade](../operations/upgrade.md) the cluster.',
+    'The job counts as failed, and becomes a dead letter at the delivery limit. The broker is Apache Kafka or another product, so allow for postponements in that limit.',
   'client.queue_topic_unusable':
     'Create the topic with `createQueue`, or grant the worker READ on a priority and WRITE on the outcomes. The worker notices within a minute.',
   'client.event_listener_failed':
