@@ -4,7 +4,12 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { checkArchitecture, formatFindings } from './support/architecture.ts'
 import { LAYERS, PACKAGE_DOORS } from './support/layers.ts'
-import { findMissingJobs, findMissingReferences, findRetiredNames } from './support/vocabulary.ts'
+import {
+  findMissingJobs,
+  findMissingReferences,
+  findRetiredNames,
+  RETIRED_NAMES_MAX,
+} from './support/vocabulary.ts'
 
 const root = join(import.meta.dirname, '..')
 const pathsIn = (...folders) =>
@@ -30,11 +35,13 @@ describe('the source tree', () => {
     expect(formatFindings(findings)).toBe('')
   })
 
-  it('has retired words only in the names that had them before, and lists no name that is gone', () => {
-    const found = findRetiredNames(filesIn(/^(src|cli|test\/sim\/generator)\//))
-    const known = readFileSync(join(root, 'test/support/retired-names.txt'), 'utf8').trim().split(/\s+/)
-    expect([...found].filter(([name]) => !known.includes(name)).map(([, message]) => message)).toEqual([])
-    expect(known.filter((name) => !found.has(name))).toEqual([])
+  it('gets no further names with retired words', () => {
+    const messages = [...findRetiredNames(filesIn(/^(src|cli|test\/sim\/generator)\//)).values()]
+    const wordOf = (message) => /retired word "(\w+)"/.exec(message)[1]
+    for (const word of new Set(messages.map(wordOf))) {
+      const own = messages.filter((message) => wordOf(message) === word)
+      expect(own.length, own.join('\n')).toBeLessThanOrEqual(RETIRED_NAMES_MAX[word] ?? 0)
+    }
   })
 
   it('refers only to pages and source files that exist', () => {

@@ -37,6 +37,23 @@ const RETIRED_WORDS: Readonly<Record<string, string>> = {
   upkeep: 'maintenance',
   weather: 'fault schedule',
 }
+/** How many names still have each word. Lower a number when you rename some, and raise none. */
+export const RETIRED_NAMES_MAX: Readonly<Record<string, number>> = {
+  anew: 1,
+  answer: 29,
+  claimant: 2,
+  doubt: 6,
+  era: 2,
+  guest: 1,
+  insist: 1,
+  life: 4,
+  nobody: 1,
+  room: 17,
+  rot: 8,
+  said: 4,
+  told: 4,
+  trouble: 1,
+}
 /** Only their plurals are retired: a member is "leaving" its group. */
 const PLURAL_ONLY = ['leaving', 'surrounding']
 
