@@ -38,8 +38,6 @@ export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]
 export const LAST_LEVEL = RELEASE_LEVELS.at(-1)!
 export const LAST_RELEASE = RELEASES[LAST_LEVEL]
-/** Types and commands are compared with the last release only. */
-export const COMPARED_LEVELS = [LAST_LEVEL]
 
 /** Lists a build's files, because cleaners of the temporary directory remove single ones. */
 const MANIFEST = 'built.json'

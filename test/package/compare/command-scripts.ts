@@ -1,6 +1,6 @@
 /**
- * Commands that lead each release through the same states. `$B` is the connection flag, and `$J` adds `--output json` to it. `$URL`
- * is the broker's schema registry. What follows `<` is the input. A command that a release lacks must not change what its other commands print.
+ * Commands that lead the last release and this checkout through the same states. `$B` is the connection flag, and `$J` adds `--output json` to it. `$URL`
+ * is the broker's schema registry. What follows `<` is the input.
  */
 const lines = (text) => text.trim().split(/\s*\n\s*/)
 
@@ -11,9 +11,7 @@ export const FILES = {
   secret: 's'.repeat(40),
 }
 
-/** By the level of the first release that has them. */
-export const RUNNING = {
-  1: lines(`
+export const RUNNING = lines(`
     topic list $J
     topic create events --partitions 2 --config retention.ms=-1 $J
     topic create events $J
@@ -42,8 +40,6 @@ export const RUNNING = {
     cluster describe $J
     cluster quorum $J
     topic list --no-such-flag $J
-  `),
-  2: lines(`
     produce events --input ndjson $B < {
     consume events --exit-at-end $J
     consume missing --exit-at-end $J
@@ -77,8 +73,6 @@ export const RUNNING = {
     token create web --topic events --lifetime 2d --secret-file secret
     config explain num.partitions --output json
     config explain no.such --output json
-  `),
-  3: lines(`
     schema register typed-value a.avsc $J
     schema register typed-value b.avsc $J
     schema register other bad.avsc $J
@@ -106,8 +100,6 @@ export const RUNNING = {
     cluster balance $J
     cluster storage events $J
     cluster restore-point $J
-  `),
-  4: lines(`
     kv put session/a here --ttl 1h $B
     kv put session/a late --if-token 1 $B
     kv delete session/a $B
@@ -126,8 +118,6 @@ export const RUNNING = {
     mirror status $J
     mirror status missing $J
     mirror failover missing --yes $J
-  `),
-  5: lines(`
     token create web --topic events --key ada --secret-file secret
     token create web --key ada --secret-file secret
     queue create jobs --partitions 1 --order-by-key --deduplication-window 1m $B
@@ -152,12 +142,10 @@ export const RUNNING = {
     quota list $J
     quota remove --default-ip $B
     restore saved --prefix plain- --skip schemas $J
-  `),
-}
+`)
 
 /** A mirror has copied `copied` from the broker that `$S` names, and still runs. `$REVERSED` swaps the two brokers. */
-export const MIRRORED = {
-  4: lines(`
+export const MIRRORED = lines(`
     mirror status $J
     mirror verify main $S $J
     mirror failover main --dry-run $J
@@ -167,45 +155,32 @@ export const MIRRORED = {
     topic describe copied $J
     mirror return back --dry-run $REVERSED --output json
     mirror return back --yes $REVERSED --output json
-  `),
-}
+`)
 
-export const STOPPED = {
-  1: lines(`
+export const STOPPED = lines(`
     dump data/events-0/00000000000000000000.log --records --output json
     dump missing.log --output json
     verify missing --output json
-  `),
-}
+`)
 
 /** The last byte of the segment of `events-0` has changed. */
-export const DAMAGED = {
-  1: lines(`
+export const DAMAGED = lines(`
     dump data/events-0/00000000000000000000.log --output json
     verify data
-  `),
-}
+`)
 
 /** One of three brokers runs, but clients cannot reach it. */
-export const UNREACHABLE = {
-  2: lines(`
+export const UNREACHABLE = lines(`
     cluster health $B
-  `),
-}
+`)
 
 /** Of three brokers, one has stopped, which had the only replica of `single`. */
-export const DEGRADED = {
-  1: lines(`
+export const DEGRADED = lines(`
     topic list $J
     topic describe single $J
     topic elect single $J
     topic elect single --unclean --yes $J
     topic create wide --replication-factor 4 $J
-  `),
-  2: lines(`
     cluster health $B
-  `),
-  3: lines(`
     topic elect --all-topics --unclean --yes $J
-  `),
-}
+`)

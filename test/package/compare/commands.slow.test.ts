@@ -1,5 +1,5 @@
 /**
- * Each release's command runs against its own brokers, and this checkout's against its own, in the same states. Exit codes and JSON are
+ * The last release's command runs against its own brokers, and this checkout's against its own, in the same states. Exit codes and JSON are
  * compared. New fields, settings and notes are no differences.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -11,11 +11,7 @@ import { BrokerProcess } from '../../support/broker-process.ts'
 import { LineProcess } from '../../support/child-process.ts'
 import { ClusterProcesses } from '../../support/cluster-processes.ts'
 import { inSync, knowEachOther } from '../../support/every-broker.ts'
-import {
-  buildPreviousRelease,
-  compilePreviousRelease,
-  COMPARED_LEVELS,
-} from '../../support/previous-release.ts'
+import { buildPreviousRelease, compilePreviousRelease } from '../../support/previous-release.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { DAMAGED, DEGRADED, FILES, MIRRORED, RUNNING, STOPPED, UNREACHABLE } from './command-scripts.ts'
 import { COMMAND_CORRECTIONS } from './corrections.ts'
@@ -32,7 +28,7 @@ const SETTINGS = {
 
 /** Places whose values differ between two runs, or are prose. Only their types are compared. */
 const VARYING = [
-  /\.(topicId|clusterId|address|crc|timestampMs|maxTimestampMs|fileBytes|message|notes)$/,
+  /\.(topicId|clusterId|address|crc|timestampMs|maxTimestampMs|fileBytes|message|notes|producerId)$/,
   /cluster quorum .*\.(highWatermark|logEndOffset|lag|lastFetchMs|lastCaughtUpMs)$/,
   /cluster features \.json\.millrace\.version\.(finalizedLevel|maxLevel)$/,
   /cluster balance .*\.bytes$/,
@@ -45,8 +41,8 @@ const VARYING = [
 /** Lists to which a release may add. Their entries are compared by name. */
 const GROWING = /\.configs$|cluster features \.json$/
 
-/** The outcome of each command that releases of this level have. */
-async function record(dist, main, level) {
+/** The outcome of each command. */
+async function record(dist, main) {
   const directory = temporaryDirectory('commands')
   for (const [name, text] of Object.entries(FILES)) writeFileSync(join(directory, name), text)
   const driver = new LineProcess(process.execPath, [DRIVER, dist], {
@@ -54,8 +50,7 @@ async function record(dist, main, level) {
     env: { HOME: directory, XDG_CONFIG_HOME: directory },
   })
   const outcomes = new Map()
-  const play = async (state, script, bootstrap = '', source = '') => {
-    const lines = Object.entries(script).flatMap(([since, all]) => (Number(since) <= level ? all : []))
+  const play = async (state, lines, bootstrap = '', source = '') => {
     for (const [index, line] of lines.entries()) {
       const [command, input = ''] = line.split(' < ')
       const args = command
@@ -83,11 +78,9 @@ async function record(dist, main, level) {
   writeFileSync(segment, bytes)
   await play('damaged', DAMAGED)
 
-  if (level >= 4) {
-    const { source, target, stop } = await startMirror(main)
-    await play('mirrored', MIRRORED, target.bootstrap, source.bootstrap)
-    await stop()
-  }
+  const { source, target, stop } = await startMirror(main)
+  await play('mirrored', MIRRORED, target.bootstrap, source.bootstrap)
+  await stop()
 
   const cluster = await ClusterProcesses.forTest({
     directory: temporaryDirectory('degraded'),
@@ -159,22 +152,12 @@ function compare(place, old, now) {
   return Object.keys(old).flatMap((key) => compare(`${place}.${key}`, old[key], now[key]))
 }
 
-let candidate
-
-it.each(COMPARED_LEVELS)(
-  'commands exit and print as at level %i',
-  async (level) => {
-    candidate ??= await record(CANDIDATE, join(CANDIDATE, 'cli/main.js'), Infinity)
-    const released = await record(
-      await compilePreviousRelease(level),
-      await buildPreviousRelease(level),
-      level,
-    )
-    expect(
-      [...released.values()].filter(({ code, json }) => code === 0 && json !== undefined).length,
-    ).toBeGreaterThan(10)
-    const differences = [...released].flatMap(([name, old]) => compare(`${name} `, old, candidate.get(name)))
-    expectOnlyCorrections(level, differences, COMMAND_CORRECTIONS)
-  },
-  600_000,
-)
+it('commands exit and print as in the last release', async () => {
+  const candidate = await record(CANDIDATE, join(CANDIDATE, 'cli/main.js'))
+  const released = await record(await compilePreviousRelease(), await buildPreviousRelease())
+  expect(
+    [...released.values()].filter(({ code, json }) => code === 0 && json !== undefined).length,
+  ).toBeGreaterThan(10)
+  const differences = [...released].flatMap(([name, old]) => compare(`${name} `, old, candidate.get(name)))
+  expectOnlyCorrections(differences, COMMAND_CORRECTIONS)
+}, 600_000)

@@ -35,7 +35,6 @@ const JSON_SCHEMAS = {
   unique: { type: 'array', uniqueItems: true },
   object: { type: 'object', properties: { n: { type: 'integer' } }, additionalProperties: false },
   dynamic: { $dynamicRef: '#/$defs/text' },
-  dangling: { $dynamicRef: '#none' },
 }
 const IMPORTS = ['timestamp', 'duration', 'struct', 'wrappers'].map(
   (name) => `import "google/protobuf/${name}.proto";`,

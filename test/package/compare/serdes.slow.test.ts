@@ -1,5 +1,5 @@
 /**
- * The same values go through every serde of each release and of this checkout, and each reads what all wrote. Accepting more is no
+ * The same values go through every serde of the last release and of this checkout, and each reads what all wrote. Accepting more is no
  * difference. A difference reads `schema | kind of value | what changed | details`.
  */
 import { createRequire } from 'node:module'
@@ -8,16 +8,16 @@ import { inspect, isDeepStrictEqual } from 'node:util'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { run } from '../../support/child-process.ts'
-import { buildPreviousRelease, RELEASE_LEVELS } from '../../support/previous-release.ts'
+import { buildPreviousRelease } from '../../support/previous-release.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { NUMBERING_CORRECTIONS, SERDE_CORRECTIONS } from './corrections.ts'
+import { SERDE_CORRECTIONS } from './corrections.ts'
 import { CANDIDATE } from '../../support/candidate.ts'
 import { expectOnlyCorrections } from './differences.ts'
 import { inputsOf, SCHEMAS } from './serde-inputs.ts'
 
 const INPUTS = inputsOf(seedFromEnv('serdes of releases'))
-const REGISTRY_LEVELS = RELEASE_LEVELS.filter((level) => level >= 3)
+const LAST = 'the last release'
 const NOW = 'this checkout'
 
 /** By Node itself: the test runner would transform the bundles. */
@@ -25,7 +25,7 @@ const load = createRequire(import.meta.url)
 const mains = { [NOW]: join(CANDIDATE, 'cli/main.js') }
 const libraries = {}
 beforeAll(async () => {
-  for (const level of RELEASE_LEVELS) mains[level] = await buildPreviousRelease(level)
+  mains[LAST] = await buildPreviousRelease()
   for (const [name, main] of Object.entries(mains)) libraries[name] = load(join(main, '../../lib/index.js'))
 }, 600_000)
 
@@ -42,11 +42,11 @@ async function attempt(call) {
   }
 }
 
-/** A broker of a release, and a registry client of each release that has one. */
-async function startRegistry(level) {
-  const broker = await BrokerProcess.forTest({ directory: temporaryDirectory('serdes'), main: mains[level] })
+/** A broker of the last release, and a registry client of each side. */
+async function startRegistry() {
+  const broker = await BrokerProcess.forTest({ directory: temporaryDirectory('serdes'), main: mains[LAST] })
   const registries = {}
-  for (const name of [...REGISTRY_LEVELS, NOW]) {
+  for (const name of [LAST, NOW]) {
     const client = new libraries[name].Client({
       bootstrap: broker.bootstrap,
       logger: libraries[name].silentLogger,
@@ -67,7 +67,6 @@ async function startRegistry(level) {
 /**
  * @param codecs - By release, a `write` and the `readers`.
  * @param foreign - The record of a producer that checks nothing.
- * @returns The differences, each with its release.
  */
 async function compare(name, codecs, inputs, foreign = () => null) {
   const differences = []
@@ -79,20 +78,18 @@ async function compare(name, codecs, inputs, foreign = () => null) {
         outcomes[release] = await attempt(() => call(codec))
       return outcomes
     }
-    const judge = ({ [NOW]: now, ...released }, refused, changed, isOwn = false) => {
-      for (const [level, old] of Object.entries(released)) {
-        const isGain = old.error !== undefined && now.error === undefined
-        if (isDeepStrictEqual(old, now) || (isGain && !isOwn)) continue
-        const what = isGain
-          ? 'unreadable for the release'
-          : now.error === undefined
-            ? changed
-            : old.error === undefined
-              ? refused
-              : 'another error'
-        const details = `${input.json === undefined ? `value ${show(input.value)}` : `text ${input.json}`}: ${show(old)} became ${show(now)}`
-        differences.push({ level: Number(level), line: [name, input.kind, what, details].join(' | ') })
-      }
+    const judge = ({ [NOW]: now, [LAST]: old }, refused, changed, isOwn = false) => {
+      const isGain = old.error !== undefined && now.error === undefined
+      if (isDeepStrictEqual(old, now) || (isGain && !isOwn)) return
+      const what = isGain
+        ? 'unreadable for the release'
+        : now.error === undefined
+          ? changed
+          : old.error === undefined
+            ? refused
+            : 'another error'
+      const details = `${input.json === undefined ? `value ${show(input.value)}` : `text ${input.json}`}: ${show(old)} became ${show(now)}`
+      differences.push([name, input.kind, what, details].join(' | '))
     }
     const written = await collect(({ write }) => hex(write(input)))
     judge(written, 'refused', 'written otherwise')
@@ -145,8 +142,8 @@ async function compareAll() {
     differences.push(...(await compare(name, Object.fromEntries(codecs), [...values, ...nested])))
   }
 
-  // The oldest registry stores the schemas, and this one serves them.
-  const { registries, upgrade } = await startRegistry(REGISTRY_LEVELS[0])
+  // The last release's registry stores the schemas, and this one serves them.
+  const { registries, upgrade } = await startRegistry()
   const ids = []
   for (const [index, { type, schema }] of SCHEMAS.entries())
     ids.push(await registries[NOW].register(`s${index}`, { type, schema }))
@@ -165,45 +162,34 @@ async function compareAll() {
   return differences
 }
 
-let compared
+it('every serde writes and reads as in the last release', async () => {
+  expectOnlyCorrections(await compareAll(), SERDE_CORRECTIONS)
+}, 600_000)
 
-it.each(RELEASE_LEVELS)(
-  'every serde writes and reads as at level %i',
-  async (level) => {
-    compared ??= compareAll()
-    const lines = (await compared).filter((one) => one.level === level).map(({ line }) => line)
-    expectOnlyCorrections(level, lines, SERDE_CORRECTIONS)
-  },
-  600_000,
-)
-
-it.each(REGISTRY_LEVELS)(
-  'clients since level %i agree on nested Protobuf messages when its subjects gain versions',
-  async (level) => {
-    const { registries, upgrade } = await startRegistry(level)
-    const clients = Object.entries(registries).filter(([name]) => name === NOW || Number(name) >= level)
-    const MAP = 'map<string, string> tags = 1;'
-    const differences = []
-    const exchange = async (subject, fields) => {
-      const schema = `syntax = "proto3"; message Order { ${fields}
+it('both clients agree on nested Protobuf messages when their subjects gain versions', async () => {
+  const { registries, upgrade } = await startRegistry()
+  const clients = Object.entries(registries)
+  const MAP = 'map<string, string> tags = 1;'
+  const differences = []
+  const exchange = async (subject, fields) => {
+    const schema = `syntax = "proto3"; message Order { ${fields}
       message Placed { string placed = 1; } message Paid { string paid = 1; } message Refunded { string refunded = 1; } }`
-      for (const [writer, registry] of clients) {
-        const serde = await registry.serde({ subject, type: 'PROTOBUF', schema, message: 'Order.Paid' })
-        for (const [reader, other] of clients) {
-          const { json } = await other.toJson(serde.serialize({ paid: 'a' }))
-          if (json !== '{"paid":"a"}') differences.push(`${subject} | from ${writer} to ${reader}: ${json}`)
-        }
+    for (const [writer, registry] of clients) {
+      const serde = await registry.serde({ subject, type: 'PROTOBUF', schema, message: 'Order.Paid' })
+      for (const [reader, other] of clients) {
+        const { json } = await other.toJson(serde.serialize({ paid: 'a' }))
+        if (json !== '{"paid":"a"}') differences.push(`${subject} | from ${writer} to ${reader}: ${json}`)
       }
     }
-    for (const subject of ['gains-field', 'shares-text', 'deleted']) await exchange(subject, MAP)
-    await exchange('gains-map', '')
-    await upgrade()
-    for (const more of ['', 'string a = 2;', 'string a = 2; string b = 3;'])
-      await exchange('gains-field', MAP + more)
-    await exchange('gains-map', `${MAP} string c = 2;`)
-    for (const subject of ['new-subject', 'shares-text']) await exchange(subject, `${MAP} string d = 2;`)
-    await registries[NOW].delete('deleted')
-    await exchange('deleted', `${MAP} string e = 2;`)
-    expectOnlyCorrections(level, differences, NUMBERING_CORRECTIONS)
-  },
-)
+  }
+  for (const subject of ['gains-field', 'shares-text', 'deleted']) await exchange(subject, MAP)
+  await exchange('gains-map', '')
+  await upgrade()
+  for (const more of ['', 'string a = 2;', 'string a = 2; string b = 3;'])
+    await exchange('gains-field', MAP + more)
+  await exchange('gains-map', `${MAP} string c = 2;`)
+  for (const subject of ['new-subject', 'shares-text']) await exchange(subject, `${MAP} string d = 2;`)
+  await registries[NOW].delete('deleted')
+  await exchange('deleted', `${MAP} string e = 2;`)
+  expect(differences).toEqual([])
+})

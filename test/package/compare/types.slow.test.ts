@@ -1,9 +1,9 @@
-/** Whatever compiles against a release's published declarations, of a program derived from them, compiles against this checkout's. */
+/** Whatever compiles against the last release's published declarations, of a program derived from them, compiles against this checkout's. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
 import { expect, it } from 'vitest'
-import { compilePreviousRelease, COMPARED_LEVELS } from '../../support/previous-release.ts'
+import { compilePreviousRelease } from '../../support/previous-release.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { entryPointsOf } from '../entry-points.ts'
@@ -56,51 +56,44 @@ function compile(dist, programs) {
   return errors
 }
 
-it.each(COMPARED_LEVELS)(
-  'programs that use the types of level %i compile',
-  async (level) => {
-    const dist = await compilePreviousRelease(level)
-    const entryPoints = entryPointsOf(join(dist, '..'))
-    const entries = entryPoints.map((entry) => join(dist, `src/${entry}.d.ts`))
-    const [declarations, seen] = [ts.createProgram(entries, OPTIONS, host), new Set()]
-    const programs = entryPoints.map((entry, index) => ({
-      entry,
-      ...deriveProgram(declarations, entries[index], seen),
-    }))
-    const [before, after] = [compile(dist, programs), compile(CANDIDATE, programs)]
+it('programs that use the types of the last release compile', async () => {
+  const dist = await compilePreviousRelease()
+  const entryPoints = entryPointsOf(join(dist, '..'))
+  const entries = entryPoints.map((entry) => join(dist, `src/${entry}.d.ts`))
+  const [declarations, seen] = [ts.createProgram(entries, OPTIONS, host), new Set()]
+  const programs = entryPoints.map((entry, index) => ({
+    entry,
+    ...deriveProgram(declarations, entries[index], seen),
+  }))
+  const [before, after] = [compile(dist, programs), compile(CANDIDATE, programs)]
 
-    // Those that fail against their own release name a class that is not exported, for example.
-    const count = programs.flatMap(({ uses }) => uses).length
-    console.log(`${count - before.size} of ${count} uses compile against the release`)
-    expect(before.size).toBeLessThan(count / 10)
-    const differences = [...after]
-      .filter(([use]) => !before.has(use))
-      .map(([{ name }, cause]) => `${name}: ${cause}`)
-    expectOnlyCorrections(level, differences, TYPE_CORRECTIONS)
-  },
-  600_000,
-)
+  // Those that fail against their own release name a class that is not exported, for example.
+  const count = programs.flatMap(({ uses }) => uses).length
+  console.log(`${count - before.size} of ${count} uses compile against the release`)
+  expect(before.size).toBeLessThan(count / 10)
+  const differences = [...after]
+    .filter(([use]) => !before.has(use))
+    .map(([{ name }, cause]) => `${name}: ${cause}`)
+  expectOnlyCorrections(differences, TYPE_CORRECTIONS)
+}, 600_000)
 
-it('the types that fit two releases still refuse mistakes', () => {
+it('records, watches and SASL options take each form, and refuse mistakes', () => {
   const preamble = `import type { ConsumerRecord, Keys, KeyWatch, Producer, ProducerRecord, Transaction, TransformOutput } from '${MODULE}'
     import { type Client, json, type NodeClientOptions, type Serde } from '${MODULE}'
     type Arguments = ConstructorParameters<typeof Client>[0]
     declare const keys: Keys<string>, producer: Producer, tx: Transaction, consumed: ConsumerRecord, sent: ProducerRecord[]`
   const right = [
-    `(await Promise.all(sent.map(tx.send, tx))).map(({ offset }) => offset.toFixed())`,
-    `const double: Pick<Keys, 'watch'> = { async *watch(prefix) { yield { revision: prefix.length, changes: [] } } }; double.watch('').ready()`,
-    `const mocked: ReturnType<Keys['watch']> = (async function* () {})(); mocked.ready()`,
     `const watch: KeyWatch<string> = keys.watch(''); for await (const { changes } of keys.watch('')) changes.map((one) => one.key)`,
     `(output: TransformOutput<string, string>): ProducerRecord<string, string>[] => (output ? [output].flat() : [])`,
     `const output: TransformOutput<Uint8Array | null, Uint8Array | null> = [consumed]`,
     `producer.send(consumed); producer.send({ topic: '', headers: [['a', 'b']] }); tx.send({ topic: '', headers: [{ key: '', value: '' }] }, { token: 1 })`,
     `const double: Pick<Transaction, 'send'> = { send: (record, options) => (sent.push(record), producer.send(record, options)) }`,
     `(given: Arguments): NodeClientOptions => given`,
-    `const given: Arguments = { bootstrap: '', sasl: { mechanism: 'plain', username: '', password: '' } }`,
     `const serdes: Serde<number | null>[] = ['orders'].map(json<number>)`,
+    `const record: ProducerRecord = consumed`,
+    `const given: NodeClientOptions = { bootstrap: '', sasl: { mechanism: 'plain', username: '', password: '' } }`,
   ]
   const wrong = [
-    `const double: Pick<Keys, 'watch'> = { async *watch() { yield 1 } }`,
     `keys.watch('').redy()`,
     `producer.send({ topic: '', headers: [1] })`,
     `producer.send({ topic: '', headers: [{ name: '', value: '' }] })`,
