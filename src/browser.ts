@@ -5,7 +5,7 @@
 // Includes the types for `await using`. A browser project's default `lib` lacks them, and the client's declarations need them.
 /// <reference lib="esnext.disposable" preserve="true" />
 import { Client as PortableClient } from './client/client.ts'
-import type { ClientArguments, ClientOptions } from './client/client-options.ts'
+import type { ClientOptions } from './client/client-options.ts'
 import { browserEnv, type BrowserEnvOptions } from './env/browser/browser-env.ts'
 
 /** The client for browsers and workers. It connects over WebSocket. */
@@ -14,14 +14,12 @@ export class Client extends PortableClient {
    * @param options - `bootstrap` is one or more `ws://` or `wss://` addresses.
    * @param environment - A logger, or a replacement for the global `WebSocket`.
    */
-  constructor(options: ClientArguments<ClientOptions>, environment: BrowserEnvOptions = {}) {
+  constructor(options: ClientOptions, environment: BrowserEnvOptions = {}) {
     super(browserEnv(environment), options)
   }
 }
 
 export type { BrowserEnvOptions } from './env/browser/browser-env.ts'
 export type { WebSocketConstructor, WebSocketLike } from './env/browser/browser-network.ts'
-export type * from './client/consumer/consumer-options.ts'
-export type * from './client/producer/producer-options.ts'
 // Everything but `Client`, which this module defines for its platform.
 export * from './client.ts'

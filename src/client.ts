@@ -16,7 +16,7 @@ export type {
   ErrorLocation,
   ItemFailure,
 } from './client/client-error.ts'
-export type { ClientArguments, ClientOptions, ClientPorts } from './client/client-options.ts'
+export type { ClientOptions, ClientPorts } from './client/client-options.ts'
 export type { ConsumedBytes, RecordBytes } from './client/consumed-bytes.ts'
 export { Consumer } from './client/consumer/consumer.ts'
 export type { ReadOptions } from './client/consumer/consumer.ts'
@@ -71,12 +71,7 @@ export type { Keys } from './client/keys/keys.ts'
 export type { Table } from './client/table/table.ts'
 export type * from './client/table/table-types.ts'
 export type { Service } from './client/keys/service.ts'
-export type {
-  ForwardedRecord,
-  SendableRecord,
-  SendOptions,
-  WriteOptions,
-} from './client/producer/producer-options.ts'
+export type { SendOptions, WriteOptions } from './client/producer/producer-options.ts'
 export type {
   Acks,
   DeliveredRange,

@@ -42,7 +42,6 @@ export type { BucketReport, VerifiedCopy, VerifyBucketOptions } from './node/ver
 export { recoverMetadataQuorum } from './node/recover-quorum.ts'
 export type { PartitionAtRisk, QuorumRecoveryPlan } from './broker/cluster/quorum-recovery.ts'
 export type { BrokerOptions } from './server/broker.ts'
-export type { BrokerView } from './broker/broker-view.ts'
 export type {
   ListenerSecurity,
   ListenerSpec,

@@ -2,16 +2,24 @@
 export { DecodeError } from './bytes/decode-error.ts'
 export { EncodeError } from './bytes/encode-error.ts'
 export { ZERO_UUID } from './bytes/uuid.ts'
-export type { Api, RequestInputOf, RequestOf, ResponseInputOf, ResponseOf } from './protocol/apis.ts'
+export { apiList, apis, findApi, isServed } from './protocol/apis.ts'
+export type {
+  Api,
+  ApiKey,
+  ApiName,
+  RequestInputOf,
+  RequestOf,
+  ResponseInputOf,
+  ResponseOf,
+} from './protocol/apis.ts'
 export { errorByCode, errorByName, errorCode, errors } from './protocol/errors.ts'
 export type { ErrorName, ProtocolError } from './protocol/errors.ts'
 export {
+  decodeRequest,
   decodeRequestHeader,
   decodeResponse,
   encodeRequest,
   encodeResponse,
   responseCorrelationId,
 } from './protocol/frame.ts'
-export type { RequestHeader } from './protocol/frame.ts'
-export { apiList, apis, decodeRequest, findApi, isServed } from './protocol/public-apis.ts'
-export type { ApiKey, ApiName, RequestFrame } from './protocol/public-apis.ts'
+export type { RequestFrame, RequestHeader } from './protocol/frame.ts'

@@ -5,7 +5,6 @@
  * All three run the production broker. Millrace clients in the same process connect without a socket; other
  * Kafka clients use `bootstrap`, a free loopback port.
  */
-import type { ClientArguments } from './client/client-options.ts'
 import type { Broker } from './server/broker.ts'
 import { flagsOf, type Settings } from './broker/config/broker-config.ts'
 import { nodeEnv } from './env/node/index.ts'
@@ -74,7 +73,7 @@ export class TestBroker {
   }
 
   /** Creates a client. It closes with the broker, and does not keep the process alive while it is idle. */
-  client(options: ClientArguments<TestClientOptions> = {}): Client {
+  client(options: TestClientOptions = {}): Client {
     return this.#clients.create({
       ...adminOptions(this.#security),
       ...options,

@@ -8,13 +8,12 @@ import {
   checkSasl,
   checkSaslFunction,
   checkTls,
+  type CheckedSasl,
   type ClientCertificate,
-  type LowerCaseSaslOptions,
   type SaslFunction,
   type SaslOptions,
   type SaslPasswordOptions,
 } from './security-options.ts'
-import type { Unchecked } from './unchecked.ts'
 
 /** The clock, randomness, network and logger that the portable client runs on. */
 export type ClientPorts = Pick<Env, 'clock' | 'random' | 'network' | 'logger' | 'cryptography' | 'sendHttp'>
@@ -61,16 +60,10 @@ export interface ClientOptions {
   readonly retryBackoffMaxMs?: number | undefined
 }
 
-/** Client options as a constructor takes them: the SASL mechanism may also be in lower case, as kafkajs spells it. */
-export type ClientArguments<Options> = Omit<Options, 'sasl'> & {
-  // `Unchecked` keeps this type assignable to `Options`. The compiler still checks a given mechanism against `LowerCaseSaslOptions`.
-  readonly sasl?: SaslOptions | (LowerCaseSaslOptions & { readonly mechanism: Unchecked }) | undefined
-}
-
 export interface ClientConfig {
   readonly clientId: string
   readonly tls: TlsOptions | null
-  readonly sasl: SaslOptions | SaslFunction | null
+  readonly sasl: CheckedSasl | SaslFunction | null
   /** @internal */
   readonly getCertificate?: ClientOptions['getCertificate']
   readonly connectTimeoutMs: number
@@ -133,7 +126,7 @@ const OPTIONS = {
 } as const satisfies Record<keyof ClientOptions, true>
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
-export function clientConfig(options: ClientArguments<ClientOptions>): ClientConfig {
+export function clientConfig(options: ClientOptions): ClientConfig {
   checkOptions('the options of a client', options, OPTIONS)
   const retryBackoffMs = wholeNumber('retryBackoffMs', options.retryBackoffMs ?? 50, 0)
   const { getSasl, getCertificate } = options

@@ -13,7 +13,7 @@ import { adaptLogger } from './adapt-logger.ts'
 import { Admin } from './admin/admin.ts'
 import { parseBootstrap } from './cluster/address.ts'
 import { checkOptions } from './check-options.ts'
-import { clientConfig, type ClientArguments, type ClientOptions, type ClientPorts } from './client-options.ts'
+import { clientConfig, type ClientOptions, type ClientPorts } from './client-options.ts'
 import { Cluster } from './cluster/cluster.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions } from './consumer/consumer-options.ts'
@@ -67,7 +67,7 @@ export class Client {
    * @param ports - The environment: clock, randomness, network, logger.
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
    */
-  constructor(ports: ClientPorts, options: ClientArguments<ClientOptions>) {
+  constructor(ports: ClientPorts, options: ClientOptions) {
     const logger = adaptLogger(ports.logger)
     const adapted = logger === ports.logger ? ports : { ...ports, logger }
     this.#cluster = new Cluster(adapted, clientConfig(options), parseBootstrap(options.bootstrap))

@@ -25,9 +25,12 @@ export interface SaslTokenOptions {
 }
 
 /** How a client authenticates. */
-export type SaslOptions = SaslPasswordOptions | SaslTokenOptions
+export type SaslOptions = SaslPasswordOptions | SaslTokenOptions | LowerCaseSaslOptions
 
-/** `SaslOptions` with the mechanism in lower case, as kafkajs spells it. */
+/** `SaslOptions` with the mechanism as it is sent. */
+export type CheckedSasl = SaslPasswordOptions | SaslTokenOptions
+
+/** Authentication with the mechanism in lower case, as kafkajs spells it. */
 export type LowerCaseSaslOptions =
   | (Omit<SaslPasswordOptions, 'mechanism'> & {
       readonly mechanism: Lowercase<SaslPasswordOptions['mechanism']>
@@ -71,11 +74,11 @@ export function checkTls(tls: boolean | TlsOptions = false): TlsOptions | null {
   return { ...tls }
 }
 
-export function checkSasl(given: SaslOptions | LowerCaseSaslOptions | undefined): SaslOptions | null {
+export function checkSasl(given: SaslOptions | undefined): CheckedSasl | null {
   if (given === undefined) return null
   if (!isObject(given)) throw invalid('sasl', 'an object')
   const mechanism = SASL_MECHANISMS.find((name) => name.toLowerCase() === given.mechanism) ?? given.mechanism
-  const sasl = { ...given, mechanism } as SaslOptions
+  const sasl = { ...given, mechanism } as CheckedSasl
   oneOf('sasl.mechanism', sasl.mechanism, SASL_MECHANISMS)
   if (sasl.mechanism !== 'OAUTHBEARER') {
     checkOptions('sasl', sasl, { mechanism: true, username: true, password: true })

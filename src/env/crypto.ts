@@ -16,7 +16,7 @@ export interface Cryptography {
   isEqual(a: Uint8Array, b: Uint8Array): Promise<boolean>
 }
 
-export function cryptographyOf(ports: { readonly cryptography?: Cryptography }): Cryptography {
+export function cryptographyOf(ports: { readonly cryptography?: Cryptography | undefined }): Cryptography {
   return ports.cryptography ?? webCrypto
 }
 

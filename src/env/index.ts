@@ -22,23 +22,23 @@ export interface Env {
   readonly network: Network
   readonly logger: Logger
   /** The cryptography adapter. If absent, Web Crypto is used. */
-  readonly cryptography?: Cryptography
+  readonly cryptography?: Cryptography | undefined
   /** Reads a small document, such as an OAuth provider's keys. */
-  readonly readUrl?: (url: string) => Promise<string>
+  readonly readUrl?: ((url: string) => Promise<string>) | undefined
   /** A worker thread that validates large compressed batches for a broker. If absent, they are validated on the event loop. */
-  readonly recordsWorker?: WorkerThread
+  readonly recordsWorker?: WorkerThread | undefined
   /** A worker thread that parses and compares schemas for a broker. If absent, that work runs on the event loop. */
-  readonly schemaWorker?: WorkerThread
+  readonly schemaWorker?: WorkerThread | undefined
   /** Sends HTTP requests, as needed to reach an external schema registry. Absent on simulated machines. */
-  readonly sendHttp?: SendHttp
+  readonly sendHttp?: SendHttp | undefined
   /** Loads TLS keystores and truststores. Absent in environments without TLS. */
-  readonly loadKeystores?: LoadKeystores
+  readonly loadKeystores?: LoadKeystores | undefined
   /** Measures the process, such as its heap and event loop delay. Absent on simulated machines. */
-  readonly monitor?: ProcessMonitor
+  readonly monitor?: ProcessMonitor | undefined
   /** Reads a file of the web console. Absent where a broker has no web console. */
-  readonly readConsoleFile?: ReadConsoleFile
+  readonly readConsoleFile?: ReadConsoleFile | undefined
   /** Opens an object store, such as a bucket. Absent where there is no tiered storage. */
-  readonly openObjectStore?: OpenObjectStore
+  readonly openObjectStore?: OpenObjectStore | undefined
 }
 
 export type { Cancel, Clock } from './clock.ts'

@@ -272,25 +272,26 @@ export interface HttpRequest {
   /** Path without the query. */
   readonly path: string
   /** Without the question mark. */
-  readonly query?: string
+  readonly query?: string | undefined
   readonly headers: ReadonlyMap<string, string>
   /**
    * Reads the body; call it once at most. Resolves to null if it has more than `bytesMax` bytes, or the connection ends first.
    *
    * @param reserve - Called with the new size before the buffer grows. If it returns false, the result is null too.
    */
-  readonly readBody?: (bytesMax: number, reserve?: (bytes: number) => boolean) => Promise<Uint8Array | null>
+  readonly readBody?:
+    ((bytesMax: number, reserve?: (bytes: number) => boolean) => Promise<Uint8Array | null>) | undefined
   /** Returns the same promise for all requests of a connection. */
-  readonly whenClosed?: () => Promise<void>
+  readonly whenClosed?: (() => Promise<void>) | undefined
   /** Resolves when the response has been handed to the operating system, or the connection has ended. */
-  readonly whenSent?: Promise<void>
+  readonly whenSent?: Promise<void> | undefined
   /** As on `Connection`. */
-  readonly remote?: string
+  readonly remote?: string | undefined
   readonly tls?: TlsPeer | undefined
   /** Whether a browser sent the request to a host name that is not this listener's, as after DNS rebinding. */
-  readonly isFromForeignPage?: boolean
+  readonly isFromForeignPage?: boolean | undefined
   /** Whether the request's `Origin` is one of `ListenOptions.origins`. */
-  readonly hasAllowedOrigin?: boolean
+  readonly hasAllowedOrigin?: boolean | undefined
 }
 
 export interface HttpResponse {
@@ -306,7 +307,7 @@ export interface HttpResponse {
 /** The connection of a streamed response. */
 export interface HttpSink {
   /** Whether unsent bytes are queued without being copied. With TLS they are copied. */
-  readonly sharesBytes?: boolean
+  readonly sharesBytes?: boolean | undefined
   /** @param bytes - Never changed afterwards. @returns False if the source should wait for `onDrain`. */
   write(bytes: Uint8Array): boolean
   /** Closes after what was written has left, or after a short time. */

@@ -3,7 +3,7 @@ import './native.ts'
 import './client-runtime.ts'
 import { checkObject } from '../client/check-options.ts'
 import { Client as PortableClient } from '../client/client.ts'
-import type { ClientArguments, ClientOptions, ClientPorts } from '../client/client-options.ts'
+import type { ClientOptions, ClientPorts } from '../client/client-options.ts'
 import { sendHttp } from '../env/browser/send-http.ts'
 import type { Logger } from '../env/index.ts'
 import { NodeClock } from '../env/node/node-clock.ts'
@@ -46,7 +46,7 @@ export class Client extends PortableClient {
   protected static readonly isGuest: boolean = false
 
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
-  constructor(options: ClientArguments<NodeClientOptions>) {
+  constructor(options: NodeClientOptions) {
     checkObject('the options of a client', options)
     const { logger, ...rest } = options
     const env = environment(new.target.isGuest)

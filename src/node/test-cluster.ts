@@ -5,7 +5,6 @@
  * `simulate()`.
  */
 import { maxOf } from '../base/arrays.ts'
-import type { ClientArguments } from '../client/client-options.ts'
 import type { Broker } from '../server/broker.ts'
 import { flagsOf, type Settings } from '../broker/config/broker-config.ts'
 import { Links } from '../env/memory/links.ts'
@@ -143,7 +142,7 @@ export class Cluster {
   }
 
   /** Creates a client. It closes with the cluster, and does not keep the process alive while it is idle. */
-  client(options: ClientArguments<TestClientOptions> = {}): Client {
+  client(options: TestClientOptions = {}): Client {
     return this.#clients.create({
       ...adminOptions(this.#security),
       ...options,

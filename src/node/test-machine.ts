@@ -86,7 +86,7 @@ export class ClusterBroker {
     return this.#failure
   }
 
-  /** Wraps an environment so that it applies this broker's injected faults. */
+  /** Wraps an environment so that it applies this broker's injected faults. @internal */
   adapt(env: Env): Env {
     const { links } = this.#host
     const network = links.networkOf(this.name, env.network, (url) => this.#host.nameOf(url))

@@ -4,7 +4,6 @@
  * returned does.
  */
 import { within } from '../base/wait.ts'
-import type { ClientArguments } from '../client/client-options.ts'
 import { adaptLogger } from '../client/adapt-logger.ts'
 import type { LogFields, Logger } from '../env/index.ts'
 import { NodeClock } from '../env/node/node-clock.ts'
@@ -37,7 +36,7 @@ export class UnreferencedClients {
   readonly #open = new Set<UnreferencedClient>()
   #isClosed = false
 
-  create(options: ClientArguments<NodeClientOptions>): Client {
+  create(options: NodeClientOptions): Client {
     const logger = adaptLogger(options.logger ?? lineLogger('warn', writeToStandardError))
     const method = (level: keyof Logger) => (message: string, fields?: LogFields) => {
       if (!this.#isClosed) logger[level](message, fields)
@@ -76,7 +75,7 @@ export class UnreferencedClient extends Client {
 
   readonly #onClosed: (() => void) | undefined
 
-  constructor(options: ClientArguments<NodeClientOptions>, onClosed?: () => void) {
+  constructor(options: NodeClientOptions, onClosed?: () => void) {
     super(options)
     this.#onClosed = onClosed
     holding(this)

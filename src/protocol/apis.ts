@@ -257,8 +257,7 @@ export interface Api<
   readonly advertised: VersionRange
 }
 
-/** The APIs that `millrace/protocol` exports. Do not add entries, which would widen the exported union types; add them to `extensionApis`. */
-export const publicApis = {
+const table = {
   Produce: api('Produce', 0, ProduceRequest, ProduceResponse, 0),
   Fetch: api('Fetch', 1, FetchRequest, FetchResponse),
   ListOffsets: api('ListOffsets', 2, ListOffsetsRequest, ListOffsetsResponse),
@@ -424,10 +423,7 @@ export const publicApis = {
   ReadReplica: peerApi('ReadReplica', 1006, ReadReplicaRequest, ReadReplicaResponse),
   OpenShareState: peerApi('OpenShareState', 1004, OpenShareStateRequest, OpenShareStateResponse),
   WriteShareState: peerApi('WriteShareState', 1005, WriteShareStateRequest, WriteShareStateResponse),
-} as const
 
-/** APIs that brokers and our own client use, and that `millrace/protocol` reports as not served. */
-const extensionApis = {
   // Kafka's APIs that a broker decodes but always responds to with an error.
   AlterReplicaLogDirs: api(
     'AlterReplicaLogDirs',
@@ -519,9 +515,12 @@ const extensionApis = {
   DescribeRetention: peerApi('DescribeRetention', 1120, DescribeRetentionRequest, DescribeRetentionResponse),
 } as const
 
-export const apis = { ...publicApis, ...extensionApis } as const
+/** The name keeps the generated reference from spelling out every message. */
+type Apis = typeof table
 
-type Apis = typeof apis
+/** Every API, by name. */
+export const apis: Apis = table
+
 export type ApiName = keyof Apis
 /** The names of the APIs that a client may use. */
 export type ClientApiName = { [N in ApiName]: Apis[N]['audience'] extends 'client' ? N : never }[ApiName]

@@ -7,7 +7,7 @@
  */
 import { sleep } from '../base/wait.ts'
 import { Client } from '../client/client.ts'
-import type { ClientArguments, ClientOptions } from '../client/client-options.ts'
+import type { ClientOptions } from '../client/client-options.ts'
 import type { Cancel } from '../env/clock.ts'
 import type { SimNode } from '../env/sim/sim-node.ts'
 import { WorldError, checkNumber } from './world-error.ts'
@@ -56,7 +56,7 @@ export class Machine {
    * @throws {WorldError} `WORLD_MACHINE_DOWN`. @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
    */
   client(
-    options: Omit<ClientArguments<ClientOptions>, 'bootstrap'> & {
+    options: Omit<ClientOptions, 'bootstrap'> & {
       readonly bootstrap?: ClientOptions['bootstrap'] | undefined
     } = {},
   ): Client {

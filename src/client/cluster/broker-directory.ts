@@ -45,8 +45,6 @@ export interface NodeInfo {
    * @internal
    */
   readonly connectionKey: string
-  /** @deprecated Has the same value as `connectionKey`. It remains for code written against earlier releases. */
-  readonly way: string
 }
 
 /** A broker as a Metadata, Produce or Fetch response lists it. */
@@ -158,7 +156,7 @@ export class BrokerDirectory {
       found.map((node) => {
         const { url } = node.address
         const connectionKey = this.#sharedUrls.has(url) ? `${url} ${node.id}` : url
-        return [node.id, { ...node, connectionKey, way: connectionKey }]
+        return [node.id, { ...node, connectionKey }]
       }),
     )
   }

@@ -143,11 +143,6 @@ export class Cluster {
     return this.#source.link
   }
 
-  /** @deprecated Has the same value as `metadataLink`. It remains for code written against earlier releases. */
-  get informant(): BrokerLink | null {
-    return this.metadataLink
-  }
-
   get isClosed(): boolean {
     return this.#closing.signal.aborted
   }

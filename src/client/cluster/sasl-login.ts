@@ -18,7 +18,7 @@ import {
   checkPassword,
   checkToken,
   type SaslFunction,
-  type SaslOptions,
+  type CheckedSasl,
   type SaslTokenOptions,
 } from '../security-options.ts'
 
@@ -35,7 +35,7 @@ const RENEWAL_SHARE = 0.7
 const RENEWAL_MS_MIN = 1000
 
 export interface LoginOptions {
-  readonly sasl: SaslOptions | SaslFunction
+  readonly sasl: CheckedSasl | SaslFunction
   /** The broker's address, for error messages. */
   readonly label: string
   /** The version of SaslAuthenticate to send. */
@@ -51,7 +51,7 @@ export class SaslLogin {
    * The name of the SASL mechanism. If the application supplies a `getSasl` function, the name is null until that
    * function has first returned.
    */
-  #mechanismName: SaslOptions['mechanism'] | null
+  #mechanismName: CheckedSasl['mechanism'] | null
   readonly #stopping = new AbortController()
   #expiresAtMs = Infinity
   #renewing: Promise<void> | null = null

@@ -86,7 +86,6 @@ import { AutoCommit } from './commits/auto-commit.ts'
 import { tracedBatchHandler, tracedHandler } from './loops/process-tracing.ts'
 import { pipeRecords, type PipeDestination, type PipeOptions } from './loops/pipe.ts'
 import { TimeSlice } from '../time-slice.ts'
-import type { Unchecked } from '../unchecked.ts'
 import { runtime } from '../runtime.ts'
 import type { Producer } from '../producer/producer.ts'
 import { TransformLoop, type TransformHandler, type TransformOptions } from './loops/transform.ts'
@@ -125,7 +124,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #handlers: RunningHandlers
   readonly #deadlines: HandlerDeadlines
   readonly #staleCommits: StaleHandlerCommits
-  readonly #windows = new Map<string, PartitionWindow<Unchecked, Unchecked>>()
+  readonly #windows = new Map<string, PartitionWindow<unknown, unknown>>()
   readonly #hasDeserializePolicy: boolean
   /** The number of calls of `run` that have not ended. */
   #runCount = 0
@@ -382,9 +381,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    * of wider types.
    */
   async #run(
-    given: GroupRunConfig<Unchecked, Unchecked>,
+    given: GroupRunConfig<never, never>,
     options: ReadOptions,
-    create: (ports: LookAheadRunPorts<Unchecked, Unchecked>) => { run(): Promise<void> },
+    create: (ports: never) => { run(): Promise<void> },
   ): Promise<void> {
     const cluster = this.#cluster
     this.#checkSubscribed()
@@ -436,7 +435,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
         if (deadLetterTopic !== null && !this.#hasDeserializePolicy)
           this.#engine.loopPolicy = { deadLetterTopic }
         this.#engine.retriesCopies = retry !== null
-        await create(ports).run()
+        await create(ports as never).run()
       }
     } finally {
       this.#runCount--

@@ -6,7 +6,6 @@ import { wholeNumber } from '../client-options.ts'
 import { rackOf, SHARED_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { selectTopics, toRe2, type Topics } from '../consumer/topic-selection.ts'
-import type { Unchecked } from '../unchecked.ts'
 import { offeredAssignors } from './membership/classic-assignors.ts'
 
 /**
@@ -27,11 +26,11 @@ export interface GroupListener {
    * Called with newly assigned partitions, before any of their records is delivered. The callback may call `seek`.
    * `position` may still return null for a partition that has no committed offset.
    */
-  readonly onAssigned?: ((partitions: readonly TopicPartition[]) => Unchecked) | undefined
+  readonly onAssigned?: ((partitions: readonly TopicPartition[]) => unknown) | undefined
   /** Called before partitions move to another member. `commit` still works here. */
-  readonly onRevoked?: ((partitions: readonly TopicPartition[]) => Unchecked) | undefined
+  readonly onRevoked?: ((partitions: readonly TopicPartition[]) => unknown) | undefined
   /** Called after the member was removed from the group. Other members may already own the partitions, and commits fail. */
-  readonly onLost?: ((partitions: readonly TopicPartition[]) => Unchecked) | undefined
+  readonly onLost?: ((partitions: readonly TopicPartition[]) => unknown) | undefined
 }
 
 /** Options of `client.consumer()` with a group. */

@@ -10,7 +10,6 @@ import { wholeNumber } from '../client-options.ts'
 import type { RecordBytes } from '../consumed-bytes.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import type { ReadOptions } from '../consumer/consumer.ts'
-import type { Unchecked } from '../unchecked.ts'
 
 /** A record whose handler has failed. */
 export interface FailedRecord<K = RecordBytes | null, V = RecordBytes | null> extends ConsumerRecord<K, V> {
@@ -28,7 +27,7 @@ export interface FailedRecord<K = RecordBytes | null, V = RecordBytes | null> ex
  * any of them is set, a failed record is retried while the other partitions continue. Otherwise the first failure makes
  * `run` reject.
  */
-export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
+export interface RunOptions<K = unknown, V = unknown> extends ReadOptions {
   /**
    * How many partitions have their records handled at the same time. With `orderByKey`, how many records are handled, or
    * wait for a retry, at the same time. Default 8.
@@ -80,7 +79,7 @@ export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
  * Options of `GroupConsumer.runBatches`. The options that it shares with `run` apply to a batch as they do to a record,
  * and `onError` receives the first record of a failed batch.
  */
-export interface RunBatchesOptions<K = Unchecked, V = Unchecked> extends Omit<
+export interface RunBatchesOptions<K = unknown, V = unknown> extends Omit<
   RunOptions<K, V>,
   'concurrency' | 'orderByKey'
 > {

@@ -2,7 +2,6 @@
 import type { JobState, NewQueue } from '../admin/admin-queue-types.ts'
 import type { Delivery, HeadersInput } from '../producer/producer-options.ts'
 import type { QueueOutcome, QueueRecord, QueueRunOptions } from '../queue/queue-options.ts'
-import type { Unchecked } from '../unchecked.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
 
 /**
@@ -148,7 +147,7 @@ export interface DestroyedQueue {
 }
 
 /** The newest job of a name, from `Jobs.get`. */
-export interface JobStatus<R = unknown, V = Unchecked> extends JobValue<V> {
+export interface JobStatus<R = unknown, V = unknown> extends JobValue<V> {
   /** `delayed`: before its due time, or waiting for a retry. `unknown`: it has reported progress, and has ended without an outcome. */
   readonly state: 'waiting' | 'delayed' | 'running' | 'completed' | 'failed' | 'cancelled' | 'unknown'
   readonly name: string

@@ -1,6 +1,5 @@
 /** The public interface to keys, leases and watches. It checks arguments and converts values; `KeySession` does the rest. */
 import { pushAll } from '../../base/arrays.ts'
-import type { Unchecked } from '../unchecked.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import {
   KEY_TTL_MS_MAX,
@@ -25,7 +24,6 @@ import type {
   KeyEntry,
   KeyList,
   KeysOptions,
-  KeyUpdate,
   KeyWatch,
   KeyWriteOptions,
   Lease,
@@ -129,17 +127,6 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
    *
    * @throws {CoordinationError} `REVISION_COMPACTED`, from the iterator, if it would miss a change.
    */
-  watch<Watch extends KeyWatch<V> = KeyWatch<V>>(prefix: string, options?: WatchOptions): NoInfer<Watch>
-  /**
-   * The overload that a test double must implement, which needs no `ready`. Real calls use the first overload. The compiler erases that
-   * overload's type parameter when it compares overloads. Both must declare the parameter, or a double's own parameters would get
-   * no types.
-   */
-  // eslint-disable-next-line @typescript-eslint/no-unused-vars, @typescript-eslint/no-unnecessary-type-parameters -- See above.
-  watch<_Watch extends KeyWatch<V> = KeyWatch<V>>(
-    prefix: string,
-    options?: WatchOptions,
-  ): AsyncIterableIterator<KeyUpdate<V>> & Record<string, Unchecked>
   watch(prefix: string, options: WatchOptions = {}): KeyWatch<V> {
     checkOptions('the options of a watch', options, { afterRevision: true, signal: true })
     const { afterRevision, signal } = options

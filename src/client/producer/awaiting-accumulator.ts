@@ -9,7 +9,7 @@ import { abortable } from '../abortable-waits.ts'
 import { abortedError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { CapturedRecord } from './captured-record.ts'
-import type { DeliveredRange, Delivery, ProducerConfig, SendableRecord } from './producer-options.ts'
+import type { DeliveredRange, Delivery, ProducerConfig, ProducerRecord } from './producer-options.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
 import type { FindStaleId } from './schema-id-guard.ts'
 import { failStaleRecords } from './stale-records.ts'
@@ -50,7 +50,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   }
 
   override add(
-    record: SendableRecord<K, V>,
+    record: ProducerRecord<K, V>,
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<Delivery> {
@@ -58,7 +58,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   }
 
   override addAll(
-    records: readonly SendableRecord<K, V>[],
+    records: readonly ProducerRecord<K, V>[],
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<readonly DeliveredRange[]> {
@@ -81,10 +81,10 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   }
 
   #inOrder<T>(
-    given: readonly SendableRecord<K, V>[],
+    given: readonly ProducerRecord<K, V>[],
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
-    enter: (records: readonly SendableRecord<K, V>[]) => Promise<T>,
+    enter: (records: readonly ProducerRecord<K, V>[]) => Promise<T>,
   ): Promise<T> {
     const pending: Promise<unknown>[] = []
     const records = given.map((one) => {

@@ -13,7 +13,7 @@ import { toError } from '../client-error.ts'
 import type { Payload, Serializer } from '../serde.ts'
 import { serializerError } from './delivery-errors.ts'
 import { headerPairs } from './header-pairs.ts'
-import type { ProducerConfig, SendableRecord } from './producer-options.ts'
+import type { ProducerConfig, ProducerRecord } from './producer-options.ts'
 
 /**
  * The shortest text from a serializer that waits as bytes, which lie outside the heap and its limit. A shorter text takes less heap
@@ -51,11 +51,11 @@ export class CapturedRecord<K, V> {
   #isSerialized = false
 
   /** Reads the record's fields and headers. Call `serialize` before the application runs again. */
-  static of<K, V>(record: SendableRecord<K, V>): CapturedRecord<K, V> {
+  static of<K, V>(record: ProducerRecord<K, V>): CapturedRecord<K, V> {
     return record instanceof CapturedRecord ? (record as CapturedRecord<K, V>) : new CapturedRecord(record)
   }
 
-  private constructor({ topic, partition, timestamp, headers, key, value }: SendableRecord<K, V>) {
+  private constructor({ topic, partition, timestamp, headers, key, value }: ProducerRecord<K, V>) {
     this.topic = topic
     this.partition = partition
     this.timestamp = typeof timestamp === 'object' && isDate(timestamp) ? timestamp.getTime() : timestamp

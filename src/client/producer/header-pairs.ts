@@ -3,13 +3,10 @@ import { show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { isConsumedCondition } from '../consumed-conditions.ts'
 import type { Payload } from '../serde.ts'
-import type { ForwardedRecord, HeadersInput } from './producer-options.ts'
+import type { HeadersInput } from './producer-options.ts'
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
-export function headerPairs(
-  headers: HeadersInput | ForwardedRecord['headers'],
-  topic: string,
-): readonly (readonly [string, Payload])[] {
+export function headerPairs(headers: HeadersInput, topic: string): readonly (readonly [string, Payload])[] {
   if (typeof headers === 'object') {
     const pairs = isIterable(headers) ? [...headers].flatMap(toPairs) : Object.entries(headers)
     if (pairs.every(isPair)) return pairs

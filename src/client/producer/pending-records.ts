@@ -6,12 +6,12 @@
  */
 import { Deque } from '../../base/deque.ts'
 import type { SendGroup } from './producer-batch.ts'
-import type { Delivery, SendableRecord } from './producer-options.ts'
+import type { Delivery, ProducerRecord } from './producer-options.ts'
 import type { SendConditions } from './send-conditions.ts'
 
 /** The records of one `send` or `sendAll`. While they wait for metadata or buffer space, they all belong to one topic. */
 export interface Waiting<K, V> {
-  readonly records: readonly SendableRecord<K, V>[]
+  readonly records: readonly ProducerRecord<K, V>[]
   /** The first of `records` that has not entered a batch. */
   nextIndex: number
   readonly group: SendGroup | null
@@ -80,9 +80,9 @@ export class WaitingLine<K, V> {
 
 /** Groups records by topic, keeping their order within each topic. */
 export function recordsByTopic<K, V>(
-  records: readonly SendableRecord<K, V>[],
-): ReadonlyMap<string, readonly SendableRecord<K, V>[]> {
-  const byTopic = new Map<string, SendableRecord<K, V>[]>()
+  records: readonly ProducerRecord<K, V>[],
+): ReadonlyMap<string, readonly ProducerRecord<K, V>[]> {
+  const byTopic = new Map<string, ProducerRecord<K, V>[]>()
   for (const record of records) {
     const own = byTopic.get(record.topic)
     if (own === undefined) byTopic.set(record.topic, [record])

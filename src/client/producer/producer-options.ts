@@ -1,5 +1,4 @@
 /** A producer's records, results and options, with their defaults. */
-import type { Unchecked } from '../unchecked.ts'
 import { CODEC_NAMES, type CodecName } from '../../records/compression/codec.ts'
 import { checkOptions, flag, functionOf, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
@@ -7,8 +6,13 @@ import { wholeNumber } from '../client-options.ts'
 import { keyPartitioner, type Partitioner } from './partitioner.ts'
 import { bytes, type Payload, type Serializer } from '../serde.ts'
 
-/** Headers as an object, or as `[key, value]` pairs. An array of pairs may repeat a key. */
-export type HeadersInput = Readonly<Record<string, Payload>> | Iterable<readonly [string, Payload]>
+/**
+ * Headers as an object, as `[key, value]` pairs, or as the `{ key, value }` objects of a consumed record. A list may repeat a key. The
+ * conditions of a consumed record's original write are left out.
+ */
+export type HeadersInput =
+  | Readonly<Record<string, Payload>>
+  | Iterable<readonly [string, Payload] | { readonly key: string; readonly value: Payload }>
 
 /** A record to send. It is read and serialized during the call, but do not modify a `Uint8Array` in it until the send has settled. */
 export interface ProducerRecord<K = Payload, V = Payload> {
@@ -22,23 +26,6 @@ export interface ProducerRecord<K = Payload, V = Payload> {
   /** A `Date`, or ms since the Unix epoch. Default: now. */
   readonly timestamp?: number | Date | undefined
 }
-
-/** A record to send with a list of headers, such as a consumed one. The conditions of its original write are left out. */
-export interface ForwardedRecord<K = Payload, V = Payload> extends Omit<ProducerRecord<K, V>, 'headers'> {
-  readonly headers: HeaderList
-}
-
-/**
- * An array of `{ key, value }` headers. Its elements are type-checked by index, but its iterator is untyped, so that the array is
- * also assignable to `HeadersInput`. A test double of `send` can thus treat every record as a `ProducerRecord`. Widening
- * `HeadersInput` instead would break programs that read that type.
- */
-interface HeaderList extends ReadonlyArray<{ readonly key: string; readonly value: Payload }> {
-  [Symbol.iterator]: (readonly Unchecked[])[typeof Symbol.iterator]
-}
-
-/** What `send` takes. */
-export type SendableRecord<K = Payload, V = Payload> = ProducerRecord<K, V> | ForwardedRecord<K, V>
 
 /** Options of `flush`. */
 export interface SendOptions {

@@ -9,7 +9,7 @@ import {
   type DeliveredRange,
   type Delivery,
   type ProducerOptions,
-  type SendableRecord,
+  type ProducerRecord,
   type ProducerConfig,
   type SendOptions,
   type TransactionConfig,
@@ -89,7 +89,7 @@ export class Producer<K = Payload, V = Payload> {
    * @returns Null if it is no record. Sending it gives the error.
    * @internal
    */
-  holdBack(record: SendableRecord<K, V>): CapturedRecord<K, V> | null {
+  holdBack(record: ProducerRecord<K, V>): CapturedRecord<K, V> | null {
     if (recordFault(record, null) !== null) return null
     this.#fields.check(record)
     const captured = CapturedRecord.of(record)
@@ -105,11 +105,11 @@ export class Producer<K = Payload, V = Payload> {
    *   `CLIENT_DELIVERY_TIMED_OUT`, `CLIENT_DELIVERY_UNKNOWN`, `CLIENT_CANNOT_CONNECT`, `CLIENT_BAD_ARGUMENT`, `CLIENT_BAD_FORMAT`,
    *   `CLIENT_ABORTED`, `CLIENT_CLOSED`; or a Kafka error such as `MESSAGE_TOO_LARGE` or `UNKNOWN_TOPIC_OR_PARTITION`.
    */
-  send(record: SendableRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
+  send(record: ProducerRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
     return this.#transactions === null ? this.#send(record, options) : Promise.reject(outsideTransaction())
   }
 
-  #send(record: SendableRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
+  #send(record: ProducerRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
     this.#fields.checkOptions(options)
     const conditions = conditionsOf(options, 1)
     if (conditions instanceof ClientError) return Promise.reject(conditions)
@@ -123,7 +123,7 @@ export class Producer<K = Payload, V = Payload> {
    * `send` allocates no closure context.
    */
   #addChained(
-    record: SendableRecord<K, V>,
+    record: ProducerRecord<K, V>,
     signal: AbortSignal | undefined,
     conditions: SendConditions,
   ): Promise<Delivery> {
@@ -131,7 +131,7 @@ export class Producer<K = Payload, V = Payload> {
   }
 
   #add(
-    record: SendableRecord<K, V>,
+    record: ProducerRecord<K, V>,
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<Delivery> {
@@ -152,7 +152,7 @@ export class Producer<K = Payload, V = Payload> {
    * @throws {ClientError} The first failure, as for `send`, after every record is acknowledged or has failed.
    */
   sendAll(
-    records: readonly SendableRecord<K, V>[],
+    records: readonly ProducerRecord<K, V>[],
     options: WriteOptions = {},
   ): Promise<readonly DeliveredRange[]> {
     return this.#transactions === null
@@ -161,7 +161,7 @@ export class Producer<K = Payload, V = Payload> {
   }
 
   #sendAll(
-    records: readonly SendableRecord<K, V>[],
+    records: readonly ProducerRecord<K, V>[],
     options: WriteOptions = {},
   ): Promise<readonly DeliveredRange[]> {
     this.#fields.checkOptions(options)
@@ -172,7 +172,7 @@ export class Producer<K = Payload, V = Payload> {
   }
 
   #addAll(
-    records: readonly SendableRecord<K, V>[],
+    records: readonly ProducerRecord<K, V>[],
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<readonly DeliveredRange[]> {
@@ -326,7 +326,7 @@ export class Producer<K = Payload, V = Payload> {
    * no closure context.
    */
   #sendTraced(
-    record: SendableRecord<K, V>,
+    record: ProducerRecord<K, V>,
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<Delivery> {

@@ -26,7 +26,7 @@ import { drawPartition } from './keyless-partition.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import { ProduceSender, type SenderTransaction } from './produce-sender.ts'
 import { ProducerBatch, SendGroup } from './producer-batch.ts'
-import type { DeliveredRange, Delivery, SendableRecord, ProducerConfig } from './producer-options.ts'
+import type { DeliveredRange, Delivery, ProducerRecord, ProducerConfig } from './producer-options.ts'
 import { RecordEncoder } from './record-encoder.ts'
 import { SchemaIdGuard, type FindStaleId } from './schema-id-guard.ts'
 import { failStaleRecords, findStaleBatchError } from './stale-records.ts'
@@ -153,7 +153,7 @@ export class RecordAccumulator<K, V> {
   }
 
   add(
-    record: SendableRecord<K, V>,
+    record: ProducerRecord<K, V>,
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<Delivery> {
@@ -185,7 +185,7 @@ export class RecordAccumulator<K, V> {
   }
 
   addAll(
-    records: readonly SendableRecord<K, V>[],
+    records: readonly ProducerRecord<K, V>[],
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<readonly DeliveredRange[]> {
@@ -470,7 +470,7 @@ export class RecordAccumulator<K, V> {
 
   #append(
     slot: TopicSlot<K, V>,
-    record: SendableRecord<K, V>,
+    record: ProducerRecord<K, V>,
     nowMs: number,
     group: SendGroup | null,
     resolve: ((delivery: Delivery) => void) | null,
@@ -540,7 +540,7 @@ export class RecordAccumulator<K, V> {
 
   #chooseQueue(
     slot: TopicSlot<K, V>,
-    partition: SendableRecord['partition'],
+    partition: ProducerRecord['partition'],
     key: Uint8Array | null,
     conditions: SendConditions | null,
   ): PartitionQueue {

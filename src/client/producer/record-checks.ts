@@ -1,13 +1,13 @@
 /** Checks the shape of the records that an application sends. Hot path: runs for every record. */
 import { show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
-import type { SendableRecord, WriteOptions } from './producer-options.ts'
+import type { ProducerRecord, WriteOptions } from './producer-options.ts'
 import { editDistance } from '../../base/edit-distance.ts'
 import type { Logger } from '../../env/index.ts'
 import type { SendConditions } from './send-conditions.ts'
 import { NO_CONDITION } from '../../records/append-conditions.ts'
 
-const RECORD_PARTS: Readonly<Record<keyof SendableRecord, true>> = {
+const RECORD_PARTS: Readonly<Record<keyof ProducerRecord, true>> = {
   topic: true,
   partition: true,
   key: true,
@@ -28,7 +28,7 @@ const WRITE_OPTIONS: Readonly<Record<keyof WriteOptions, true>> = {
 /** The error for a value that cannot be sent as a record, or null if its shape is valid. Called for every record. */
 export function recordFault(record: unknown, conditions: SendConditions | null): ClientError | null {
   const { topic, value, expectedOffset, keyUnchangedSince } = (record ?? {}) as Partial<
-    SendableRecord<unknown, unknown>
+    ProducerRecord<unknown, unknown>
   > &
     WriteOptions
   // These are options of a send, and have no effect as fields of a record. Reject them unless the options have a condition too.
@@ -82,7 +82,7 @@ export class FieldChecker {
     this.#logger = logger
   }
 
-  check(record: SendableRecord<unknown, unknown>): void {
+  check(record: ProducerRecord<unknown, unknown>): void {
     if (record.value === undefined && 'value' in record) this.#reportUndefined(record.topic)
     // Use `for … in` and a `switch` on constants, because they allocate nothing.
     for (const field in record) {

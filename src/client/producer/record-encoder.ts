@@ -10,7 +10,7 @@ import { ClientError } from '../client-error.ts'
 import { CapturedRecord } from './captured-record.ts'
 import { serializerError } from './delivery-errors.ts'
 import { headerPairs } from './header-pairs.ts'
-import type { ProducerConfig, SendableRecord } from './producer-options.ts'
+import type { ProducerConfig, ProducerRecord } from './producer-options.ts'
 import type { Payload, Serializer } from '../serde.ts'
 
 /** The initial size of an encoder's text buffer, in bytes. It grows with the largest text seen. */
@@ -51,7 +51,7 @@ export class RecordEncoder<K, V> {
    * @returns An object that is valid only until the next call.
    * @throws {ClientError} `CLIENT_BAD_FORMAT`, `CLIENT_BAD_ARGUMENT`.
    */
-  encode(record: SendableRecord<K, V>, nowMs: number): RecordInput {
+  encode(record: ProducerRecord<K, V>, nowMs: number): RecordInput {
     if (record instanceof CapturedRecord) return this.#encodeCaptured(record as CapturedRecord<K, V>, nowMs)
     const { topic, key, value, headers, timestamp } = record
     const keyBytes = key === undefined || key === null ? null : this.#keyBytes(topic, key)

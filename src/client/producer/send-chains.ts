@@ -3,7 +3,7 @@
  * those fails, even while it waits for buffer space. Otherwise it could be appended after another writer's records.
  */
 import { NO_CONDITION } from '../../records/append-conditions.ts'
-import type { SendableRecord } from './producer-options.ts'
+import type { ProducerRecord } from './producer-options.ts'
 import type { SendConditions } from './send-conditions.ts'
 
 interface Link {
@@ -19,7 +19,7 @@ export class SendChains {
   /** Runs a send with an expected offset, and links it to the unsettled sends that it expects to follow directly. */
   run<T>(
     conditions: SendConditions,
-    records: readonly (Partial<SendableRecord<unknown, unknown>> | null)[],
+    records: readonly (Partial<ProducerRecord<unknown, unknown>> | null)[],
     send: () => Promise<T>,
   ): Promise<T> {
     const { expectedOffset } = conditions

@@ -16,7 +16,7 @@ import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { findKeyRoute, type KeyRoute } from './key-routes.ts'
 import { keyPartitioner, type Partitioner } from './partitioner.ts'
-import type { SendableRecord, WriteOptions } from './producer-options.ts'
+import type { ProducerRecord, WriteOptions } from './producer-options.ts'
 import { successorError } from './condition-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
@@ -86,7 +86,7 @@ export function noteFailure(conditions: SendConditions | null, error: Error): vo
 export function findRoute(
   cluster: Cluster,
   { partitioner }: { readonly partitioner: Partitioner },
-  { topic, partition }: Pick<SendableRecord, 'topic' | 'partition'>,
+  { topic, partition }: Pick<ProducerRecord, 'topic' | 'partition'>,
   key: Uint8Array | null,
   { keyUnchangedSince }: SendConditions,
 ): KeyRoute | null {

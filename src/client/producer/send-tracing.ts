@@ -1,7 +1,7 @@
 /** Publishes `send` and `sendAll` calls on the `millrace:send` tracing channel, and adds the headers that subscribers supply. */
 import { runtime } from '../runtime.ts'
 import type { Payload } from '../serde.ts'
-import type { ForwardedRecord, ProducerRecord, SendableRecord } from './producer-options.ts'
+import type { ProducerRecord } from './producer-options.ts'
 import { CapturedRecord } from './captured-record.ts'
 import { headerPairs } from './header-pairs.ts'
 
@@ -20,7 +20,7 @@ export function isSendTraced(): boolean {
 
 export function traceSend<K, V, T>(
   clientId: string,
-  given: readonly SendableRecord<K, V>[],
+  given: readonly ProducerRecord<K, V>[],
   send: (records: readonly ProducerRecord<K, V>[]) => Promise<T>,
 ): Promise<T> {
   const records = given.map((record) => (isForwarded(record) ? withHeaders(record, []) : record))
@@ -31,12 +31,12 @@ export function traceSend<K, V, T>(
   }, message)
 }
 
-function isForwarded<K, V>(record: SendableRecord<K, V>): record is ForwardedRecord<K, V> {
+function isForwarded<K, V>(record: ProducerRecord<K, V>): boolean {
   return Array.isArray(record.headers) && !record.headers.every(Array.isArray)
 }
 
 function withHeaders<K, V>(
-  record: SendableRecord<K, V>,
+  record: ProducerRecord<K, V>,
   added: readonly [string, Payload][],
 ): ProducerRecord<K, V> {
   const { topic, partition, key, value, timestamp, headers = [] } = record

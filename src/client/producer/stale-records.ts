@@ -5,12 +5,12 @@ import { CapturedRecord } from './captured-record.ts'
 import { ClientError, locationOf } from '../client-error.ts'
 import { describeBatch } from './delivery-errors.ts'
 import type { ProducerBatch } from './producer-batch.ts'
-import type { SendableRecord } from './producer-options.ts'
+import type { ProducerRecord } from './producer-options.ts'
 import type { FindStaleId } from './schema-id-guard.ts'
 
 /** Marks each waiting record with a stale schema ID, so that it fails when its turn comes. */
 export function failStaleRecords<K, V>(
-  records: readonly SendableRecord<K, V>[],
+  records: readonly ProducerRecord<K, V>[],
   findStaleId: FindStaleId,
 ): void {
   for (const record of records) {

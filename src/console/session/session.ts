@@ -48,7 +48,7 @@ export function openSession(settings: Settings, sasl?: SaslOptions): Session {
       mutations: { networkMode: 'always', gcTime: 0 },
     },
   })
-  const user = sasl === undefined ? null : sasl.mechanism === 'OAUTHBEARER' ? TOKEN_USER : sasl.username
+  const user = sasl === undefined ? null : 'token' in sasl ? TOKEN_USER : sasl.username
   return { client, admin: client.admin(), queries, isReadOnly: settings.isReadOnly, user }
 }
 

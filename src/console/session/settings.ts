@@ -1,7 +1,7 @@
 /** The settings that the broker writes into the page. */
-import type { SaslOptions } from '../../browser.ts'
+import type { SaslPasswordOptions, SaslTokenOptions } from '../../browser.ts'
 
-export type Mechanism = SaslOptions['mechanism']
+export type Mechanism = (SaslPasswordOptions | SaslTokenOptions)['mechanism']
 
 export interface Settings {
   readonly isReadOnly: boolean

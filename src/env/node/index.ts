@@ -28,7 +28,9 @@ export interface NodeEnvOptions {
   readonly isGuest?: boolean
 }
 
-export function nodeEnv(options: NodeEnvOptions = {}): Env & Required<Pick<Env, 'openObjectStore'>> {
+export function nodeEnv(
+  options: NodeEnvOptions = {},
+): Env & { readonly openObjectStore: NonNullable<Env['openObjectStore']> } {
   const { isGuest = false } = options
   const clock = new NodeClock({ isGuest })
   // The test suites set this variable, which reaches the brokers that they start.

@@ -1,6 +1,5 @@
 /** One simulated run of a program on one build: that build's simulated cluster, its clients, and the results so far. */
 import type { Client } from '../../../src/client/client.ts'
-import type { Unchecked } from '../../../src/client/unchecked.ts'
 import type { Env } from '../../../src/env/index.ts'
 import type { SimConnection } from '../../../src/env/sim/sim-connection.ts'
 import type { SimCluster } from '../../../src/sim/sim-cluster.ts'
@@ -13,7 +12,7 @@ export const PHASE_MS = 1_300_000
 const SAMPLE_STEP = 1.25
 
 /** Imports a module of the build under test, by its path in `src`. */
-export type Load = (module: string) => Promise<Unchecked>
+export type Load = (module: string) => Promise<Record<string, unknown>>
 
 export class Run extends Tally {
   readonly cluster: SimCluster

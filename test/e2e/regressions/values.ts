@@ -1,5 +1,4 @@
 /** The values of a program's records. Each follows from its record's index, so that a reader can check it without a copy. */
-import type { Unchecked } from '../../../src/client/unchecked.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import type { Records } from './programs.ts'
 
@@ -28,7 +27,7 @@ export class Values {
   }
 
   /** The records from `start` up to, but without, `end`. A key is its record's index. */
-  slice(topic: string, start: number, end: number): { topic: string; key: string; value: Unchecked }[] {
+  slice(topic: string, start: number, end: number): { topic: string; key: string; value: unknown }[] {
     return Array.from({ length: Math.min(end, this.#records.count) - start }, (_, index) => ({
       topic,
       key: String(start + index),

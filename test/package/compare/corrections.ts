@@ -3,6 +3,43 @@ import type { Correction } from './differences.ts'
 
 export const SERDE_CORRECTIONS: readonly Correction[] = []
 
-export const TYPE_CORRECTIONS: readonly Correction[] = []
+export const TYPE_CORRECTIONS: readonly Correction[] = [
+  {
+    covers: /^read ClientErrorCode: Type '"CLIENT_CLUSTER_TOO_OLD"'/,
+    note: 'the new code `CLIENT_CLUSTER_TOO_OLD`',
+  },
+  {
+    covers: /^import \w+: .* no exported member '(SendableRecord|ForwardedRecord|ClientArguments)'/,
+    note: 'Replace `SendableRecord` and `ForwardedRecord` with `ProducerRecord`, and `ClientArguments<Options>` with `Options`',
+  },
+  {
+    covers: /^read (HeadersInput|SaslOptions|TestClientOptions\.sasl):/,
+    note: 'Handle both forms where you read a `HeadersInput` or `SaslOptions`',
+  },
+  {
+    covers: /^call (Keys\.watch|Transaction\.send(All)?): Expected 0 type arguments/,
+    note: 'Pass no type argument to `keys.watch`',
+  },
+  {
+    covers: /^implement Keys\.watch: Property 'ready' is missing/,
+    note: 'A test double of `watch` needs `ready`',
+  },
+  { covers: /^construct BucketRestoreResult:/, note: 'Add `pointId` to a `BucketRestoreResult`' },
+  { covers: /^read SchemaExport\.isForeign:/, note: 'drop `isForeign` from a `SchemaExport`' },
+  {
+    covers:
+      /^import index: .* no exported member 'BrokerView'|^\w+ (BrokerOptions\.(features|observer)|ClusterBroker\.adapt)\b/,
+    note: "Use an admin client or `metrics()` instead of a broker's internals",
+  },
+  {
+    covers:
+      /^import browser: .* no exported member (named )?'(([cC]onsumer|[pP]roducer|Transaction)Config|rackOf|checkStart|(SHARED|CONSUMER)_OPTIONS)'|^implement (rackOf|checkStart|(Consumer|Producer)Config\.\w+):/,
+    note: 'Import no internal types from `millrace/browser`',
+  },
+  {
+    covers: /^(call decodeRequest|read (ApiKey|ApiName|RequestFrame)):/,
+    note: 'Add a default case where you switch over the APIs of `millrace/protocol`',
+  },
+]
 
 export const COMMAND_CORRECTIONS: readonly Correction[] = []

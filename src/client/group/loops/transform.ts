@@ -22,7 +22,7 @@ import { wholeNumber } from '../../client-options.ts'
 import type { Cluster } from '../../cluster/cluster.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
 import type { Consumer } from '../../consumer/consumer.ts'
-import type { SendableRecord } from '../../producer/producer-options.ts'
+import type { ProducerRecord } from '../../producer/producer-options.ts'
 import { Producer } from '../../producer/producer.ts'
 import { TransactionError } from '../../producer/transaction/transaction-error.ts'
 import type { Transaction } from '../../producer/transaction/transaction.ts'
@@ -37,7 +37,7 @@ import type { InFlightWork, TopicPartitionState, Progress } from '../commits/pro
 import { drainTimeoutOf } from '../run-options.ts'
 
 /** The records to produce for one input record: one, several or none. */
-export type TransformOutput<K, V> = SendableRecord<K, V> | readonly SendableRecord<K, V>[] | null | undefined
+export type TransformOutput<K, V> = ProducerRecord<K, V> | readonly ProducerRecord<K, V>[] | null | undefined
 
 /**
  * Computes the output of one record. It is called again for the same record if the transaction aborts. The signal is
@@ -230,7 +230,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     const { cluster, engine, progress } = this.#ports
     if (this.#handover.isStopping) return
     const startMs = cluster.ports.clock.monotonicMs()
-    const held: SendableRecord<OutK, OutV>[] | null = startMs < this.#holdBackUntilMs ? [] : null
+    const held: ProducerRecord<OutK, OutV>[] | null = startMs < this.#holdBackUntilMs ? [] : null
     let heldBytes = 0
     let lastSend: Promise<unknown> = Promise.resolve()
     const handle = tracedHandler<K, V>(

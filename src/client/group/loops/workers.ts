@@ -19,7 +19,6 @@ import { onAbort } from '../../../base/on-abort.ts'
 import type { DecodedRecords } from '../../consumer/assigned-partition.ts'
 import { TURN_MS } from '../../consumer/consumer-loops.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
-import type { Unchecked } from '../../unchecked.ts'
 import type { InFlightWork, TopicPartitionState } from '../commits/progress.ts'
 import { hasFinished, type Step, type UnfinishedCall } from '../failures/call-outcomes.ts'
 import { asDelivered, startWorker, type RunPorts, type Worker } from './start-worker.ts'
@@ -33,7 +32,7 @@ import { asDelivered, startWorker, type RunPorts, type Worker } from './start-wo
 export type RecordHandler<K, V> = (
   record: ConsumerRecord<K, V>,
   context: { readonly signal: AbortSignal },
-) => Unchecked
+) => unknown
 
 /**
  * Processes one batch for `runBatches`. The array is never empty, and the handler may change or keep it. The result and
@@ -42,7 +41,7 @@ export type RecordHandler<K, V> = (
 export type BatchHandler<K, V> = (
   records: ConsumerRecord<K, V>[],
   context: { readonly signal: AbortSignal },
-) => Unchecked
+) => unknown
 
 /** A turn: the period in which one worker processes the records of one partition. */
 interface Turn<K, V> extends Worker {

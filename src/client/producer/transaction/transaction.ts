@@ -12,7 +12,7 @@ import { checkList, INT64_MAX, show } from '../../check-options.ts'
 import { ClientError, toError } from '../../client-error.ts'
 import { wholeNumber } from '../../client-options.ts'
 import type { GroupMetadata, OffsetToCommit } from '../../cluster/commit-types.ts'
-import type { DeliveredRange, Delivery, SendableRecord, WriteOptions } from '../producer-options.ts'
+import type { DeliveredRange, Delivery, ProducerRecord, WriteOptions } from '../producer-options.ts'
 import type { Payload } from '../../serde.ts'
 import { TransactionError } from './transaction-error.ts'
 import type { TransactionSession } from './transaction-session.ts'
@@ -47,7 +47,6 @@ export class Transaction<K = Payload, V = Payload> {
     return this.#state
   }
 
-  /* eslint-disable @typescript-eslint/no-unused-vars, @typescript-eslint/no-unnecessary-type-parameters -- See the second signature. */
   /**
    * Sends one record. `read_committed` consumers see it only after the commit.
    *
@@ -55,36 +54,13 @@ export class Transaction<K = Payload, V = Payload> {
    *   rejected.
    * @throws {TransactionError} The transaction's first failure.
    */
-  send<Options extends WriteOptions = WriteOptions>(
-    record: SendableRecord<K, V>,
-    options?: NoInfer<Options>,
-  ): Promise<Delivery>
-  /**
-   * An overload with the same behavior. The compiler erases type parameters when it compares overloads, so `records.map(tx.send,
-   * tx)` compiles although it passes an index. Both overloads declare a type parameter, because the parameters of a test double
-   * would otherwise get no types.
-   */
-  send<_Options extends WriteOptions = WriteOptions>(
-    record: SendableRecord<K, V>,
-    options?: WriteOptions,
-  ): Promise<Delivery>
-  send(record: SendableRecord<K, V>, options?: WriteOptions): Promise<Delivery> {
+  send(record: ProducerRecord<K, V>, options?: WriteOptions): Promise<Delivery> {
     return this.#write(() => this.#sink.send(record, options))
   }
 
   /** Sends many records with one promise, which is faster than calling `send` for each. */
-  sendAll<Options extends WriteOptions = WriteOptions>(
-    records: readonly SendableRecord<K, V>[],
-    options?: NoInfer<Options>,
-  ): Promise<readonly DeliveredRange[]>
-  /** An overload with the same behavior. See `send` for its purpose. */
-  sendAll<_Options extends WriteOptions = WriteOptions>(
-    records: readonly SendableRecord<K, V>[],
-    options?: WriteOptions,
-  ): Promise<readonly DeliveredRange[]>
-  /* eslint-enable @typescript-eslint/no-unused-vars, @typescript-eslint/no-unnecessary-type-parameters */
   sendAll(
-    records: readonly SendableRecord<K, V>[],
+    records: readonly ProducerRecord<K, V>[],
     options?: WriteOptions,
   ): Promise<readonly DeliveredRange[]> {
     return this.#write(() => this.#sink.sendAll(records, options))
