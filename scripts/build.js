@@ -3,10 +3,11 @@
  * neither the sources nor its own output changed. Types are checked separately, by `npm run types`.
  */
 import { spawnSync } from 'node:child_process'
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { hashSources, readStamp, writeStamp } from './build-stamp.js'
+import { copyReachedDeclarations } from './declarations.js'
 
 process.chdir(join(import.meta.dirname, '..'))
 
@@ -15,7 +16,7 @@ const COMMAND = join('dist', 'cli', 'main.js')
 
 /** In execution order: the compiler also writes COMMAND, which the `node` step replaces with the bundled command. */
 const STEPS = {
-  modules: { outputs: ['dist/src', 'dist/cli', 'dist/bench'], except: COMMAND, run: compile },
+  modules: { outputs: ['dist/src', 'dist/cli', 'dist/bench', 'dist/types'], except: COMMAND, run: compile },
   node: { outputs: ['dist/lib', COMMAND], run: () => bundle('scripts/vite.node.config.ts') },
   browser: { outputs: ['dist/browser'], run: () => bundle('scripts/vite.browser.config.ts') },
   console: { outputs: ['dist/console'], run: () => bundle('scripts/vite.console.config.ts') },
@@ -38,6 +39,8 @@ function compile({ isIntact }) {
   const env = { GOGC: '400', ...process.env }
   const { status } = spawnSync(process.execPath, [tsc, ...flags], { stdio: 'inherit', env })
   if (status !== 0) process.exit(1)
+  rmSync('dist/types', { recursive: true, force: true })
+  copyReachedDeclarations(JSON.parse(readFileSync('package.json', 'utf8')).exports, '.')
 }
 
 /** @param {string} configFile @param {string} mode */

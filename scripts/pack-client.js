@@ -5,6 +5,7 @@ import { isBuiltin } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { build } from 'vite'
+import { copyReachedDeclarations } from './declarations.js'
 
 /** Each export of the client's package, and the export of `millrace` that it equals. */
 const EXPORTS = {
@@ -47,17 +48,6 @@ function lazyPackagesOf(code) {
   return Array.from(code.matchAll(/\b(?:import|require)\("([^".][^"]*)"\)/g), ([, name]) => name)
 }
 
-/** @param {string[]} entries */
-function copyDeclarations(entries) {
-  const files = new Set(entries.map((entry) => join(entry)))
-  for (const file of files) {
-    const text = readFileSync(file, 'utf8')
-    write(file, text)
-    for (const [, path] of text.matchAll(/(?:\bfrom |\bimport ?\(?)["'](\.[^"']*)\.ts["']/g))
-      files.add(join(dirname(file), `${path}.d.ts`))
-  }
-}
-
 /** Source maps would be a quarter of the installation. @param {string} folder */
 function copyWithoutSourceMaps(folder) {
   for (const name of readdirSync(folder).filter((each) => !each.endsWith('.map')))
@@ -72,7 +62,7 @@ try {
   const isImported = (/** @type {string} */ name) =>
     imported.some((path) => !isBuiltin(path) && `${path.replace(/^#/, '')}/`.startsWith(`${name}/`))
   const exports = Object.fromEntries(Object.entries(EXPORTS).map(([own, same]) => [own, full.exports[same]]))
-  copyDeclarations(Object.values(exports).map(({ types }) => types))
+  copyReachedDeclarations(exports, stage)
   COPIED.forEach(copyWithoutSourceMaps)
   cpSync('LICENSE', join(stage, 'LICENSE'))
   cpSync('scripts/client-readme.md', join(stage, 'README.md'))

@@ -107,7 +107,7 @@ describe('TypeScript samples', () => {
   const sources = new Map(
     Object.entries(manifest.exports).flatMap(([name, entry]) => {
       if (typeof entry === 'string') return []
-      const source = entry.types.replace('./dist/', '').replace(/\.d\.ts$/, '.ts')
+      const source = entry.types.replace('./dist/types/', 'src/').replace(/\.d\.ts$/, '.ts')
       return [[posix.join('millrace', name), source] as const]
     }),
   )

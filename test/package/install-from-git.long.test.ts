@@ -17,7 +17,7 @@ it('installs the library, types and command', async () => {
   expect((await succeed(target, process.execPath, '-p', "require('millrace').Client.name")).out).toBe(
     'Client\n',
   )
-  expect(existsSync(join(target, 'node_modules/millrace/dist/src/index.d.ts'))).toBe(true)
+  expect(existsSync(join(target, 'node_modules/millrace/dist/types/index.d.ts'))).toBe(true)
 })
 
 it('installs the command globally', async () => {
