@@ -42,4 +42,9 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
   },
 ]
 
-export const COMMAND_CORRECTIONS: readonly Correction[] = []
+export const COMMAND_CORRECTIONS: readonly Correction[] = [
+  {
+    covers: /cluster features \.json\.millrace\.version\.minLevel: 1 became 9$/,
+    note: 'Brokers serve only at feature level 9 or 10',
+  },
+]
