@@ -33,6 +33,10 @@ const KINDS = {
   'other-source': ['error', 'Correct --source, or use another mirror name and other topics'],
   expired: ['error', `Raise the source’s retention or the mirror’s rate. To accept the gap, ${RESYNC}`],
   'target-has-data': ['error', 'Delete the target’s topic, or leave it out with --exclude'],
+  'reserved-name': [
+    'error',
+    'Copy it to another name with "millrace backup" and "millrace restore --prefix", and leave it out with --exclude',
+  ],
   'needs-return': ['error', 'Run "millrace mirror return"'],
   'partition-count': ['error', 'Add partitions at the source, or delete the target’s topic'],
   loop: ['error', 'Stop one of the mirrors, or leave the topic out with --exclude'],

@@ -1,5 +1,6 @@
 /** Why a topic cannot be copied, as far as the metadata of both clusters shows. Pure. */
 import type { MirrorFinding } from '../health/mirror-status.ts'
+import { RESERVED_TOPIC_NAMES } from '../metadata/topic-name.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { finding, type FindingCode } from './findings.ts'
 import type { Link, Topic } from './side.ts'
@@ -33,6 +34,8 @@ export function findObstacle(
       return isNamed
         ? cannot('source-denied', 'the source has no such topic, or does not let the mirror describe it')
         : 'nothing to do'
+    if (RESERVED_TOPIC_NAMES.includes(name))
+      return cannot('reserved-name', 'the target needs that name for an internal topic')
     if (link !== undefined) return cannot('target-has-data', 'the target’s topic has other records')
     if (seen.switchedTopics.get(name) === topic.topicId)
       return cannot('switched-before', 'it was switched, and deleted here since')

@@ -1,5 +1,4 @@
 /** Reads the topics of both clusters, and their mirror states. */
-import { RESERVED_TOPIC_NAMES } from '../metadata/topic-name.ts'
 import { MirrorState, type MirroredTopic } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, MirrorError } from './findings.ts'
 import type { Link, Sides, Topic } from './side.ts'
@@ -38,7 +37,6 @@ export async function survey({ mirror, source, target, signal }: Sides): Promise
     ])
   const sourceLinks = isSourceMillrace ? await atSource(source.listLinks(signal)) : new Map<string, Link>()
   const sourceTopics = await atSource(source.listTopics(signal))
-  for (const name of RESERVED_TOPIC_NAMES) sourceTopics.delete(name)
   const [targetTopics, links] = [await target.listTopics(signal), await target.listLinks(signal)]
   return {
     mirror,

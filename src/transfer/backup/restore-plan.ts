@@ -282,7 +282,11 @@ export function newTopic({ name, saved, replicationFactor }: TopicPlan, configs:
 
 function checkTarget(name: string, replicationFactor: number, brokerCount: number): void {
   if (isInternalTopic(name) || LEVEL_3_TOPICS.includes(name))
-    throw new TransferError('usage', `Cannot restore ${name}: it is an internal topic`)
+    throw new TransferError(
+      'usage',
+      `Cannot restore ${name}: it is an internal topic's name`,
+      'Nothing was written. Restore it under another name with --prefix, or select the other topics with --topic',
+    )
   if (replicationFactor <= brokerCount) return
   throw new TransferError(
     'failed',

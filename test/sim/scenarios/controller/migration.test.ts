@@ -12,6 +12,7 @@ import {
 import { KEYS_TOPIC, SCHEMAS_TOPIC } from '../../../../src/metadata/topic-name.ts'
 import { newPartitionRecord } from '../../../../src/controller/placement.ts'
 import { numbered, readIds, sendEach } from '../../support/records.ts'
+import { MirrorWorld } from '../../support/mirror-world.ts'
 import { SESSION_MS, SimCluster } from '../../support/sim-cluster.ts'
 
 const SENT = numbered('a', 10)
@@ -120,7 +121,7 @@ it('M17: the controller stops beside old brokers that are no voters, and migrate
   await cluster.pass(2 * SESSION_MS)
   cluster.host(1).features = undefined
   await expect(cluster.run(cluster.revive(cluster.host(1))), 'M17').rejects.toThrow(
-    /below feature level 9, and nodes 2, 3 run an earlier release\. Run "millrace cluster upgrade" first/,
+    /below feature level 9, and nodes 2, 3 run an earlier release\. Start this node on its previous release, .* run "millrace cluster upgrade" first/,
   )
   cluster.ended.pop()
   expect(migrations(cluster), 'M17').toEqual([])
@@ -164,3 +165,24 @@ it.each([KEYS_TOPIC, SCHEMAS_TOPIC])(
     await expect(cluster.run(client.admin().deleteTopics([name]))).rejects.toThrow('internal')
   },
 )
+
+it("M17: a mirror reports a user's topic with an internal name, and refuses to switch without it", async () => {
+  const topicId = 'UsersTopicxxxxxxxxxxxA'
+  const { cluster, lower } = await startOld(2, {}, (image) => [
+    { kind: 'topic', name: KEYS_TOPIC, topicId },
+    newPartitionRecord(image, topicId, 0, [1, 2, 3]),
+  ])
+  await lower()
+  killAll(cluster)
+  await startAllNew(cluster)
+  const world = Object.assign(new MirrorWorld(), { east: cluster, simulation: cluster.simulation })
+  const settings = { 'cluster.id': 'simulated-cluster-0002' }
+  world.west = new SimCluster({ settings, beside: { simulation: cluster.simulation, prefix: 'w' } })
+  await world.west.begun()
+  const mirror = world.follow()
+  await world.pass(5000)
+  expect(mirror.errors()).toEqual([`reserved-name ${KEYS_TOPIC}`])
+  await mirror.stop()
+  expect(await world.refusal('switch')).not.toEqual([])
+  await world.command('switch', cluster, world.west, { filter: { topics: [], excluded: [KEYS_TOPIC] } })
+})
