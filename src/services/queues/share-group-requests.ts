@@ -90,6 +90,13 @@ export async function handleDescribeShareGroupOffsets(
       services,
       query.groupId,
       async (shard) => {
+        // Such a client would ignore packed retries.
+        if (query.includeDelivery && !query.acceptsPackedRetries)
+          return shareGroupFailures.describeOffsets(query.groupId, {
+            errorCode: errorCode('UNSUPPORTED_VERSION'),
+            errorMessage:
+              'Cannot describe the delivery state: the client is older than 0.8.0, and its copy could lack jobs. Upgrade the client',
+          })
         const states = await shard.shareStates.describe(query)
         const topics = await Promise.all(states.map((topic) => describeTopic(services, topic, query)))
         return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
@@ -147,14 +154,12 @@ async function withShard<Result>(
 async function describeTopic(
   services: QueueServices,
   { topicName, topicId, states: stored }: TopicStates,
-  { includeDelivery, acceptsPackedRetries }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
+  { includeDelivery }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<GroupOffsets['topics'][number]> {
   const { shares } = services
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
   const responding = await shares.logStarts.refresh(topicName, states)
-  // An older client would ignore packed retries, so that its copy of the queue would lack jobs.
-  const isRefused = includeDelivery && !acceptsPackedRetries
   // Read the delivery states before querying the leaders for end offsets. The states keep changing, and this order ensures that
   // no end offset is older than its state.
   const described = states.map((state, index) => ({
@@ -166,12 +171,7 @@ async function describeTopic(
       startOffset: state.startOffset,
       leaderEpoch: state.head.leaderEpoch,
       errorCode: errorCode(includeDelivery && checked[index] === null ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
-      ...(includeDelivery && !isRefused ? { delivery: state.toDelivery() } : {}),
-      ...(isRefused && {
-        errorCode: errorCode('UNSUPPORTED_VERSION'),
-        errorMessage:
-          'Cannot describe the delivery state: the client is older than 0.8.0, and its copy could lack jobs. Upgrade the client',
-      }),
+      ...(includeDelivery ? { delivery: state.toDelivery() } : {}),
       reachedLimit: state.reachedLimit,
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
       delayedCount: state.countDelayed(services.clock.wallTimeMs()),

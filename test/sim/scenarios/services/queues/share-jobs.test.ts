@@ -200,7 +200,7 @@ describe('jobs', () => {
         groups: [{ groupId: GROUP, topics: null, includeDelivery: true, acceptsPackedRetries }],
       })
     // A client that would ignore packed retries must not copy the state.
-    expect((await describeDelivery(false)).groups[0].topics[0].partitions[0].errorMessage).toMatch(/Upgrade/)
+    expect((await describeDelivery(false)).groups[0].errorMessage).toMatch(/Upgrade/)
     const { groups } = await describeDelivery(true)
     await a.heartbeat(-1)
     expect(await callCoordinator(cluster, 'AlterShareGroupOffsets', 0, groups[0])).toMatchObject({
