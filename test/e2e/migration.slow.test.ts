@@ -69,7 +69,7 @@ it('M17: a node joins 0.8.0 once that is finalized, although its own metadata is
   const { cluster, writeAndCheck, restartAll } = await start(8)
   await restartAll([1, 2, 3], await buildPreviousRelease(9))
   await cluster.broker(1).stop()
-  await expect(cluster.broker(1).restart(MAIN)).rejects.toThrow('Run "millrace cluster upgrade" first')
+  await expect(cluster.broker(1).restart(MAIN)).rejects.toThrow('run "millrace cluster upgrade" first')
   expect(await writeAndCheck()).toBe(8)
 
   expect(await runCommand(['cluster', 'upgrade', '--yes', '-b', cluster.broker(2).bootstrap])).toMatchObject({

@@ -16,9 +16,9 @@ import { BrokerError } from '../broker-error.ts'
 
 /** What to do with a node that cannot join a cluster of a release before 0.8.0. */
 export const STOP_ALL_REMEDY =
-  'Stop all nodes, then start them on this release. Until then, this node can run its previous release again: its data directory is unchanged'
+  'If the cluster has already migrated, stop that release and start this node again. Otherwise stop all nodes, then start them on this release. Until then, this node can run its previous release: its data directory is unchanged'
 /** The same for a cluster of 0.8.0 that was never finalized. */
-export const FINALIZE_REMEDY = `Run "millrace cluster upgrade" first, then start this node again. Or stop all nodes, then start them on this release. The data directory still works with the previous release`
+export const FINALIZE_REMEDY = `Start this node on its previous release, which can still use its data directory, and run "millrace cluster upgrade" first. Or stop all nodes, then start them on this release`
 
 /**
  * Connects once to each other node. A broker that is no voter might otherwise go unnoticed until the migration is done.
@@ -57,6 +57,6 @@ function refusal(nodeIds: readonly number[], remedy: string): BrokerError {
   const nodes = ids.length === 1 ? `node ${ids[0]} runs` : `nodes ${ids.join(', ')} run`
   return new BrokerError(
     'BROKER_REFUSED',
-    `Cannot join the cluster: it is below feature level ${FLOOR_LEVEL}, and ${nodes} an earlier release. ${remedy}`,
+    `Cannot join the cluster: this node's metadata is below feature level ${FLOOR_LEVEL}, and ${nodes} an earlier release. ${remedy}`,
   )
 }

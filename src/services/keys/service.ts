@@ -39,10 +39,7 @@ export const keyService: ServiceDefinition<
         findObstacle: () =>
           keys.isEnabled
             ? null
-            : outcomeOf(
-                'INVALID_TOPIC_EXCEPTION',
-                `Cannot use the key store: ${describeTakenName(KEYS_TOPIC)}`,
-              ),
+            : outcomeOf('INVALID_REQUEST', `Cannot use the key store: ${describeTakenName(KEYS_TOPIC)}`),
       },
       stateKinds: [keyKind],
       metrics: () => keyFamilies(keys),
