@@ -45,7 +45,7 @@ export function findTextFault(
   return {
     line,
     cause: `a key or name has the invisible character U+${code}`,
-    remedy: 'Delete it, or replace it with a plain space',
+    remedy: `Delete it, or replace it with a plain space. If it is meant, write it as \\u${code} (in YAML, within double quotes)`,
   }
 }
 

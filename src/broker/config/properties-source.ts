@@ -5,6 +5,7 @@
  */
 import { Properties } from 'properties-file/parser'
 import { describeTextFault, findTextFault, type TextFault } from '../../base/decode-text.ts'
+import { parseUserList } from '../../base/jaas.ts'
 import { ConfigError, quote } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 
@@ -42,7 +43,9 @@ export function readProperties(
     const name = unmask(node.key)
     // A trailing comment is checked later, and only if it turns out to be part of the value.
     const written = unmask(node.rawLines.join('\n')).replace(/\s#.*$/, '')
-    const fault = findTextFault(written, 'value') ?? findTextFault(name, 'name')
+    const fault =
+      findTextFault(written, 'value') ??
+      findTextFault(name + usersIn(name, unmask(node.escapedValue)), 'name')
     if (fault !== null) {
       refuse(fault, node.startingLineNumber)
       // Stop here. The next line may continue a secret on this one, and must not be quoted as an unknown key.
@@ -85,4 +88,10 @@ function maskLiteralBackslashes(text: string, isKnownKey: (name: string) => bool
 
 function unmask(text: string): string {
   return text.replaceAll(MASK, '\\').trim()
+}
+
+/** Returns the part of a setting's value that names users. */
+function usersIn(key: string, value: string): string {
+  if (key === 'super.users') return value.replace(/\s#.*$/, '')
+  return key.endsWith('sasl.bootstrap.users') ? [...(parseUserList(value)?.keys() ?? [])].join() : ''
 }

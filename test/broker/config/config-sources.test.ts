@@ -107,6 +107,8 @@ describe('Kafka’s keys', () => {
     ['zookeeper.connect=z:2181\nbroker.id=2', 'would not join'],
     [`${node}controller.quorum.bootstrap.servers=other:9093`, 'Set controller.quorum.voters'],
     ['max.connections.per.ip=0', 'no client could connect'],
+    ['super.users=User:admin\u200b', 'U+200B'],
+    ['sasl.bootstrap.users=admin\u200b="secret-of-admin"', 'U+200B'],
   ])('rejects %j', (text, cause) => expect(() => load(text)).toThrow(cause))
 
   it('names inert keys and never shows their values', () => {
