@@ -81,6 +81,20 @@ export const handleShareGroupDescribe: Handler<'ShareGroupDescribe', QueueServic
   return { groups: await Promise.all(groups) }
 }
 
+/** Whether the client knows each packed form in the response. It would ignore the others. */
+function isReadable(
+  topics: GroupOffsets['topics'],
+  { acceptsPackedMarks, acceptsPackedRetries }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
+): boolean {
+  return topics.every(({ partitions }) =>
+    partitions.every(
+      ({ delivery }) =>
+        (acceptsPackedMarks || !delivery?.marks?.length) &&
+        (acceptsPackedRetries || !delivery?.retries?.length),
+    ),
+  )
+}
+
 export async function handleDescribeShareGroupOffsets(
   services: QueueServices,
   request: RequestOf<'DescribeShareGroupOffsets'>,
@@ -90,16 +104,14 @@ export async function handleDescribeShareGroupOffsets(
       services,
       query.groupId,
       async (shard) => {
-        // Such a client would ignore packed retries.
-        if (query.includeDelivery && !query.acceptsPackedRetries)
-          return shareGroupFailures.describeOffsets(query.groupId, {
-            errorCode: errorCode('UNSUPPORTED_VERSION'),
-            errorMessage:
-              'Cannot describe the delivery state: the client is older than 0.8.0, and its copy could lack jobs. Upgrade the client',
-          })
         const states = await shard.shareStates.describe(query)
         const topics = await Promise.all(states.map((topic) => describeTopic(services, topic, query)))
-        return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
+        if (isReadable(topics, query)) return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
+        return shareGroupFailures.describeOffsets(query.groupId, {
+          errorCode: errorCode('UNSUPPORTED_VERSION'),
+          errorMessage:
+            'Cannot describe the delivery state: the client is older than 0.8.0, and its copy would lack jobs. Upgrade the client',
+        })
       },
       (failure) => shareGroupFailures.describeOffsets(query.groupId, failure),
     ),

@@ -137,6 +137,20 @@ it('Q13: a mirror copies the retries', async () => {
   await mirror.stop()
 }, 120_000)
 
+it('refuses the delivery state to a client of 0.7.0 only while it has packed retries', async () => {
+  const world = await QueueWorld.start()
+  const query = { groupId: 'q', topics: null, includeDelivery: true, acceptsPackedMarks: true }
+  const describe = async () => {
+    const raw = await world.cluster.rawClient(world.cluster.hosts[0])
+    const { groups } = await world.run(raw.call('DescribeShareGroupOffsets', 1, { groups: [query] }))
+    return groups[0].errorMessage
+  }
+  await world.pass(1000)
+  expect(await describe()).toBeNull()
+  await world.run((await fail(world, 4000)).close())
+  expect(await describe()).toContain('Upgrade the client')
+})
+
 it('the text by which a mirror notices changed positions follows the packed retries, and stays short', () => {
   const textOf = (dueMs) => {
     const delivery = { nextOffset: 5000, ranges: [], spans: [], retries: packRetries(5000, dueMs) }

@@ -195,13 +195,9 @@ describe('jobs', () => {
     for (const offset of [-1, 0, 1, 2050, 2104, 2105])
       expect(await cancel(offset)).toBe('OFFSET_OUT_OF_RANGE')
     await restart()
-    const describeDelivery = (acceptsPackedRetries) =>
-      callCoordinator(cluster, 'DescribeShareGroupOffsets', 1, {
-        groups: [{ groupId: GROUP, topics: null, includeDelivery: true, acceptsPackedRetries }],
-      })
-    // A client that would ignore packed retries must not copy the state.
-    expect((await describeDelivery(false)).groups[0].errorMessage).toMatch(/Upgrade/)
-    const { groups } = await describeDelivery(true)
+    const { groups } = await callCoordinator(cluster, 'DescribeShareGroupOffsets', 1, {
+      groups: [{ groupId: GROUP, topics: null, includeDelivery: true }],
+    })
     await a.heartbeat(-1)
     expect(await callCoordinator(cluster, 'AlterShareGroupOffsets', 0, groups[0])).toMatchObject({
       storesDelivery: true,
