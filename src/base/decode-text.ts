@@ -41,11 +41,12 @@ export function findTextFault(
   if (match[0] === '\ufffd') return { line, cause: 'it has a character that cannot be decoded', remedy }
   if (match[0] === '\0')
     return { line, cause: 'it has a NUL character, as in UTF-16 without a byte order mark', remedy }
+  const escape = match[0].replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
   const code = match[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')
   return {
     line,
     cause: `a key or name has the invisible character U+${code}`,
-    remedy: `Delete it, or replace it with a plain space. If it is meant, write it as \\u${code} (in YAML, within double quotes)`,
+    remedy: `Delete it, or replace it with a plain space. If it is meant, write it as ${escape} (in YAML, within double quotes)`,
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import { Properties } from 'properties-file/parser'
 import { describeTextFault, findTextFault, type TextFault } from '../../base/decode-text.ts'
-import { parseUserList } from '../../base/jaas.ts'
+import { parseJaasUsers, parseUserList } from '../../base/jaas.ts'
 import { ConfigError, quote } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 
@@ -92,6 +92,12 @@ function unmask(text: string): string {
 
 /** Returns the part of a setting's value that names users. */
 function usersIn(key: string, value: string): string {
-  if (key === 'super.users') return value.replace(/\s#.*$/, '')
-  return key.endsWith('sasl.bootstrap.users') ? [...(parseUserList(value)?.keys() ?? [])].join() : ''
+  const uncommented = value.replace(/\s#.*$/, '')
+  if (key === 'super.users') return uncommented
+  const parse = key.endsWith('sasl.bootstrap.users')
+    ? parseUserList
+    : key.endsWith('sasl.jaas.config')
+      ? parseJaasUsers
+      : null
+  return [...((parse?.(value) ?? parse?.(uncommented))?.keys() ?? [])].join()
 }

@@ -107,6 +107,9 @@ describe('Kafka’s keys', () => {
     ['zookeeper.connect=z:2181\nbroker.id=2', 'would not join'],
     [`${node}controller.quorum.bootstrap.servers=other:9093`, 'Set controller.quorum.voters'],
     ['max.connections.per.ip=0', 'no client could connect'],
+    ['sasl.bootstrap.users=admin\u200b="secret-of-admin" # the admin', 'U+200B'],
+    ['sasl.jaas.config=PlainLoginModule required user_admin\u200b="secret-of-admin";', 'U+200B'],
+    ['super.users=User:a\u{e0067}', 'write it as \\udb40\\udc67'],
     ['super.users=User:admin\u200b', 'U+200B'],
     ['sasl.bootstrap.users=admin\u200b="secret-of-admin"', 'U+200B'],
   ])('rejects %j', (text, cause) => expect(() => load(text)).toThrow(cause))
