@@ -1,17 +1,27 @@
-/** The commit metadata that a group member stores when the application gives none. See group/commits/partition-baseline.ts. */
-const PREFIX = 'millrace.partitions='
-const BASELINE = /^millrace\.partitions=(\d{1,9})$/
+/**
+ * The commit metadata that a group member stores when the application gives none: `millrace.partitions=<count>`
+ * (group/commits/partition-baseline.ts), `;millrace.finished=<text>` (finished-records.ts), both, or neither.
+ */
+const OWN_METADATA = /^(?:millrace\.partitions=(\d{1,9}))?(?:;millrace\.finished=(.*))?$/
 
 export function baselineMetadata(partitionCount: number): string {
-  return `${PREFIX}${partitionCount}`
+  return `millrace.partitions=${partitionCount}`
+}
+
+export function finishedMetadata(text: string): string {
+  return text === '' ? '' : `;millrace.finished=${text}`
 }
 
 export function findBaseline(metadata: string | null): number | null {
-  const match = BASELINE.exec(metadata ?? '')
-  return match === null ? null : Number(match[1])
+  const count = OWN_METADATA.exec(metadata ?? '')?.[1]
+  return count === undefined ? null : Number(count)
 }
 
-/** Returns the commit metadata as the application gave it. The client's own default text (`millrace.partitions=N`) becomes ''. */
+export function finishedTextOf(metadata: string | null): string {
+  return OWN_METADATA.exec(metadata ?? '')?.[2] ?? ''
+}
+
+/** Returns the commit metadata as the application gave it. The client's own text becomes ''. */
 export function applicationMetadata<T extends string | null>(metadata: T): T | '' {
-  return findBaseline(metadata) === null ? metadata : ''
+  return metadata !== null && OWN_METADATA.test(metadata) ? '' : metadata
 }

@@ -5,7 +5,6 @@
 import type { BytesView } from '../records/record-reader.ts'
 import type { CallContext } from '../env/call-context.ts'
 import type { Diagnostics } from '../env/diagnostics.ts'
-import type { SignalListeners } from '../env/signal-listeners.ts'
 import type { NodeStreams } from '../env/streams.ts'
 
 interface Runtime {
@@ -15,7 +14,6 @@ interface Runtime {
   preventTransfer: ((buffer: ArrayBufferLike) => void) | null
   diagnostics: Diagnostics | null
   streams: NodeStreams | null
-  signalListeners: SignalListeners | null
   /** The leases of the locks whose `work` callback the current code runs in. */
   heldLocks: CallContext<readonly object[]> | null
   /** Identifies the series of handler calls (a turn of a group's `run`) in which the current code runs. */
@@ -27,7 +25,6 @@ export const runtime: Runtime = {
   preventTransfer: null,
   diagnostics: null,
   streams: null,
-  signalListeners: null,
   heldLocks: null,
   handlerTurn: null,
 }

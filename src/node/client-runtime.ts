@@ -3,7 +3,6 @@ import { runtime } from '../client/runtime.ts'
 import { RecordBuffer, type NodeBytes } from '../env/node/record-buffer.ts'
 import { nodeDiagnostics } from '../env/node/diagnostics.ts'
 import { NodeCallContext } from '../env/node/node-call-context.ts'
-import { findSignalListeners } from '../env/node/node-signal-listeners.ts'
 import { nodeStreams } from '../env/node/node-streams.ts'
 import { findTransferGuard } from '../env/node/untransferable.ts'
 
@@ -17,6 +16,5 @@ runtime.Bytes = RecordBuffer
 runtime.preventTransfer = findTransferGuard()
 runtime.diagnostics = nodeDiagnostics
 runtime.streams = nodeStreams
-runtime.signalListeners = findSignalListeners()
 runtime.heldLocks = new NodeCallContext()
 runtime.handlerTurn = new NodeCallContext()

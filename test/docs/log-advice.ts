@@ -130,8 +130,6 @@ export const ADVICE: Readonly<Record<string, string>> = {
     "The consumer has passed over a record, as [`onDeserializeError`](../applications/client.md#records-that-fail-to-deserialize) tells it to. Correct the producer or the deserializer. The client's `deserializeError` event reports each such record.",
   'client.grace_exceeded':
     'A handler returned after a stop had aborted its signal. If it had finished its records, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) or shorten the call.',
-  'client.records_repeated':
-    'A stop, a failure or a rebalance has left `count` such records. If a stop was too short, [raise `drainTimeoutMs`](../applications/consumer-groups.md#stop-a-member) to 11 s.',
   'client.records_unsent':
     'The sends of `count` records fail with `CLIENT_CLOSED`. Await your sends before you close, or [raise `closeTimeoutMs`](client-behaviour.md#shutdown-during-an-outage).',
   'client.registration_lost':
@@ -158,9 +156,6 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.unknown_option': 'The call continues. Correct the name, or remove the option.',
   'client.unknown_record_field': 'Correct its name, and put your own data in `value` or `headers`.',
   'client.unknown_send_option': 'A misspelled condition is not checked. Correct the call.',
-  'client.unsafe_commit': 'See [`orderByKey`](../applications/consumer-groups.md#handle-keys-side-by-side).',
-  'client.unsafe_stream':
-    'A crash can lose those records. [Use `pipeTo`](../applications/client.md#write-to-a-stream).',
   'client.worker_stuck':
     'Other workers continue. With `rejectWhenStuck`, `run` rejects so that a supervisor can restart the process. See [hung handlers](queue-behaviour.md#handlers-hang).',
   'config.inert': "The config is stored for Kafka's tools. Delete it if you do not need it.",

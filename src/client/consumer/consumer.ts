@@ -35,7 +35,7 @@ import {
   type StartPosition,
   type TopicIdAssignment,
 } from './consumer-options.ts'
-import type { BadRecord } from './fetched-chunk.ts'
+import type { BadRecord, FetchedChunk } from './fetched-chunk.ts'
 import { Fetcher } from './fetcher.ts'
 import { InflationLimit, mustInflate, waitingInflatedBytes } from './inflation-limit.ts'
 import { batchLoop, recordLoop, TURN_MS, type LoopSource } from './consumer-loops.ts'
@@ -101,6 +101,8 @@ interface Member {
   onSkipped(partition: TopicPartition): void
   /** Called before each batch of a partition whose position was last set by an automatic offset reset. */
   onReset(partition: TopicPartition, origin: Origin): void
+  /** Whether an earlier owner of the partition has already dealt with the record. */
+  hasFinished(chunk: FetchedChunk, offset: number): boolean
   /** Whether only a pattern selects the topic. */
   isMatched(topic: string): boolean
 }
@@ -364,8 +366,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** @internal Returns the position if no record for the application lies between `offset` and the position, and otherwise `offset`. */
   skipEmpty({ topic, partition }: TopicPartition, offset: number): number {
-    const { decodedEndOffset, position } = this.#get(topic, partition)
-    return offset >= decodedEndOffset ? Math.max(offset, position) : offset
+    const { decodedEndOffset, inFlightOffset, position } = this.#get(topic, partition)
+    return offset >= decodedEndOffset || offset === inFlightOffset + 1 ? Math.max(offset, position) : offset
   }
 
   /**
@@ -582,7 +584,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     }
     for (let chunk = partition.currentChunk(); chunk !== null; chunk = partition.currentChunk()) {
       if (chunk.badRecord !== null) {
-        if (!this.#maySkip(partition, chunk.badRecord)) break
+        const isFinished = this.#member?.hasFinished(chunk, chunk.badRecord.record.offset) === true
+        if (!isFinished && !this.#maySkip(partition, chunk.badRecord)) break
         chunk.skipBadRecord()
         partition.position = chunk.nextOffset
         this.#member?.onSkipped(partition)

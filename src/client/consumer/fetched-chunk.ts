@@ -41,6 +41,7 @@ import {
   type Deserializers,
   type KeyAndValue,
 } from './async-deserializers.ts'
+import type { EpochStart } from './leader-epochs.ts'
 import { PlainRecord } from './plain-record.ts'
 import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
@@ -97,6 +98,7 @@ export class FetchedChunk {
   readonly nextFetchOffset: number
   /** The leader epoch of the last complete batch; -1 if there is none. */
   readonly lastLeaderEpoch: number
+  readonly epochs: EpochStart[] = []
   bytes: Uint8Array
   /** The byte position at which the complete batches end. A partial batch may follow. */
   readonly #end: number
@@ -165,7 +167,10 @@ export class FetchedChunk {
         throw this.#corrupt(`its last offset is ${lastOffset}`, baseOffsetAt(bytes, position))
       }
       nextFetchOffset = Math.max(nextFetchOffset, lastOffset + 1)
-      lastLeaderEpoch = leaderEpochAt(bytes, position)
+      const epoch = leaderEpochAt(bytes, position)
+      if (epoch !== lastLeaderEpoch || position === 0)
+        this.epochs.push({ epoch, offset: baseOffsetAt(bytes, position) })
+      lastLeaderEpoch = epoch
       position += size
     }
     this.#end = position

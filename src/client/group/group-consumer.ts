@@ -59,13 +59,13 @@ import { isDeliverable, Progress, type InFlightWork, type TopicPartitionState } 
 import {
   followReader,
   isUncommitted,
-  noteManualCommit,
   noteOrigin,
+  noteRequest,
   offsetsToCommit,
 } from './commits/processed-offset.ts'
 import { CallOutcomes } from './failures/call-outcomes.ts'
 import { Handover, type HandoverPorts } from './handover/handover.ts'
-import { nameOf } from '../cluster/leader-calls.ts'
+import { hasFinished } from '../finished-records.ts'
 import { Rebalance } from './handover/rebalance.ts'
 import { warnOfMissingTopics } from './membership/topic-names.ts'
 import { RetryPolicy } from './failures/retry-policy.ts'
@@ -89,6 +89,9 @@ import { TimeSlice } from '../time-slice.ts'
 import { runtime } from '../runtime.ts'
 import type { Producer } from '../producer/producer.ts'
 import { TransformLoop, type TransformHandler, type TransformOptions } from './loops/transform.ts'
+
+const PIPED =
+  "Cannot read a group's member through pipeline() or from(): it would commit records before they are written. Use consumer.pipeTo(writable), or commit: 'manual'"
 
 /**
  * A member's lag in one partition, in offsets. Compaction and transaction markers can make it exceed the number of
@@ -152,10 +155,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #overdue = new Map<number, 'record' | 'listener'>()
   #hasLeft = false
   #isTransforming = false
-  #hasWarnedOfStream = false
-  /** Whether the last `run` had `orderByKey`. */
-  #ordersByKey = false
-  #hasWarnedOfCommit = false
+  /** Whether the last loop was `runBatches`, or `run` with `orderByKey`. */
+  #looksAhead = false
   readonly #hasPendingRequest = (): boolean =>
     this.#membership.hasPendingHeartbeat || this.#offsets.hasPendingCommit
   #closed: Promise<void> | null = null
@@ -190,6 +191,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onReset: (partition, origin) => {
         const owned = this.#progress.get(partition)
         if (owned !== null) noteOrigin(owned, origin)
+      },
+      hasFinished: (chunk, offset) => {
+        const finished = this.#progress.get(chunk)?.finished ?? null
+        return finished !== null && hasFinished(finished, offset, chunk.epochs) === true
       },
       isMatched: (topic) => !this.#topics.includes(topic),
     })
@@ -340,7 +345,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    *
    * @throws The handler's error, if no retry option is set. With a finite `deliveryLimit` and no dead-letter topic,
    *   also when a record reaches that limit or its handler throws a `RejectError`.
-   *   The other handlers finish first. The record is then in `failedRecord`, and is
+   * The other handlers get the grace of a stop first. The record is then in `failedRecord`, and is
    *   delivered again. `run` also throws the same errors as a loop over `records`.
    */
   async run(handler: RecordHandler<K, V>, options: RunOptions<K, V> = {}): Promise<void> {
@@ -391,11 +396,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const config = given as GroupRunConfig<K, V>
     const { retry } = config
     const retries = retry === null ? null : new RetryPolicy<K, V>(cluster.ports, this.group, retry)
-    const handover = new Handover(
-      this.#handoverPorts(),
-      options.signal,
-      config.ordersByKey ? config.concurrency : 1,
-    )
+    const handover = new Handover(this.#handoverPorts(), options.signal)
     const ports: LookAheadRunPorts<K, V> = {
       ...this.#handoverPorts(),
       logger: cluster.ports.logger,
@@ -429,13 +430,15 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       if (options.signal?.aborted !== true) {
         ports.source.claim()
         this.#failedRecord = null
-        this.#ordersByKey = config.ordersByKey
+
         this.#handlers.reset(config.drainTimeoutMs)
         const deadLetterTopic = retry?.deadLetterTopic ?? null
         if (deadLetterTopic !== null && !this.#hasDeserializePolicy)
           this.#engine.loopPolicy = { deadLetterTopic }
         this.#engine.retriesCopies = retry !== null
-        await create(ports as never).run()
+        const loop = create(ports as never)
+        this.#looksAhead = loop instanceof LookAheadRun
+        await loop.run()
       }
     } finally {
       this.#runCount--
@@ -448,8 +451,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /**
    * Writes records to a Node `Writable` or a Web `WritableStream`, and commits only those whose write has completed.
-   * Use it instead of `pipeline(consumer, writable)`, which reads ahead and so commits unwritten records. Piping stops
-   * when the signal is aborted, or when the consumer or the destination closes.
+   * Piping stops when the signal is aborted, or when the consumer or the destination closes.
    *
    * @throws The error of the destination or of `map`; that record is delivered again. Otherwise as `run`.
    */
@@ -501,6 +503,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onFailed: (error: unknown) => this.#failed(error),
     }
     this.#isTransforming = true
+    this.#looksAhead = false
     this.#failedRecord = null
     const stopped = this.#loopStarted()
     try {
@@ -519,7 +522,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Commits offsets, after all earlier commits. A handler of `run` may still be running after its partition was lost.
+   * Commits offsets, after all earlier commits. An offset passes the transaction markers that follow it. In `runBatches` and with
+   * `orderByKey`, it waits at the oldest unfinished record of another call, and a later commit completes it.
+   *
+   * A handler of `run` may still be running after its partition was lost.
    * If that handler commits an offset below the group's offset, the offset is dropped with a warning.
    *
    * @param offsets - The offsets of the next records to read. Default: the processed offsets of all assigned
@@ -530,17 +536,18 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   async commit(offsets?: readonly OffsetToCommit[], options: OffsetOptions = {}): Promise<void> {
     // Check `#hasLeft` instead of `isClosed`, because `onRevoked` may still commit while the consumer is closing.
     if (this.#hasLeft) this.#checkOpen()
-    const given =
-      offsets === undefined
-        ? offsetsToCommit(this.#progress.all(), this.#engine)
-        : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
-    for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
-    const isSent = offsets === undefined ? isUncommitted : this.#staleCommits.filterFor(given)
-    if (offsets !== undefined) {
-      this.#warnOfUnsafeCommit(given)
-      noteManualCommit(given)
+    if (offsets === undefined) {
+      const processed = offsetsToCommit(this.#progress.all(), this.#engine).map((one) => {
+        const request = { offset: one.offset, metadata: undefined, isAccepted: !isUncommitted(one) }
+        return { ...one, request: (one.owned.request = request) }
+      })
+      return this.#offsets.commit(processed, options, isUncommitted)
     }
-    await this.#offsets.commit(given, options, isSent)
+    const given = offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
+    for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
+    const isTimely = this.#staleCommits.filterFor(given)
+    const sent = new Map(given.map((one) => [noteRequest(one, this.#engine, !this.#looksAhead), one]))
+    await this.#offsets.commit([...sent.keys()], options, (one) => isTimely(sent.get(one)!))
   }
 
   /** Fetches the group's committed offsets for the assigned partitions. */
@@ -686,12 +693,18 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     inner: AsyncIterableIterator<T>,
     offsetsOf: (item: T) => readonly [offset: number, nextOffset: number],
   ): AsyncIterableIterator<T> {
-    this.#warnOfStream()
+    this.#looksAhead = false
+    const isCalledByStream = (): boolean => this.#config.isAuto && runtime.streams?.isCaller() === true
+    let isPiped = isCalledByStream()
     return groupLoop(inner, this.#progress, offsetsOf, {
       slice: this.#slice,
       started: () => this.#loopStarted(),
-      iterated: () => this.#warnOfStream(),
+      iterated: () => (isPiped ||= isCalledByStream()),
       onNext: () => {
+        if (isPiped) {
+          void inner.return?.()
+          throw new ClientError('CLIENT_BAD_ARGUMENT', PIPED)
+        }
         if (this.#overdue.size > 0)
           for (const [workId, kind] of this.#overdue) if (kind === 'record') this.#workEnded(workId)
         if (!this.isClosed) this.#checkSubscribed()
@@ -713,30 +726,6 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       closeSignal: this.#closing.signal,
       hasFailed: () => this.#failure !== null,
     }
-  }
-
-  /** Warns if a commit passes an unfinished record other than the one just below it, whose handler is probably the caller. */
-  #warnOfUnsafeCommit(offsets: readonly OffsetToCommit[]): void {
-    if (!this.#ordersByKey || this.#hasWarnedOfCommit) return
-    const unsafe = offsets.find(
-      (one) => (this.#windows.get(nameOf(one))?.findOldest()?.offset ?? Infinity) < one.offset - 1,
-    )
-    if (unsafe === undefined) return
-    this.#hasWarnedOfCommit = true
-    const { topic, partition, offset } = unsafe
-    this.#cluster.ports.logger.warn(
-      'Cannot commit this offset safely with orderByKey: it passes unfinished records, which a restart would skip; call commit() without arguments',
-      { event: 'client.unsafe_commit', group: this.group, topic, partition, offset },
-    )
-  }
-
-  #warnOfStream(): void {
-    if (!this.#config.isAuto || this.#hasWarnedOfStream || runtime.streams?.isCaller() !== true) return
-    this.#hasWarnedOfStream = true
-    this.#cluster.ports.logger.warn(
-      'Cannot track writes through pipeline() or from(): records may be committed before they are written; use consumer.pipeTo(writable)',
-      { event: 'client.unsafe_stream', group: this.group },
-    )
   }
 
   /** Whether `#engine` still reads the partition: its revocation has not begun, and this group consumer is open. */

@@ -35,7 +35,7 @@ export interface RunOptions<K = unknown, V = unknown> extends ReadOptions {
   readonly concurrency?: number | undefined
   /**
    * Keeps the order only among the records of one key and partition. Other keys, and records without a key, are handled
-   * at the same time. No automatic commit passes an unfinished record. Default false.
+   * at the same time. No commit passes an unfinished record. Default false.
    */
   readonly orderByKey?: boolean | undefined
   /**
@@ -63,13 +63,13 @@ export interface RunOptions<K = unknown, V = unknown> extends ReadOptions {
    * async stack traces, `close()` waits 1,000 ms instead. Both defaults of `close()` are capped at half of the client's
    * `closeTimeoutMs`.
    *
-   * With `orderByKey` and in `runBatches`, the handlers' signals abort only 1,000 ms before that wait ends, or halfway through a
-   * wait of under 2,000 ms, and at the latest 10,000 ms after the stop.
+   * The handlers' signals abort 1,000 ms before that wait ends, or halfway through a wait of under 2,000 ms, and at the latest
+   * 10,000 ms after the stop. Without a limit on the wait, they abort after 7,000 ms.
    */
   readonly drainTimeoutMs?: number | undefined
   /**
    * How long the member waits for a handler that has exceeded `handlerTimeoutMs`, in ms. The member leaves its group at
-   * that timeout, unless that would repeat finished records of a run with `orderByKey` and retry options. After this extra time, it rejoins even if the handler is still running. The handler may then overlap
+   * that timeout, unless a run with `orderByKey` and retry options has other work under way. After this extra time, it rejoins even if the handler is still running. The handler may then overlap
    * with the retry of its record and with later records. Default 5,000 with retry options, and `Infinity` without.
    */
   readonly handlerGraceMs?: number | undefined

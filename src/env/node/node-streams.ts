@@ -4,9 +4,11 @@ import type { NodeStreams, StreamWriter } from '../streams.ts'
 
 /**
  * Matches the stack frames of `pipeline`, `Readable.from` and `ReadableStream.from`. They use an iterable exactly as `for await`
- * does, so only the stack distinguishes them. The stack is read once per loop, and only decides whether to warn.
+ * does, so only the stack distinguishes them. The stack is read once per loop.
  */
 const READ_AHEAD_FRAME = /pumpTo\w+ \(node:|node:internal\/streams\/from:|readableStreamFromIterable \(node:/
+/** Only the nearest frame of Node's own code counts. A loop that starts in a stream's callback has another one first. */
+const NODE_FRAME = /^ +at (?:.* \()?node:(?!internal\/(?:process\/task_queues|webstreams\/util)).*$/m
 const STACK_FRAMES = 20
 
 export const nodeStreams: NodeStreams = {
@@ -16,7 +18,7 @@ export const nodeStreams: NodeStreams = {
     Reflect.set(Error, 'stackTraceLimit', STACK_FRAMES) // Use `Reflect.set`, because a plain assignment throws under --frozen-intrinsics.
     const { stack = '' } = new Error()
     Reflect.set(Error, 'stackTraceLimit', limit)
-    return READ_AHEAD_FRAME.test(stack)
+    return READ_AHEAD_FRAME.test(NODE_FRAME.exec(stack)?.[0] ?? '')
   },
 }
 

@@ -45,14 +45,14 @@ it.each(Object.keys(LOOPS))('%s completes a commit between two blocking calls', 
   expect(committed).toEqual([0, 1, 2, 3])
 })
 
-it('lets the process exit after close(), although a call that began during the grace hangs', async () => {
+it('lets the process exit after close(), although a call hangs', async () => {
   const settings = { 'offsets.topic.num.partitions': '1' }
   const { bootstrap } = await BrokerProcess.forTest({ directory: temporaryDirectory('exit'), settings })
   const program = `
     const { Client, silentLogger } = await import(process.argv[1])
     const client = new Client({ bootstrap: '${bootstrap}', logger: silentLogger })
     await client.admin().createTopics([{ name: 't', partitions: 1 }])
-    await client.producer().sendAll(['a', 'a', 'b'].map((key) => ({ topic: 't', key })))
+    await client.producer().sendAll(['a', 'b', 'c'].map((key) => ({ topic: 't', key, value: key })))
     const handler = ({ offset }) => {
       if (offset === 2) void client.close()
       return new Promise((resolve) => offset !== 1 && setTimeout(resolve, 100))

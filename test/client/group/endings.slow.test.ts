@@ -59,7 +59,7 @@ const LOOPS = {
   records: ({ member, handle, signal }) => untilStopped(iterate(member.records({ signal }), handle)),
   batches: ({ member, handle, signal }) => untilStopped(iterate(member.batches({ signal }), handle)),
   run: ({ member, handle, signal }) =>
-    member.run((record, context) => (context.signal.throwIfAborted(), handle(record)), { signal }),
+    member.run((record, context) => context.signal.aborted || handle(record), { signal }),
   orderByKey: ({ member, handle, signal }) =>
     member.run((record, context) => context.signal.aborted || handle(record), { signal, orderByKey: true }),
   runBatches: ({ member, handle, signal }) =>
@@ -88,7 +88,7 @@ const ENDINGS = {
   },
   revocation: { isClean: () => true, begin: ({ member }) => member.subscribe(['idle']) },
   failure: {
-    isClean: (loop) => ['records', 'run', 'pipeTo'].includes(loop),
+    isClean: (loop) => ['records', 'run', 'orderByKey', 'pipeTo'].includes(loop),
     begin: () => Promise.reject(new Error('declined')),
   },
   loss: {
@@ -164,11 +164,17 @@ it.each(CASES)('%s, ended by a %s, on a %s topic', async (loop, ending, topic) =
     passed.filter((id) => !first.handled.includes(id)),
     'skipped',
   ).toEqual([])
-  if (ENDINGS[ending].isClean(loop)) expect(first.handled.toSorted(), 'repeated').toEqual(passed.toSorted())
   if (ending === 'reset') expect(left).toEqual([])
 
   const second = await serve('b', () => undefined)
-  expect(second.handled.toSorted()).toEqual(left.toSorted())
+  // Only `orderByKey` may skip records above the committed offset, if they have finished.
+  const isSkipped = (id) =>
+    loop === 'orderByKey' && first.handled.includes(id) && !second.handled.includes(id)
+  expect(second.handled.toSorted()).toEqual(left.filter((id) => !isSkipped(id)).toSorted())
+  if (ENDINGS[ending].isClean(loop))
+    expect([...first.handled, ...second.handled].toSorted(), 'repeated').toEqual(
+      expected.map(idOf).toSorted(),
+    )
   const ranges = await world.run(
     admin.listOffsetRanges(PARTITIONS.map((partition) => ({ topic: 't', partition }))),
   )

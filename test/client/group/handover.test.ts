@@ -1,7 +1,6 @@
-/** The grace of a stop, and what a failure or a timeout costs other records, with `orderByKey` and in `runBatches`. On virtual time. */
+/** The grace of a stop in each loop, and what a failure or a timeout costs other records. On virtual time. */
 import { describe, expect, it } from 'vitest'
-import { runtime } from '../../../src/client/runtime.ts'
-import { RejectError, text } from '../../../src/index.ts'
+import { json, RejectError, text } from '../../../src/index.ts'
 import { range, repeat, startScene, untilAborted } from './service-scene.ts'
 
 const PARTITION = { topic: 't', partition: 0 }
@@ -13,14 +12,14 @@ const QUICK_HEARTBEATS = {
 }
 const never = () => new Promise(() => undefined)
 const distinctKeys = (count) => range(count).map((index) => `k${index}`)
-const repeatCounts = (scene) => scene.events('client.records_repeated').map(({ fields }) => fields.count)
 
 describe.each([
+  ['plain run', (member, handler, options) => member.run(handler, options)],
   ['orderByKey', (member, handler, options) => member.run(handler, { ...options, orderByKey: true })],
   ['runBatches', (member, handler, options) => member.runBatches(handler, options)],
 ])('a stop of %s', (_, run) => {
   it.each([
-    ['its signal', {}, 10_000],
+    ['its signal', {}, 7_000],
     ['its signal', { drainTimeoutMs: 60_000 }, 10_000],
     ['its signal', { drainTimeoutMs: 3_000 }, 2_000],
     ['its signal', { drainTimeoutMs: 500 }, 250],
@@ -66,7 +65,7 @@ describe.each([
   )
 
   it.each([
-    ['returns within the grace', 9_000, true],
+    ['returns within the grace', 6_000, true],
     ['has not taken its signal', 20_000, false],
   ])('commits a call that %s', async (_, durationMs, takesSignal) => {
     await using scene = await startScene({ t: 1 })
@@ -79,7 +78,7 @@ describe.each([
     }
     await scene.world.run(run(scene.member(), handler, { signal: stop.signal }))
     expect(await scene.committed()).toBe(1)
-    expect(signals.map(({ reason }) => reason)).toEqual(takesSignal ? ['deploy'] : [])
+    expect(signals.map(({ aborted }) => aborted)).toEqual(takesSignal ? [false] : [])
   })
 
   it("is no failure of a handler that uses the application's own signal", async () => {
@@ -91,124 +90,145 @@ describe.each([
     await scene.world.run(run(scene.member(), handler, { ...retries, signal: stop.signal }))
     expect([errors, await scene.committed(), await scene.read('dead')]).toEqual([[], 0, []])
   })
+
+  it('starts no call, and makes no dead letter of a call that then fails', async () => {
+    await using scene = await startScene({ t: 1, dead: 1 })
+    await scene.sendKeys(['hot'])
+    const [stop, errors] = [new AbortController(), []]
+    let count = 0
+    const handler = async () => {
+      count++
+      await scene.sleep(3_000)
+      stop.abort()
+      throw new Error('the pool is closed')
+    }
+    const options = {
+      deliveryLimit: 1,
+      deadLetterTopic: 'dead',
+      onError: ({ message }) => errors.push(message),
+    }
+    const running = run(scene.member(), handler, { ...options, signal: stop.signal })
+    await scene.world.run(() => count === 1)
+    await scene.sendKeys(['hot', 'hot'])
+    await scene.world.run(running)
+    expect([count, errors, await scene.committed(), await scene.read('dead')]).toEqual([
+      1,
+      ['the pool is closed'],
+      0,
+      [],
+    ])
+  })
+})
+
+it.each([false, true])(
+  'gives other calls the grace after a failure, and commits only those that end in it (orderByKey: %s)',
+  async (orderByKey) => {
+    await using scene = await startScene({ t: 3 })
+    for (const partition of range(3)) await scene.sendKeys(['a', 'a'], partition)
+    const handler = async ({ partition }, { signal }) => {
+      await Promise.race([
+        scene.sleep([1_000, 3_000, 60_000][partition]),
+        untilAborted(signal).catch(() => undefined),
+      ])
+      if (partition === 0) throw new Error('declined')
+    }
+    await expect(
+      scene.world.run(scene.member().run(handler, { orderByKey }), { limitMs: 12_000 }),
+    ).rejects.toThrow('declined')
+    expect([await scene.committed(0), await scene.committed(1), await scene.committed(2)]).toEqual([0, 1, 0])
+  },
+)
+
+it.each([
+  ['commits the output of a call that ends in the grace', 3_000, ['0', '1']],
+  ['drops the output of a call that returns on its signal', 60_000, ['0']],
+])('a stop of transform %s', async (_, durationMs, output) => {
+  await using scene = await startScene({ t: 1, out: 1 })
+  await scene.sendKeys(['a', 'b', 'c'])
+  const [client, stop] = [scene.world.client('a'), new AbortController()]
+  const member = scene.member({ commit: 'manual', isolation: 'read_committed' }, client)
+  const handler = async ({ offset, value }, { signal }) => {
+    if (offset === 1) {
+      stop.abort()
+      await Promise.race([scene.sleep(durationMs), untilAborted(signal).catch(() => undefined)])
+    }
+    return { topic: 'out', value }
+  }
+  await scene.world.run(
+    member.transform(client.producer({ transactionalId: 'tx' }), handler, { signal: stop.signal }),
+  )
+  expect([(await scene.read('out')).map(({ value }) => value), await scene.committed()]).toEqual([
+    output,
+    output.length,
+  ])
 })
 
 describe('orderByKey', () => {
-  it('ends the grace at once when a handler fails', async () => {
-    await using scene = await startScene({ t: 1 })
-    await scene.sendKeys(['a', 'b'])
-    const stop = new AbortController()
-    const handler = async ({ offset }, { signal }) => {
-      if (offset === 0) return untilAborted(signal)
-      stop.abort()
-      await scene.sleep(100)
-      throw new Error('declined')
-    }
-    const running = scene.member().run(handler, { orderByKey: true, signal: stop.signal })
-    await scene.world.run(() => stop.signal.aborted)
-    await expect(scene.world.run(running, { limitMs: 1_000 })).rejects.toThrow('declined')
-  })
-
-  it.each([
-    ['returns', () => undefined, 0],
-    [
-      'returns through async wrappers',
-      async () => {
-        for (const index of range(50)) await index
-      },
-      0,
-    ],
-    ['fails without retry options', () => Promise.reject(new Error('the pool is closed')), 1],
-  ])(
-    'leaves a record unfinished if its call begins in the grace and %s at once',
-    async (_, skip, logCount) => {
-      await using scene = await startScene({ t: 1 })
-      await scene.sendKeys([...repeat('hot', 20), 'cold'])
-      const stop = new AbortController()
-      const handler = ({ offset }) => {
-        if (stop.signal.aborted) return skip()
-        return scene.sleep(offset === 20 ? 250 : 100).then(() => offset === 20 && stop.abort())
-      }
-      await scene.world.run(scene.member().run(handler, { orderByKey: true, signal: stop.signal }))
-      expect([await scene.committed(), repeatCounts(scene)]).toEqual([3, [logCount === 0 ? 18 : 1]])
-      expect(scene.events('client.handler_failed')).toHaveLength(logCount)
-    },
-  )
-
-  it('does not commit the skipped records of one partition because the calls of another one work', async () => {
-    await using scene = await startScene({ t: 2 })
-    const keys = [...repeat('hot', 20), 'cold']
-    const records = [0, 1].flatMap((partition) =>
-      keys.map((key) => ({ topic: 't', partition, key: key + partition, value: key })),
-    )
-    await scene.world.run(scene.driver.producer().sendAll(records))
-    const stop = new AbortController()
-    const handler = ({ partition, offset }) => {
-      if (partition === 0 && stop.signal.aborted) return undefined
-      if (partition === 0 && offset === 2) return scene.sleep(500)
-      return scene.sleep(offset === 20 ? 250 : 100).then(() => offset === 20 && stop.abort())
-    }
-    await scene.world.run(scene.member().run(handler, { orderByKey: true, signal: stop.signal }))
-    expect([await scene.committed(0), await scene.committed(1)]).toEqual([3, 21])
-  })
-
-  it('fills gaps for a handler that returns at once for most records', async () => {
-    await using scene = await startScene({ t: 1 })
-    await scene.sendKeys([...repeat('hot', 20), 'cold'])
-    const stop = new AbortController()
-    const handler = ({ offset }) => {
-      if (offset === 20) return scene.sleep(50).then(() => stop.abort())
-      return offset % 6 === 0 ? scene.sleep(100) : undefined
-    }
-    await scene.world.run(scene.member().run(handler, { orderByKey: true, signal: stop.signal }))
-    expect([await scene.committed(), repeatCounts(scene)]).toEqual([21, []])
-  })
-
-  it.each(['its signal', 'close'])(
-    'fills gaps, with retries and dead letters, at a stop by %s',
+  it.each(['its signal', 'close', 'a revocation'])(
+    'repeats nothing of a full look-ahead after a stop by %s',
     async (by) => {
-      await using scene = await startScene({ t: 1, dead: 1 })
-      await scene.sendKeys([...repeat('hot', 20), 'cold', 'cold'])
-      const [member, stop, seen] = [scene.member(), new AbortController(), []]
-      const handler = async ({ offset }) => {
-        seen.push(offset)
-        await scene.sleep(50)
-        if (offset === 20 && by === 'close') void scene.sleep(0).then(() => member.close())
-        else if (offset === 20) void scene.sleep(0).then(() => stop.abort())
-        if (offset === 5 && seen.indexOf(5) === seen.length - 1) throw new Error('later')
-        if (offset === 10 || offset === 21) throw new RejectError('never')
-      }
-      const options = { orderByKey: true, deadLetterTopic: 'dead', signal: stop.signal }
-      await scene.world.run(member.run(handler, options))
+      await using scene = await startScene({ t: 1, u: 1, dead: 1 }, QUICK_HEARTBEATS)
+      await scene.sendKeys(range(12_000).map((index) => (index % 3 === 0 ? 'hot' : `k${index}`)))
+      const [member, stop, seen] = [scene.member({ key: text }), new AbortController(), []]
+      const handlerOf =
+        (hotMs) =>
+        async ({ key, offset }) => {
+          if (key === 'hot' && hotMs > 0) await scene.sleep(hotMs)
+          seen.push(offset)
+          if (offset === 10) throw new RejectError('never')
+        }
+      const options = { orderByKey: true, deadLetterTopic: 'dead', onError() {} }
+      void member.run(handlerOf(1_000), { ...options, signal: stop.signal })
+      await scene.world.run(() => seen.length > 6_660)
+      if (by === 'its signal') stop.abort()
+      if (by === 'a revocation') member.subscribe(['u'])
+      if (by !== 'close') await scene.world.clock.advance(2_000)
       await scene.world.run(member.close())
-      const dead = (await scene.read('dead')).map(({ value }) => value)
-      expect([await scene.committed(), seen.length, dead, repeatCounts(scene)]).toEqual([
-        22,
-        23,
-        ['21', '10'],
-        [],
+      expect(await scene.committed()).toBeLessThan(30)
+      void scene.member({ key: text }).run(handlerOf(0), options)
+      await scene.world.clock.advance(10_000)
+      expect([seen.length, await scene.committed(), (await scene.read('dead')).length]).toEqual([
+        12_000, 12_000, 1,
       ])
     },
   )
 
-  it.each(['a stop', 'a revocation'])(
-    'warns once of the records that %s leaves to be repeated',
-    async (ending) => {
-      await using scene = await startScene({ t: 2, u: 1 }, QUICK_HEARTBEATS)
-      for (const partition of [0, 1])
-        await scene.sendKeys([...repeat('hot', 50), ...distinctKeys(30)], partition)
-      const [member, stop] = [scene.member({ key: text }), new AbortController()]
-      let coldCount = 0
-      const handler = ({ key }) => (key === 'hot' ? scene.sleep(1_000) : void coldCount++)
-      void member.run(handler, { orderByKey: true, signal: stop.signal })
-      await scene.world.run(() => coldCount === 60)
-      if (ending === 'a stop') stop.abort()
-      else member.subscribe(['u'])
-      await scene.world.clock.advance(15_000)
+  it('copies a record that cannot be deserialized only once', async () => {
+    await using scene = await startScene({ t: 1, dead: 1 })
+    await scene.send(['"slow"', 'not JSON', '"quick"'])
+    for (const hang of [untilAborted, () => undefined]) {
+      const member = scene.member({ value: json() })
+      void member.run(({ offset }, { signal }) => offset === 0 && hang(signal), {
+        orderByKey: true,
+        deadLetterTopic: 'dead',
+      })
+      await scene.world.clock.advance(3_000)
       await scene.world.run(member.close())
-      expect(repeatCounts(scene)).toEqual([60])
-    },
-  )
+    }
+    expect([await scene.committed(), (await scene.read('dead')).length]).toEqual([3, 1])
+  })
+
+  it('commits without the finished records if the coordinator refuses their size', async () => {
+    await using scene = await startScene({ t: 2 }, { settings: { 'offset.metadata.max.bytes': '100' } })
+    for (const partition of [0, 1])
+      await scene.sendKeys(
+        range([5, 900][partition]).map((index) => (index % 2 === 1 ? 'hot' : `k${index}`)),
+        partition,
+      )
+    const member = scene.member({ key: text })
+    void member.run(({ key }, { signal }) => key === 'hot' && untilAborted(signal), { orderByKey: true })
+    await scene.world.clock.advance(3_000)
+    await scene.world.run(member.close())
+    expect([
+      await scene.committed(0),
+      await scene.committed(1),
+      scene.events('client.commit_failed'),
+    ]).toEqual([1, 1, []])
+    const counts = [0, 0]
+    void scene.member().run(({ partition }) => counts[partition]++, { orderByKey: true })
+    await scene.world.clock.advance(3_000)
+    expect(counts).toEqual([2, 899])
+  })
 
   it.each([
     ['honours', untilAborted],
@@ -238,28 +258,23 @@ describe('orderByKey', () => {
     const options = { orderByKey: true, concurrency: 20, deadLetterTopic: 'dead', retryBackoffMaxMs: 10 }
     void scene.member({ handlerTimeoutMs: 1_000 }).run(handler, options)
     await scene.world.clock.advance(20_000)
-    // Without a source for each signal, as on Node 24.16, the calls of a partition share their abort.
-    expect(count).toBe(runtime.signalListeners?.countFollowers ? 2_999 : Math.max(count, 2_999))
+    expect(count).toBe(2_999)
     expect(await scene.committed()).toBe(3_000)
   })
 
-  it.each([
-    ['every call fails', () => true, []],
-    ['single records fail', (offset) => [1, 14, 15].includes(offset), ['1', '14', '15']],
-    ['every second call fails', (offset) => offset % 4 < 2, []],
-  ])('makes dead letters in a grace only while other calls succeed: %s', async (_, fails, dead) => {
+  it('aborts no newer call with the handler that has timed out, although none has finished', async () => {
     await using scene = await startScene({ t: 1, dead: 1 })
-    await scene.sendKeys([...range(20).map((index) => `k${index % 2}`), 'last'])
-    const stop = new AbortController()
-    const handler = async ({ offset }) => {
-      if (offset === 20) return stop.abort()
-      await scene.sleep(offset === 1 ? 5 : 10)
-      if (fails(offset)) throw new Error('the pool is closed')
-    }
-    const options = { orderByKey: true, deliveryLimit: 1, deadLetterTopic: 'dead', signal: stop.signal }
-    await scene.world.run(scene.member().run(handler, options))
-    expect((await scene.read('dead')).map(({ value }) => value).sort()).toEqual(dead)
-    expect(await scene.committed()).toBe(dead.length === 0 ? 0 : 21)
+    await scene.sendKeys(['hung'])
+    const outcomes = []
+    const handler = ({ offset }, { signal }) =>
+      offset === 0 ? untilAborted(signal) : scene.sleep(2_500).then(() => outcomes.push(signal.aborted))
+    const member = scene.member({ handlerTimeoutMs: 3_000 })
+    void member.run(handler, { orderByKey: true, deadLetterTopic: 'dead', deliveryLimit: 1 })
+    await scene.world.run(member.ready())
+    await scene.world.clock.advance(1_500)
+    await scene.sendKeys(['healthy'])
+    await scene.world.clock.advance(10_000)
+    expect([outcomes, await scene.committed()]).toEqual([[false], 2])
   })
 
   it('lets an offset reset pass a record that fails forever', async () => {
@@ -295,21 +310,71 @@ describe('orderByKey', () => {
   })
 
   it.each([
-    [distinctKeys(5), 1],
-    [repeat('one key', 5), 0],
-  ])('warns once if a commit of offset + 1 passes an unfinished record: %j', async (keys, count) => {
+    ['offset + 1', ({ offset }) => offset + 1, 40],
+    ['its own offset', ({ offset }) => offset, 39],
+  ])('passes no unfinished record if each handler commits %s', async (_, offsetOf, lastOffset) => {
     await using scene = await startScene({ t: 1 })
-    await scene.sendKeys(keys)
+    await scene.sendKeys([...distinctKeys(30), ...repeat('k0', 10)])
     const member = scene.member({ commit: 'manual' })
-    const handler = async ({ offset }) => {
-      await scene.sleep(offset === 0 ? 1_000 : 1)
-      await member.commit([{ ...PARTITION, offset: offset + 1 }])
+    const handler = async (record) => {
+      await scene.sleep(record.offset === 0 ? 5_000 : 1)
+      await member.commit([{ ...PARTITION, offset: offsetOf(record) }])
     }
     void member.run(handler, { orderByKey: true })
-    await scene.world.clock.advance(5_000)
-    const messages = scene.events('client.unsafe_commit').map(({ message }) => message)
-    expect(messages).toEqual(repeat(expect.stringContaining('commit() without arguments'), count))
+    await scene.world.clock.advance(4_000)
+    expect(await scene.committed()).toBe(0)
+    await scene.world.clock.advance(4_000)
+    expect(await scene.committed()).toBe(lastOffset)
   })
+
+  it('lets the next owner skip only what a manual commit has covered', async () => {
+    await using scene = await startScene({ t: 1 })
+    await scene.sendKeys(distinctKeys(6))
+    const [member, seen] = [scene.member({ commit: 'manual' }), []]
+    void member.run(({ offset }, { signal }) => offset === 1 && untilAborted(signal), { orderByKey: true })
+    await scene.world.clock.advance(3_000)
+    await scene.world.run(member.commit([{ ...PARTITION, offset: 4 }]))
+    await scene.world.run(member.close())
+    void scene.member().run(({ offset }) => seen.push(offset), { orderByKey: true })
+    await scene.world.clock.advance(3_000)
+    expect(seen).toEqual([1, 4, 5])
+  })
+})
+
+describe.each([
+  ['plain run', (member, handler) => member.run(handler)],
+  ['orderByKey', (member, handler) => member.run(handler, { orderByKey: true })],
+  ['runBatches', (member, handler) => member.runBatches((records) => handler(records.at(-1)))],
+  [
+    'for await',
+    async (member, handler) => {
+      for await (const record of member) await handler(record)
+    },
+  ],
+])('a commit of offset + 1 in %s', (_, run) => {
+  it.each(['read_committed', 'read_uncommitted'])(
+    'passes the last marker, and keeps its metadata: %s',
+    async (isolation) => {
+      await using scene = await startScene({ t: 1 })
+      const member = scene.member({ commit: 'manual', isolation })
+      const stored = []
+      void run(member, async ({ offset }) => {
+        await member.commit([{ ...PARTITION, offset: offset + 1, metadata: 'mine' }])
+        stored.push((await member.committed())[0].offset)
+      })
+      const transaction = await scene.world.run(
+        scene.driver.producer({ transactionalId: 'tx' }).beginTransaction(),
+      )
+      await scene.world.run(transaction.send({ topic: 't', value: 'v' }))
+      await scene.world.clock.advance(3_000)
+      await scene.world.run(transaction.commit())
+      await scene.world.clock.advance(3_000)
+      expect(stored).toEqual([isolation === 'read_committed' ? 2 : 1])
+      expect(await scene.world.run(member.committed())).toEqual([
+        { ...PARTITION, offset: 2, metadata: 'mine' },
+      ])
+    },
+  )
 })
 
 describe('runBatches on 12 partitions', () => {

@@ -2,9 +2,8 @@
 import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { PartitionSignal } from '../../../src/client/group/handover/partition-signal.ts'
 import { runtime } from '../../../src/client/runtime.ts'
-import { collectGarbage, heldBytes } from '../../support/held-memory.ts'
+import { collectGarbage } from '../../support/held-memory.ts'
 import { repeat, startScene } from './service-scene.ts'
 
 it("keeps no record alive through a handler's async context", async () => {
@@ -26,89 +25,41 @@ it("keeps no record alive through a handler's async context", async () => {
   expect(contexts).not.toContain(undefined)
 })
 
-it('spreads the listeners of handlers over several signals, and aborts all that are still in use', async () => {
-  await using scene = await startScene({ t: 1 })
-  await scene.send(repeat('v', 2_000))
-  const stop = new AbortController()
-  const kept = []
-  let [handled, listenersMax, abortedCount] = [0, 0, 0]
-  const handler = async ({ offset }, { signal }) => {
-    if (offset < 1_000) signal.addEventListener('abort', () => abortedCount++)
-    else if (offset === 1_500) kept.push(signal)
-    listenersMax = Math.max(listenersMax, getEventListeners(signal, 'abort').length)
-    await scene.sleep(1)
-    handled++
-  }
-  const running = scene.member().run(handler, { signal: stop.signal })
-  await scene.world.run(() => handled === 2_000)
-  expect(listenersMax).toBeLessThan(200)
-  await nextTurn()
-  collectGarbage()
-  stop.abort()
-  await scene.world.run(running)
-  expect(abortedCount).toBe(1_000)
-  expect(kept[0].aborted).toBe(true)
-})
-
-it('aborts every listener and combined signal of a replaced signal, whenever they were added', async () => {
-  await using scene = await startScene({ t: 1 })
-  await scene.send(repeat('v', 16_000))
-  const stop = new AbortController()
-  const [polled, late] = [[], []]
-  const counts = { handled: 0, listener: 0, combined: 0, late: 0 }
-  const handler = async ({ offset }, { signal }) => {
-    if (offset % 100 === 50) {
-      const combined = () => AbortSignal.any([signal, new AbortController().signal])
-      if (offset < 11_000) signal.addEventListener('abort', () => counts.listener++)
-      else if (offset < 12_000) combined().addEventListener('abort', () => counts.combined++)
-      else if (offset < 13_000) polled.push(combined())
-      else if (offset < 14_000) late.push(signal)
-      await scene.sleep(60)
+it.each([false, true])(
+  'gives each call a signal that no stop aborts once the call has ended (orderByKey: %s)',
+  async (orderByKey) => {
+    await using scene = await startScene({ t: 1 })
+    await scene.send(repeat('v', 200))
+    const [stop, contexts] = [new AbortController(), []]
+    const handler = (record, context) => {
+      contexts.push(context)
+      if (record.offset % 2 === 0) context.signal.addEventListener('abort', () => undefined)
+      return scene.sleep(1)
     }
-    counts.handled++
-  }
-  const running = scene.member().run(handler, { signal: stop.signal })
-  await scene.world.run(() => counts.handled === 16_000)
-  for (const signal of late.splice(0)) signal.addEventListener('abort', () => counts.late++)
-  await collectInTurns()
-  stop.abort()
-  await scene.world.run(running)
-  expect(counts).toEqual({ handled: 16_000, listener: 110, combined: 10, late: 10 })
-  expect(polled.map(({ aborted }) => aborted)).toEqual(repeat(true, 10))
-})
+    const running = scene.member().run(handler, { signal: stop.signal, orderByKey })
+    await scene.world.run(() => contexts.length === 200)
+    stop.abort()
+    await scene.world.run(running)
+    await scene.world.clock.advance(20_000)
+    const signals = contexts.map(({ signal }) => signal)
+    expect([new Set(signals).size, signals.some(({ aborted }) => aborted)]).toEqual([200, false])
+    expect(signals.flatMap((signal) => getEventListeners(signal, 'abort'))).toHaveLength(100)
+  },
+)
 
-it('forgets the replaced signals to which nothing is attached any more', async () => {
-  const source = new PartitionSignal(1)
-  const use = async (count) => {
-    for (let index = 1; index <= count; index++) {
-      AbortSignal.any([source.next(Infinity)])
-      if (index % 10_000 === 0) await collectInTurns()
-    }
-    return heldBytes()
-  }
-  const before = await use(30_000)
-  expect((await use(60_000)) - before).toBeLessThan(2_000_000)
-  source.abort('stop')
-  expect(source.next(Infinity).reason).toBe('stop')
-})
-
-it('keeps a signal aborted after its run, and frees its listeners', async () => {
-  await using scene = await startScene({ t: 2 })
-  for (const partition of [0, 1]) await scene.send(['v'], partition)
-  const [stop, polled, listeners] = [new AbortController(), [], []]
-  const handler = ({ partition }, { signal }) => {
-    if (partition === 0) return polled.push(signal)
+it('frees the listeners of a call that has ended, while the run goes on', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.send(repeat('v', 3))
+  const listeners = []
+  const handler = (_, { signal }) => {
     const listener = () => undefined
     signal.addEventListener('abort', listener)
     listeners.push(new WeakRef(listener))
   }
-  const member = scene.member()
-  void member.run(handler, { signal: stop.signal })
-  await scene.world.run(() => polled.length + listeners.length === 2)
-  await scene.world.run(member.close())
-  await scene.world.clock.advance(60_000)
+  void scene.member().run(handler)
+  await scene.world.run(() => listeners.length === 3)
   await collectInTurns()
-  expect([polled[0].aborted, listeners[0].deref()]).toEqual([true, undefined])
+  expect(listeners.map((one) => one.deref())).toEqual(repeat(undefined, 3))
 })
 
 async function collectInTurns() {

@@ -179,7 +179,7 @@ it('serves every partition although hot keys have long queues', async () => {
   expect(Math.min(...counts)).toBeGreaterThanOrEqual(8)
 })
 
-it.each(['consumer', 'classic'])('fills the gaps before a rebalance of the %s protocol', async (protocol) => {
+it.each(['consumer', 'classic'])('repeats nothing after a rebalance of the %s protocol', async (protocol) => {
   await using scene = await startScene({ t: 2 }, QUICK_HEARTBEATS)
   const skewed = range(3_000).map((index) => (index % 30 === 0 ? 'hot' : `k${index}`))
   for (const partition of [0, 1]) await scene.sendKeys(skewed, partition)
@@ -201,9 +201,9 @@ it.each(['consumer', 'classic'])('fills the gaps before a rebalance of the %s pr
 })
 
 it.each([
-  ['a gap that takes too long', 10_000, 12_000, () => undefined],
-  ['a gap whose retry comes too late', 0, 2_000, () => Promise.reject(new Error('declined'))],
-])('gives up %s', async (_, msMin, msMax, outcome) => {
+  ['a backlog', () => undefined],
+  ['a retry', () => Promise.reject(new Error('declined'))],
+])('does not delay a rebalance for %s', async (_, outcome) => {
   await using scene = await startScene({ t: 1, u: 1 }, QUICK_HEARTBEATS)
   await scene.sendKeys([...keys(100, 1), 'other'])
   let revokedAtMs = null
@@ -218,8 +218,7 @@ it.each([
   const startMs = scene.world.clock.now()
   member.subscribe(['u'])
   await scene.world.run(() => revokedAtMs !== null)
-  expect(revokedAtMs - startMs).toBeGreaterThanOrEqual(msMin)
-  expect(revokedAtMs - startMs).toBeLessThan(msMax)
+  expect(revokedAtMs - startMs).toBeLessThan(2_000)
   expect(await scene.committed()).toBe(done - 1)
 })
 
@@ -289,10 +288,10 @@ it('continues at the oldest unfinished record after a stop or a failure', async 
   const failing = async ({ offset }) => {
     seen.push(offset)
     await scene.sleep(10 * offset)
-    if (offset === 2) throw new Error('declined')
+    if (offset === 3) throw new Error('declined')
   }
   await expect(scene.world.run(member.run(failing, { orderByKey: true }))).rejects.toThrow('declined')
-  expect([seen, member.failedRecord.offset, await scene.committed()]).toEqual([[1, 2, 3], 2, 2])
+  expect([seen, member.failedRecord.offset, await scene.committed()]).toEqual([[1, 3], 3, 3])
 })
 
 it('finishes the earlier records before it reports one that cannot be deserialized', async () => {
@@ -355,7 +354,7 @@ it('does not keep the look-ahead in memory for an abandoned handler', async () =
   expect([values.length, values.filter((one) => one.deref()).length]).toEqual([5_000, 2_000])
 })
 
-it('commits a manual offset beyond an unfinished record only if the application gives it', async () => {
+it('holds a manual commit at an unfinished record, and completes it afterwards', async () => {
   await using scene = await startScene({ t: 1 })
   await scene.sendKeys(['a', 'b', 'c'])
   const member = scene.member({ commit: 'manual' })
@@ -364,6 +363,8 @@ it('commits a manual offset beyond an unfinished record only if the application 
   await scene.world.run(member.commit())
   expect(await scene.committed()).toBe(1)
   await scene.world.run(member.commit([{ ...PARTITION, offset: 3 }]))
+  expect(await scene.committed()).toBe(1)
+  await scene.world.clock.advance(7_000)
   expect(await scene.committed()).toBe(3)
 })
 

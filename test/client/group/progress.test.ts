@@ -10,7 +10,7 @@ const SEED = process.env['SEED'] ?? '1'
 describe('Progress', () => {
   it('counts an offset reset to a lower offset as a rewind, so that no earlier commit is repeated', () => {
     const progress = new Progress({} as Clock, 1_000, () => undefined)
-    progress.add({ topic: 't', partition: 0, topicId: 'id' }, 50)
+    progress.add({ topic: 't', partition: 0, topicId: 'id' }, { offset: 50, metadata: '' })
     const owned = progress.all()[0]!
     noteOrigin(owned, { offset: 70, isReset: true })
     expect(owned.rewindCount).toBe(0)

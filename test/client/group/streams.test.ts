@@ -123,14 +123,26 @@ it.each([
   ],
   ['Readable.from', () => pipeline(Readable.from(consumer).take(5), nodeSink(failAt(0)))],
   ['ReadableStream.from', () => ReadableStream.from(consumer).pipeTo(webSink(failAt(0)))],
-])('warns once that %s commits unwritten records', async (_name, pipe) => {
-  await expect(pipe()).rejects.toThrow('disk full')
-  expect(warnings.filter((event) => event === 'client.unsafe_stream')).toHaveLength(1)
+])('refuses %s, which would commit unwritten records', async (_name, pipe) => {
+  await expect(pipe()).rejects.toThrow('Use consumer.pipeTo(writable)')
+  for await (const { offset } of consumer) {
+    expect(offset).toBe(0)
+    break
+  }
 })
 
-it('does not warn about a loop, or about manual commits', async () => {
+it('allows a loop, also one that begins in the callback of a stream, and manual commits', async () => {
+  const offsets = []
+  const readOne = async () => {
+    for await (const { offset } of consumer) return void offsets.push(offset)
+  }
+  const write = (_chunk, _encoding, done) => void readOne().then(done, done)
+  await pipeline(['start'], new Writable({ objectMode: true, write }))
+  await pipeline(Readable.from(['start']), new Writable({ objectMode: true, write }))
+  await Readable.from(['start']).forEach(readOne)
+  await ReadableStream.from(['start']).pipeTo(new WritableStream({ write: readOne }))
+  expect(offsets).toEqual([0, 0, 0, 0])
   for await (const { offset } of consumer) if (offset === 20) break
   const manual = client.consumer({ group: 'm', topics: ['t'], from: 0, commit: 'manual' })
   await expect(pipeline(manual, nodeSink(failAt(0)))).rejects.toThrow('disk full')
-  expect(warnings).not.toContain('client.unsafe_stream')
 })

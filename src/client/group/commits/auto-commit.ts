@@ -6,7 +6,7 @@ import type { Cluster } from '../../cluster/cluster.ts'
 import type { GroupConfig } from '../group-options.ts'
 import type { Membership } from '../membership/membership.ts'
 import type { GroupOffsets, OwnedOffset } from './offsets.ts'
-import { isUncommitted, offsetsToCommit, type Reader } from './processed-offset.ts'
+import { isUncommitted, offsetsToCommit, requestsToComplete, type Reader } from './processed-offset.ts'
 import type { Progress, TopicPartitionState } from './progress.ts'
 
 interface AutoCommitPorts {
@@ -36,21 +36,18 @@ export class AutoCommit {
   }
 
   /**
-   * Commits the processed offsets of these partitions. With `commit: 'manual'`, this method waits for pending commits
-   * instead. In both modes, it then commits again if an older commit has arrived late and moved the group back. Never rejects.
+   * Commits the processed offsets of these partitions. With `commit: 'manual'`, this method waits for pending commits,
+   * and completes them. In both modes, it then commits again if an older commit has arrived late and moved the group back. Never rejects.
    */
   async commitProcessed(partitions: readonly TopicPartitionState[]): Promise<void> {
     let offsets: OwnedOffset[] = []
     try {
-      if (this.#ports.config.isAuto) {
-        offsets = offsetsToCommit(partitions, this.#ports.engine)
-        await this.#ports.offsets.commit(
-          offsets,
-          { timeoutMs: this.#ports.config.handlerTimeoutMs },
-          isUncommitted,
-        )
-        offsets = []
-      } else await this.#ports.offsets.settled()
+      const { config, engine } = this.#ports
+      if (!config.isAuto) await this.#ports.offsets.settled()
+      offsets = (config.isAuto ? offsetsToCommit : requestsToComplete)(partitions, engine)
+      if (config.isAuto || offsets.length > 0)
+        await this.#ports.offsets.commit(offsets, { timeoutMs: config.handlerTimeoutMs }, isUncommitted)
+      offsets = []
       await this.#ports.offsets.undoDelayed(partitions)
     } catch (thrown) {
       const error = toError(thrown)
@@ -74,8 +71,8 @@ export class AutoCommit {
 
   schedule(): void {
     this.#cancelCommit()
-    // With manual commits, use a timer that does not keep the process alive. It then only checks whether an unanswered commit has
-    // arrived late and moved the group back.
+    // With manual commits, use a timer that does not keep the process alive. It then only completes and repairs the
+    // application's commits.
     const { clock } = this.#ports.cluster.ports
     const timers = this.#ports.config.isAuto ? clock : backgroundClock(clock)
     this.#cancelCommit = timers.after(this.#ports.config.commitIntervalMs, () => {

@@ -23,7 +23,8 @@ import { isRetriable, type GroupCoordinator } from '../../cluster/group-coordina
 import { UnansweredCommits, type SentOffset } from './unanswered-commits.ts'
 import { nameOf } from '../../cluster/leader-calls.ts'
 import type { Membership } from '../membership/membership.ts'
-import type { TopicPartitionState } from './progress.ts'
+import { finishedMetadata } from '../../offset-metadata.ts'
+import type { CommitRequest, TopicPartitionState } from './progress.ts'
 import type { OffsetToCommit } from '../../cluster/commit-types.ts'
 
 /** An assigned partition, with the ID that its topic had at the time of the assignment. */
@@ -37,6 +38,9 @@ export interface OwnedPartition extends TopicPartition {
  */
 export interface OwnedOffset extends OffsetToCommit {
   readonly owned: TopicPartitionState
+  /** The text for the finished records above `offset` (finished-records.ts). */
+  readonly finished?: string
+  readonly request?: CommitRequest
 }
 
 /** A group's committed offset in a partition; null if there is none. */
@@ -60,6 +64,10 @@ interface Limits {
 
 const UNKNOWN_TOPIC_ID = codeOf('UNKNOWN_TOPIC_ID')
 const UNKNOWN_TOPIC = codeOf('UNKNOWN_TOPIC_OR_PARTITION')
+const TOO_LARGE: ReadonlySet<number> = new Set([
+  codeOf('OFFSET_METADATA_TOO_LARGE'),
+  codeOf('INVALID_COMMIT_OFFSET_SIZE'),
+])
 const NOT_A_MEMBER: ReadonlySet<string> = new Set([
   'UNKNOWN_MEMBER_ID',
   'FENCED_INSTANCE_ID',
@@ -299,6 +307,8 @@ export class GroupOffsets {
     limits: Limits,
   ): Promise<void> {
     if (offsets.length === 0) return
+    /** The partitions whose finished records are left out, because the coordinator has refused their size. */
+    const shortened = new Set<TopicPartitionState>()
     const outcome = await this.#coordinator.withRetries(attempted, limits, async (timeoutMs) => {
       const { epoch, memberId } = this.#membership
       const present = offsets.filter(({ owned }) => !owned.isUnassigned)
@@ -307,10 +317,11 @@ export class GroupOffsets {
       const topics = byTopic(
         present,
         ({ owned }) => owned.topicId,
-        ({ partition, offset, metadata, owned }) => ({
+        ({ partition, offset, metadata, owned, finished = '' }) => ({
           partitionIndex: partition,
           committedOffset: offset,
-          committedMetadata: metadata ?? owned.defaultMetadata,
+          committedMetadata:
+            metadata ?? owned.defaultMetadata + finishedMetadata(shortened.has(owned) ? '' : finished),
         }),
       )
       const body = {
@@ -335,6 +346,8 @@ export class GroupOffsets {
           throw error
         })
       let hasDeletedTopic = false
+      let tooLarge: ClientError | undefined
+      const shortenedCount = shortened.size
       for (const { name, topicId, partitions } of response.topics) {
         for (const { errorCode, partitionIndex } of partitions) {
           if (errorCode === 0) continue
@@ -350,16 +363,23 @@ export class GroupOffsets {
             failed !== undefined &&
             this.#coordinator.cluster.seemsDeleted(failed.topic, failed.owned.topicId)
           if (errorCode === UNKNOWN_TOPIC_ID || isDeleted) hasDeletedTopic = true
+          else if (TOO_LARGE.has(errorCode) && failed?.finished && !shortened.has(failed.owned))
+            shortened.add(failed.owned)
+          else if (TOO_LARGE.has(errorCode)) tooLarge ??= brokerError(attempted, errorCode, null, failed)
           else if (!(await this.#checkErrorCode(attempted, errorCode, limits, failed))) return null
         }
       }
+      if (shortened.size > shortenedCount) return null
+      if (tooLarge !== undefined) throw tooLarge
       return hasDeletedTopic ? 'but for topics that are no more' : 'all'
     })
     this.#shortCloseUntilMs = -Infinity
     for (const one of offsets) this.#unanswered.noteCommitted(one)
     if (outcome !== 'all') throw brokerError(attempted, UNKNOWN_TOPIC_ID)
-    for (const { owned, offset } of offsets) {
+    for (const { owned, offset, finished = '', request } of offsets) {
       owned.committed = offset
+      owned.committedFinished = finished
+      if (request !== undefined) request.isAccepted = true
       owned.hasUnconfirmedCommit = false
     }
   }

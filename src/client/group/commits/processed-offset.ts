@@ -3,12 +3,14 @@
  * module changes that offset.
  *
  * Invariants:
- * - The processed offset never passes an unfinished record. Only an explicit commit, a seek or an offset reset moves it past one.
+ * - The processed offset never passes an unfinished record. Only a seek, an offset reset, or an explicit commit of that record moves it
+ *   past one.
  * - While no record is unfinished, it passes the offsets that have no record for the application: transaction markers, aborted
  *   records, and records that were skipped because they failed to deserialize.
  */
 import type { Origin } from '../../consumer/assigned-partition.ts'
 import type { Consumer } from '../../consumer/consumer.ts'
+import { encodeFinished } from '../../finished-records.ts'
 import type { OwnedOffset } from './offsets.ts'
 import type { TopicPartitionState } from './progress.ts'
 
@@ -19,17 +21,81 @@ export type Reader = Pick<Consumer<unknown, unknown>, 'originOf' | 'skipEmpty'>
 export function offsetsToCommit(partitions: readonly TopicPartitionState[], reader: Reader): OwnedOffset[] {
   return partitions.flatMap((owned) => {
     if (!owned.isRevoking) followReader(owned, reader)
-    const { topic, partition, processedOffset } = owned
-    return processedOffset === null ? [] : [{ topic, partition, offset: processedOffset, owned }]
+    return owned.processedOffset === null ? [] : [withFinished(owned, owned.processedOffset, Infinity)]
   })
+}
+
+/** Returns what the application's accepted commits allow beyond what has been committed for them. */
+export function requestsToComplete(
+  partitions: readonly TopicPartitionState[],
+  reader: Reader,
+): OwnedOffset[] {
+  return partitions.flatMap((owned) => {
+    if (owned.request?.isAccepted !== true) return []
+    if (!owned.isRevoking) followReader(owned, reader)
+    const one = requestedOffset(owned)
+    const isAhead =
+      one !== null &&
+      (one.offset > owned.committed! || (one.offset === owned.committed && one.finished !== ''))
+    return isAhead ? [one] : []
+  })
+}
+
+/**
+ * Notes an explicit commit, and returns the offset to send for it. Later automatic commits do not go below that offset.
+ *
+ * @param mayPass - False where records finish out of order. The offset then waits for unfinished records.
+ */
+export function noteRequest(
+  { owned, offset, metadata }: OwnedOffset,
+  reader: Reader,
+  mayPass: boolean,
+): OwnedOffset {
+  if (!owned.isRevoking) followReader(owned, reader)
+  const isWaiting = (owned.request?.offset ?? -1) > (owned.processedOffset ?? Infinity)
+  let nextOffset = owned.window?.noteCommit(offset) ?? offset
+  if (!owned.isRevoking) nextOffset = reader.skipEmpty(owned, nextOffset)
+  if (mayPass || owned.processedOffset === null) {
+    owned.manualCommitOffset = Math.max(owned.manualCommitOffset, nextOffset)
+    owned.processedOffset = Math.max(owned.processedOffset ?? 0, nextOffset)
+  } else if (!owned.isRevoking) followReader(owned, reader)
+  owned.request = {
+    offset: Math.max(nextOffset, isWaiting ? owned.request!.offset : 0),
+    metadata,
+    isAccepted: false,
+  }
+  return requestedOffset(owned)!
+}
+
+function requestedOffset(owned: TopicPartitionState): OwnedOffset | null {
+  const { request, processedOffset } = owned
+  if (request === null || processedOffset === null) return null
+  const { metadata } = request
+  const offset = Math.min(request.offset, processedOffset)
+  return {
+    ...withFinished(owned, offset, typeof metadata === 'string' ? 0 : request.offset),
+    metadata,
+    request,
+  }
+}
+
+function withFinished(owned: TopicPartitionState, offset: number, limitOffset: number): OwnedOffset {
+  const { topic, partition, window } = owned
+  const finished = encodeFinished(
+    owned,
+    offset,
+    window === null ? owned.finished : window.findFinished(),
+    limitOffset,
+  )
+  return { topic, partition, offset, owned, finished }
 }
 
 /**
  * Whether an offset may differ from its partition's committed offset. Test this when the earlier commits have ended: after
  * a backward seek, one of them can move the group away from an offset that is committed now.
  */
-export function isUncommitted({ offset, owned }: OwnedOffset): boolean {
-  return offset !== owned.committed || owned.hasUnconfirmedCommit
+export function isUncommitted({ offset, owned, finished = '' }: OwnedOffset): boolean {
+  return offset !== owned.committed || finished !== owned.committedFinished || owned.hasUnconfirmedCommit
 }
 
 /**
@@ -43,6 +109,7 @@ export function followReader(owned: TopicPartitionState, reader: Reader): void {
   noteOrigin(owned, reader.originOf(owned))
   if (owned.processedOffset !== null && owned.inFlightId === 0)
     owned.processedOffset = reader.skipEmpty(owned, owned.processedOffset)
+  if (owned.request !== null) owned.request.offset = reader.skipEmpty(owned, owned.request.offset)
 }
 
 /** Notes that the record at `offset` is unfinished. Hot path. */
@@ -59,6 +126,7 @@ export function noteFinished(owned: TopicPartitionState, nextOffset: number): vo
 export function noteSeek(owned: TopicPartitionState, offset: number | null): void {
   if (offset === null || offset < (owned.processedOffset ?? Infinity)) owned.rewindCount++
   owned.manualCommitOffset = 0
+  owned.finished = owned.request = null
   owned.processedOffset = offset
 }
 
@@ -75,12 +143,4 @@ export function noteOrigin(owned: TopicPartitionState, origin: Origin | null): v
     owned.staleInFlightId = owned.inFlightId
     noteSeek(owned, origin.offset)
   } else owned.processedOffset = Math.max(owned.processedOffset ?? origin.offset, origin.offset)
-}
-
-/** Notes offsets that the application commits explicitly, so that later automatic commits do not go below them. */
-export function noteManualCommit(offsets: readonly OwnedOffset[]): void {
-  for (const { owned, offset } of offsets) {
-    owned.manualCommitOffset = Math.max(owned.manualCommitOffset, offset)
-    owned.processedOffset = Math.max(owned.processedOffset ?? 0, offset)
-  }
 }

@@ -15,8 +15,10 @@ import type { Cancel, Clock } from '../../../env/index.ts'
 import type { ClientError } from '../../client-error.ts'
 import type { Origin } from '../../consumer/assigned-partition.ts'
 import type { TopicPartition } from '../../cluster/topic-info.ts'
+import { decodeFinished, type FinishedRecords } from '../../finished-records.ts'
+import { finishedTextOf } from '../../offset-metadata.ts'
 import type { TimeSlice } from '../../time-slice.ts'
-import type { OwnedPartition } from './offsets.ts'
+import type { CommittedOffset, OwnedPartition } from './offsets.ts'
 import { noteFinished, noteSeek, noteTaken } from './processed-offset.ts'
 
 /** The member's state for one assigned partition. Each new assignment of the partition creates a new object. */
@@ -27,6 +29,13 @@ export interface TopicPartitionState extends OwnedPartition {
    */
   processedOffset: number | null
   committed: number | null
+  /** The text for finished records that was last committed (finished-records.ts). */
+  committedFinished: string
+  /** What had finished above `processedOffset` before `window` began, under this or an earlier owner. Null once it no longer applies. */
+  finished: FinishedRecords | null
+  window: WindowProgress | null
+  /** The application's last commit, until a seek. */
+  request: CommitRequest | null
   /**
    * Whether the last commit that was sent has not been confirmed. The group's offset may then be that commit's offset instead of
    * `committed`.
@@ -86,6 +95,21 @@ export interface TopicPartitionState extends OwnedPartition {
    * application clears it.
    */
   failure: RecordFailure | null
+}
+
+/** The progress of the records that `runBatches`, or `run` with `orderByKey`, has taken from a partition. */
+export interface WindowProgress {
+  findFinished(): FinishedRecords | null
+  /** Counts the records of the running call that has committed `offset` as finished. Returns that offset, past any markers. */
+  noteCommit(offset: number): number
+}
+
+/** A commit that the application has asked for. A later commit completes it if it had to wait for a record, or markers follow it. */
+export interface CommitRequest {
+  offset: number
+  readonly metadata: string | undefined
+  /** Whether the coordinator has accepted its first part. */
+  isAccepted: boolean
 }
 
 /** Whether the partition's records may be delivered to the application now. */
@@ -178,7 +202,14 @@ export class Progress {
     return this.#partitions.get(topic)?.get(partition) ?? null
   }
 
-  add({ topic, partition, topicId }: OwnedPartition, committed: number | null, defaultMetadata = ''): void {
+  add(
+    place: OwnedPartition,
+    stored: Pick<CommittedOffset, 'offset' | 'metadata'> | undefined,
+    defaultMetadata = '',
+  ): void {
+    const { topic, partition, topicId } = place
+    const committed = stored?.offset ?? null
+    const committedFinished = finishedTextOf(stored?.metadata ?? null)
     const failure = this.#overdue.get(`${topic}-${partition}`)?.failure ?? null
     this.#overdue.delete(`${topic}-${partition}`)
     const owned = {
@@ -186,6 +217,10 @@ export class Progress {
       partition,
       topicId,
       committed,
+      committedFinished,
+      finished: committed === null ? null : decodeFinished(place, committed, committedFinished),
+      window: null,
+      request: null,
       hasUnconfirmedCommit: false,
       rewindCount: 0,
       processedOffset: committed,
@@ -232,6 +267,8 @@ export class Progress {
   begin(owned: TopicPartitionState, offset: number, slice?: TimeSlice): InFlightWork | null {
     if (owned.isRevoking || this.#isEnded) return null
     noteTaken(owned, offset)
+    // This loop skips nothing. Once it has repeated an older record of a key, the newer ones must be repeated too.
+    owned.finished = null
     owned.inFlightId = ++this.#lastWorkId
     owned.inFlightSinceMs = slice === undefined ? this.#clock.monotonicMs() : slice.checkedAtMs
     this.#cancelTimer ??= this.#clock.after(this.#limitMs, this.#check)

@@ -6,14 +6,13 @@
  * the commit without that check would be simpler, but could overwrite an offset that a transaction has committed since.
  */
 import type { Clock } from '../../../env/index.ts'
-import type { OffsetToCommit } from '../../cluster/commit-types.ts'
+import type { OwnedOffset } from './offsets.ts'
 import type { TopicPartitionState } from './progress.ts'
 
 /** How long a commit may still arrive, in ms. Linux stops retransmitting after about 15 minutes. */
 const DELAY_MS_MAX = 16 * 60_000
 
-export interface SentOffset extends OffsetToCommit {
-  readonly owned: TopicPartitionState
+export interface SentOffset extends OwnedOffset {
   /** The partition's `rewindCount` when the commit was requested. */
   readonly rewindCount: number
 }

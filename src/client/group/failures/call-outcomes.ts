@@ -3,31 +3,21 @@
  *
  * Invariants:
  * - A call finishes its records only if it returned while the member owned their partitions, and had no reason to return early.
- * - An abort uses no attempt, unless the call has exceeded `handlerTimeoutMs`.
+ * - An abort uses no attempt, unless the call has exceeded `handlerTimeoutMs`. Nor does a failure during a stop, because the application
+ *   may already have closed what the handler needs.
  * - Only a record that has failed alone becomes a dead letter, and never sooner than if its batch had been retried whole.
  */
 import { withoutFrames } from '../../../base/stack-text.ts'
 import { ClientError } from '../../client-error.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
-import { errorOf } from '../../consumer/failure-reason.ts'
 import { RejectError } from '../../consumer/reject-error.ts'
 import type { Handover } from '../handover/handover.ts'
-import type { PartitionSignal } from '../handover/partition-signal.ts'
-import { logFailure, type Attempts, type GroupLog, type NextStep, type RetryPolicy } from './retry-policy.ts'
+import type { Attempts, GroupLog, NextStep, RetryPolicy } from './retry-policy.ts'
 
 /** How many levels of an error's causes are examined. The limit is needed because the causes may form a cycle. */
 const CAUSES_MAX = 8
 /** After this many failures, a batch is retried for each of its partitions separately, so that one bad record holds up only its own. */
 const MIXED_FAILURES_MAX = 2
-/**
- * An application may close its database when a stop begins, which would turn a whole backlog into dead letters. So during a grace,
- * each dead letter needs two calls that have succeeded: each success earns half a credit, up to this many credits.
- */
-const GRACE_CREDITS_MAX = 3
-/** How long a record without a credit waits for one, in ms. */
-const GRACE_RETRY_MS = 250
-/** A call that ends within this many microtasks has waited for no I/O or timer. The number allows for async wrappers around a handler. */
-const PROMPT_MICROTASKS = 256
 
 /**
  * - `again`: deliver the records again, without a backoff.
@@ -54,57 +44,6 @@ export interface UnfinishedCall<K, V> {
   readonly isOverdue: boolean
   /** Whether the application has called `seek` for all of its records. */
   readonly hasMoved: boolean
-  /** Whether the call began during the grace of a stop. */
-  readonly isInGrace?: boolean
-}
-
-/** The handler's second argument in a loop with a grace. It notes whether the handler takes the signal, and so may return early. */
-export class WatchedContext {
-  /** What the handler gets. `signal` is an own property, so that the object can be spread. */
-  readonly context: { signal: AbortSignal }
-  isTaken = false
-  /** Whether the handler has assigned another signal, so that no later call may get this context. */
-  isReplaced = false
-  readonly signal: AbortSignal
-  readonly source: PartitionSignal
-
-  constructor(signal: AbortSignal, source: PartitionSignal) {
-    this.source = source
-    let current = (this.signal = signal)
-    this.context = Object.defineProperty({} as { signal: AbortSignal }, 'signal', {
-      enumerable: true,
-      configurable: true,
-      get: () => ((this.isTaken = true), current),
-      set: (other: AbortSignal) => {
-        this.isReplaced = true
-        current = other
-      },
-    })
-  }
-}
-
-/**
- * Whether a call that has returned has finished its records. Hot path.
- *
- * @param lost - The partition's `lost` signal when the call began.
- * @param watched - Null in a loop without a grace. There, a call that returns after a stop has finished.
- */
-export function hasFinished(lost: AbortSignal, watched: WatchedContext | null): boolean {
-  return !lost.aborted && !(watched?.isTaken === true && watched.source.hasAborted && watched.signal.aborted)
-}
-
-/**
- * Awaits a call that began during a grace, and returns whether it waited for I/O or a timer. If not, the handler may have skipped its
- * record because of the application's own stop signal or flag.
- */
-export async function hasWaited(handled: unknown): Promise<boolean> {
-  let count = 0
-  const countMicrotask = (): void => {
-    if (++count < PROMPT_MICROTASKS) void Promise.resolve().then(countMicrotask)
-  }
-  countMicrotask()
-  await handled
-  return count === PROMPT_MICROTASKS
 }
 
 export class CallOutcomes<K, V> {
@@ -113,9 +52,6 @@ export class CallOutcomes<K, V> {
   readonly #onRunFailed: (record: ConsumerRecord<K, V>) => void
   readonly #log: GroupLog
   #hasWarnedOfGrace = false
-  #graceCredits = 0
-  /** The records whose last attempt has failed once during the grace, without a credit. */
-  readonly #excused = new WeakSet<Attempts>()
 
   /** @param onRunFailed - Called with the record whose failure ends the run. */
   constructor(
@@ -130,37 +66,15 @@ export class CallOutcomes<K, V> {
     this.#onRunFailed = onRunFailed
   }
 
-  /** Called when a call that began during a grace has succeeded. */
-  succeededInGrace(): void {
-    this.#graceCredits = Math.min(GRACE_CREDITS_MAX, this.#graceCredits + 0.5)
-  }
-
   afterThrow(call: UnfinishedCall<K, V>, signal: AbortSignal, thrown: unknown): Step {
     // During a grace, a handler may have been aborted by the application's own signal for the run.
     if (isCausedByAbort(signal, thrown) || isCausedByAbort(this.#handover.stopSignal, thrown))
       return this.afterAbort(call)
-    const retries = this.#retries
-    const { attempts, record } = call
-    if (retries === null) {
-      if (call.isInGrace !== true) return this.#countFailure(call, thrown)
-      // The application may have closed what the handler needs, so the stop still succeeds.
-      logFailure(this.#log, errorOf(thrown), record, 1)
-      return AGAIN
-    }
-    if (signal.aborted || call.hasMoved) {
-      if (!call.isOverdue) retries.reportOnly(attempts, record, thrown)
-      return this.afterAbort(call)
-    }
-    const needsCredit =
-      this.#handover.isStopping && !(thrown instanceof RejectError) && retries.isLastAttempt(attempts, record)
-    if (needsCredit && this.#graceCredits < 1) {
-      retries.reportOnly(attempts, record, thrown)
-      if (this.#excused.has(attempts)) return AGAIN
-      this.#excused.add(attempts)
-      return { kind: 'wait', delayMs: GRACE_RETRY_MS }
-    }
-    if (needsCredit) this.#graceCredits--
-    return this.#countFailure(call, thrown)
+    const isExcused = this.#handover.isStopping && !(thrown instanceof RejectError)
+    if (this.#retries === null || !(signal.aborted || call.hasMoved || isExcused))
+      return this.#countFailure(call, thrown)
+    if (!call.isOverdue) this.#retries.reportOnly(call.attempts, call.record, thrown)
+    return this.afterAbort(call)
   }
 
   /** For a call that has returned after its signal aborted, or after its timeout. Its handler cannot tell that the work is repeated. */

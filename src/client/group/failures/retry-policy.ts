@@ -76,10 +76,6 @@ export class RetryPolicy<K, V> {
     this.#report(errorOf(thrown), record, (failureOf(attempts, record)?.count ?? 0) + 1)
   }
 
-  isLastAttempt(attempts: Attempts, record: ConsumerRecord<K, V>): boolean {
-    return (failureOf(attempts, record)?.count ?? 0) + 1 >= this.#limitFor(record)
-  }
-
   isUnlimited(record: ConsumerRecord<K, V>): boolean {
     return this.#limitFor(record) === Infinity
   }
@@ -163,7 +159,9 @@ export class RetryPolicy<K, V> {
     const { logger } = this.#ports
     const group = this.#group
     if (onError === undefined) {
-      logFailure({ logger, group }, error, record, deliveryCount)
+      const { topic, partition, offset } = record
+      const fields = { group, topic, partition, offset, deliveryCount, error }
+      logger.warn('Cannot process a record of a group', { event: 'client.handler_failed', ...fields })
       return
     }
     // Call `onError` in a microtask, so that the application's code does not run while the partition's retry state is
@@ -183,16 +181,6 @@ export class RetryPolicy<K, V> {
 export interface GroupLog {
   readonly logger: Cluster['ports']['logger']
   readonly group: string
-}
-
-export function logFailure(
-  { logger, group }: GroupLog,
-  error: Error,
-  { topic, partition, offset }: ConsumerRecord<unknown, unknown>,
-  deliveryCount: number,
-): void {
-  const fields = { group, topic, partition, offset, deliveryCount, error }
-  logger.warn('Cannot process a record of a group', { event: 'client.handler_failed', ...fields })
 }
 
 /**

@@ -259,12 +259,12 @@ export class Rebalance {
       await membership.awaitHeartbeat()
       return
     }
-    const offsets = new Map(committed.map((one) => [nameOf(one), one.offset]))
+    const offsets = new Map(committed.map((one) => [nameOf(one), one]))
     const assignments = added.map((one): TopicIdAssignment => {
       const { topic, topicId, partition } = one
-      const offset = offsets.get(nameOf(one)) ?? null
-      progress.add(one, offset, baseline.metadataFor(one))
-      return { topic, topicId, partition, from: offset ?? baseline.startOf(one) }
+      const stored = offsets.get(nameOf(one))
+      progress.add(one, stored, baseline.metadataFor(one))
+      return { topic, topicId, partition, from: stored?.offset ?? baseline.startOf(one) }
     })
     engine.assignMore(assignments)
     const assigned = assignments.flatMap((one) => progress.get(one) ?? [])

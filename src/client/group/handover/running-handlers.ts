@@ -36,8 +36,6 @@ function createRunner(): Runner {
 export class RunningHandlers {
   /** The `drainTimeoutMs` of the current `run` or `transform`; null for the default. */
   drainTimeoutMs: number | null = null
-  /** The current run's records in memory, or null. A shutdown also waits for those that will still start. */
-  backlog: { readonly isWaiting: boolean } | null = null
   readonly #cluster: Cluster
   readonly #group: string
   readonly #busy = new Set<Runner>()
@@ -57,7 +55,7 @@ export class RunningHandlers {
   }
 
   get isEmpty(): boolean {
-    return this.#busy.size === 0 && this.backlog?.isWaiting !== true
+    return this.#busy.size === 0
   }
 
   /** How long `close()` waits for handlers, in ms. */
@@ -85,7 +83,7 @@ export class RunningHandlers {
     const forget = (): void => {
       this.#busy.delete(runner)
       this.#excluded.delete(runner)
-      this.check()
+      this.#check()
     }
     this.#busy.add(runner)
     try {
@@ -107,12 +105,12 @@ export class RunningHandlers {
     for (const runner of [...this.#busy])
       if ((await runtime.heldLocks?.isAwaited(runner.name)) === true && this.#busy.has(runner))
         this.#excluded.add(runner)
-    this.check()
+    this.#check()
   }
 
   /**
-   * Resolves when the running handlers have ended, or after the drain timeout. The caller must ensure that only the
-   * backlog starts further handlers.
+   * Resolves when the running handlers have ended, or after the drain timeout. The caller must ensure that no
+   * further handler starts.
    */
   drain(): Promise<void> {
     return (this.#draining ??= this.#drain())
@@ -122,7 +120,7 @@ export class RunningHandlers {
     const { clock, logger } = this.#cluster.ports
     const drainTimeoutMs = this.closeWaitMs
     const drained = new Promise<void>((resolve) => (this.#onDrained = resolve))
-    this.check()
+    this.#check()
     await settledBy(clock, clock.monotonicMs() + drainTimeoutMs, drained)
     this.#onDrained = null
     if (this.#busy.size === this.#excluded.size) return
@@ -133,9 +131,8 @@ export class RunningHandlers {
     })
   }
 
-  /** Ends the wait of `drain` if nothing is left to wait for. Call it when the backlog has changed. */
-  check(): void {
-    if (this.#onDrained === null || this.#busy.size > this.#excluded.size) return
-    if (this.backlog?.isWaiting !== true) this.#onDrained()
+  /** Ends the wait of `drain` if nothing is left to wait for. */
+  #check(): void {
+    if (this.#busy.size <= this.#excluded.size) this.#onDrained?.()
   }
 }

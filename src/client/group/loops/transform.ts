@@ -31,6 +31,7 @@ import { describeUncommitted } from '../commits/auto-commit.ts'
 import { notAMember, type OwnedOffset } from '../commits/offsets.ts'
 import type { GroupMetadata } from '../../cluster/commit-types.ts'
 import { isCausedByAbort } from '../failures/call-outcomes.ts'
+import type { HandlerCall, HandlerContext } from '../handover/handler-call.ts'
 import { Handover, type HandoverPorts } from '../handover/handover.ts'
 import { tracedHandler } from './process-tracing.ts'
 import type { InFlightWork, TopicPartitionState, Progress } from '../commits/progress.ts'
@@ -39,13 +40,10 @@ import { drainTimeoutOf } from '../run-options.ts'
 /** The records to produce for one input record: one, several or none. */
 export type TransformOutput<K, V> = ProducerRecord<K, V> | readonly ProducerRecord<K, V>[] | null | undefined
 
-/**
- * Computes the output of one record. It is called again for the same record if the transaction aborts. The signal is
- * aborted when `transform` is stopping, the partition is lost, or no heartbeat has succeeded for `sessionTimeoutMs`.
- */
+/** Computes the output of one record. It is called again for the same record if the transaction aborts. */
 export type TransformHandler<K, V, OutK, OutV> = (
   record: ConsumerRecord<K, V>,
-  context: { readonly signal: AbortSignal },
+  context: HandlerContext,
 ) => TransformOutput<OutK, OutV> | Promise<TransformOutput<OutK, OutV>>
 
 /** Options of `GroupConsumer.transform`. */
@@ -233,12 +231,15 @@ export class TransformLoop<K, V, OutK, OutV> {
     const held: ProducerRecord<OutK, OutV>[] | null = startMs < this.#holdBackUntilMs ? [] : null
     let heldBytes = 0
     let lastSend: Promise<unknown> = Promise.resolve()
+    let call: HandlerCall
+    let isFinished = false
     const handle = tracedHandler<K, V>(
       cluster.config.clientId,
       this.#ports.groupMetadata().group,
       async (record, context) => {
         const output = await this.#handler(record, context)
-        if (output === null || output === undefined) return
+        isFinished = call.isFinishing()
+        if (!isFinished || output === null || output === undefined) return
         if (held === null) lastSend = isList(output) ? transaction.sendAll(output) : transaction.send(output)
         else
           for (const one of isList(output) ? output : [output]) {
@@ -263,23 +264,30 @@ export class TransformLoop<K, V, OutK, OutV> {
         }
         const range = this.#hold(owned, record.offset)
         if (range === null) continue
-        const signal = this.#handover.signals.of(owned)
+        call = this.#handover.beginCall(owned)
+        isFinished = false as boolean
         this.#isInHandler = true
         try {
-          await this.#ports.handlers.run<unknown>(() => handle(record, { signal }))
+          await this.#ports.handlers.run<unknown>(() => handle(record, call.createContext()))
         } catch (thrown) {
-          if (!isCausedByAbort(signal, thrown)) {
+          isFinished = false
+          if (
+            !isCausedByAbort(call.takeSignal(), thrown) &&
+            !isCausedByAbort(this.#handover.stopSignal, thrown)
+          ) {
             this.#failed = record
             this.#ports.onRunFailed(record)
             throw thrown
           }
-          // The handler was aborted, so seek back to its record. The round still commits the earlier records, unless a
-          // partition was lost or the consumer is closing.
-          if (!owned.isRevoking && !this.#ports.closeSignal.aborted) engine.seek(owned, record.offset)
-          break
         } finally {
+          call.end()
           this.#isInHandler = false
           this.#limitShutdown()
+        }
+        if (!isFinished) {
+          // The round still commits the earlier records, unless a partition was lost or the consumer is closing.
+          if (!owned.isRevoking && !this.#ports.closeSignal.aborted) engine.seek(owned, record.offset)
+          break
         }
         range.nextOffset = record.offset + 1
         if (heldBytes >= HELD_BYTES_MAX) break
@@ -319,6 +327,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     if (known !== undefined) return known
     const inFlight = this.#ports.progress.begin(owned, offset)
     if (inFlight === null) return null
+    owned.request = null
     const range = { inFlight, lost: owned.lost.signal, firstOffset: offset, nextOffset: offset }
     this.#inputs.set(owned, range)
     return range

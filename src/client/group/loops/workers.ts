@@ -1,7 +1,7 @@
 /**
  * Schedules plain `run`: several partitions concurrently, and in order within each partition. A worker calls the handler for fetched
  * records of one partition. That series of calls is the worker's "turn". At most `concurrency` workers run at a time. Hot path: a
- * record costs one clock reading, and no promise, timer or signal.
+ * record costs one clock reading, and no promise or timer.
  *
  * To retry a failed record, the worker seeks back to it, puts the partition into a backoff, and ends its turn.
  *
@@ -20,28 +20,15 @@ import type { DecodedRecords } from '../../consumer/assigned-partition.ts'
 import { TURN_MS } from '../../consumer/consumer-loops.ts'
 import type { ConsumerRecord } from '../../consumer/consumer-options.ts'
 import type { InFlightWork, TopicPartitionState } from '../commits/progress.ts'
-import { hasFinished, type Step, type UnfinishedCall } from '../failures/call-outcomes.ts'
+import type { Step, UnfinishedCall } from '../failures/call-outcomes.ts'
+import type { HandlerContext } from '../handover/handler-call.ts'
 import { asDelivered, startWorker, type RunPorts, type Worker } from './start-worker.ts'
 
-/**
- * Processes one record for `run`. The handler's result is awaited and then ignored. The signal is aborted in three
- * cases: `run` is stopping, the partition is lost, or no heartbeat has succeeded for `sessionTimeoutMs`. An orderly
- * rebalance does not abort it. With `orderByKey`, a requested stop first gives running handlers up to 10 s, and a handler
- * that has taken the signal and returns after its abort has not finished its record.
- */
-export type RecordHandler<K, V> = (
-  record: ConsumerRecord<K, V>,
-  context: { readonly signal: AbortSignal },
-) => unknown
+/** Processes one record for `run`. The handler's result is awaited and then ignored. */
+export type RecordHandler<K, V> = (record: ConsumerRecord<K, V>, context: HandlerContext) => unknown
 
-/**
- * Processes one batch for `runBatches`. The array is never empty, and the handler may change or keep it. The result and
- * the signal are as for a `RecordHandler` with `orderByKey`.
- */
-export type BatchHandler<K, V> = (
-  records: ConsumerRecord<K, V>[],
-  context: { readonly signal: AbortSignal },
-) => unknown
+/** Processes one batch for `runBatches`. The array is never empty, and the handler may change or keep it. */
+export type BatchHandler<K, V> = (records: ConsumerRecord<K, V>[], context: HandlerContext) => unknown
 
 /** A turn: the period in which one worker processes the records of one partition. */
 interface Turn<K, V> extends Worker {
@@ -72,7 +59,7 @@ export class Workers<K, V> {
   /** As `Handover.run`. The caller must have called `source.claim()`. */
   run(): Promise<void> {
     const whenIdle = (): Promise<unknown> => Promise.all(this.#active)
-    return this.#ports.handover.run({ backlog: null, read: () => this.#read(), whenIdle })
+    return this.#ports.handover.run({ read: () => this.#read(), whenIdle })
   }
 
   async #read(): Promise<void> {
@@ -134,8 +121,6 @@ export class Workers<K, V> {
     const { partition, generation, batch } = current
     const { records, nextOffset } = batch
     const handler = this.#handler
-    const signals = handover.signals.sourceOf(owned)
-    const lost = owned.lost.signal
     if (previousWorker !== undefined) {
       // The partition was lost and assigned again, and a handler from the earlier assignment is still running. Wait for
       // that handler. Meanwhile mark the next record as in flight, so that `handlerTimeoutMs` applies to the wait: if
@@ -166,21 +151,23 @@ export class Workers<K, V> {
         turn.inFlight = inFlight
         turn.offset = offset
         turn.dueMs = owned.inFlightSinceMs + limitMs
-        const signal = signals.next(slice.checkedAtMs)
+        const call = handover.beginCall(owned)
         try {
-          const handled: unknown = handler(record, { signal })
+          const handled: unknown = handler(record, call.createContext())
           if (handled !== undefined) {
             await (handled as Promise<unknown>)
             if (turn.isAbandoned) return
-            if (!hasFinished(lost, null)) {
+            if (!call.isFinishing()) {
               record = asDelivered(record, owned, offset, timestamp)
-              step = outcomes.afterAbort(callOf(turn, record))
+              step = outcomes.afterLateReturn(callOf(turn, record))
             }
           }
         } catch (thrown) {
           if (turn.isAbandoned) return
           record = asDelivered(record, owned, offset, timestamp)
-          step = outcomes.afterThrow(callOf(turn, record), signal, thrown)
+          step = outcomes.afterThrow(callOf(turn, record), call.takeSignal(), thrown)
+        } finally {
+          call.end()
         }
         turn.dueMs = Infinity
       }

@@ -57,8 +57,8 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   {
     id: 'run-counts-an-abort-as-done',
     file: 'src/client/group/loops/workers.ts',
-    find: 'step = outcomes.afterThrow(callOf(turn, record), signal, thrown)',
-    replace: 'if (!signal.aborted) step = outcomes.afterThrow(callOf(turn, record), signal, thrown)',
+    find: 'step = outcomes.afterThrow(',
+    replace: 'if (!call.takeSignal().aborted) step = outcomes.afterThrow(',
     what: 'a record whose handler a stop has aborted is committed',
     breaks: ['G4'],
     scenarios: [],

@@ -1,6 +1,6 @@
 /**
  * Seeded mixes of pauses, seeks, failures, hung handlers, rebalances, stops and crashes around `run` with `orderByKey`
- * and around `runBatches` (G11 to G13). `SEED` replays one, and `SEEDS` runs that many.
+ * and around `runBatches` (G11 to G14). `SEED` replays one, and `SEEDS` runs that many.
  */
 import { expect, it } from 'vitest'
 import { Prng } from '../../../../src/env/sim/prng.ts'
@@ -38,7 +38,7 @@ class History {
     hangs: 0,
     revocations: 0,
     crashes: 0,
-    cleanStops: 0,
+    stops: 0,
   }
 
   /** @param keys - By partition and offset. */
@@ -68,12 +68,9 @@ class Member {
   #running = new Set()
   /** By partition and key: the offset that the key has reached since its partition last began to be delivered. */
   #reached = new Map()
-  /** By partition: the highest offset that this run has finished since the partition last began to be delivered. */
-  #highest = new Map()
+  /** The records that this member has finished since their partition was assigned or sought, by partition. */
+  #finished = new Map()
   #stop = new AbortController()
-  #stoppedAtMs = null
-  /** Whether a hung handler, a loss, or a pause during the stop may have kept this run from filling its gaps. */
-  #isDisturbed = false
   #round = 0
 
   constructor(name, scene, history, random, mode, options) {
@@ -84,7 +81,7 @@ class Member {
         for (const { partition } of partitions) {
           this.owned.set(partition, { isPaused: false })
           this.#reached.delete(partition)
-          this.#highest.delete(partition)
+          this.#finished.delete(partition)
         }
       },
       onRevoked: (partitions) => {
@@ -101,7 +98,6 @@ class Member {
         }
       },
       onLost: (partitions) => {
-        this.#isDisturbed = true
         for (const { partition } of partitions) this.owned.delete(partition)
       },
     }
@@ -111,8 +107,8 @@ class Member {
   }
 
   stopRun() {
-    this.#stoppedAtMs ??= this.clock.now()
     this.#stop.abort()
+    this.history.counts.stops++
   }
 
   setPaused(partition, isPaused) {
@@ -120,7 +116,6 @@ class Member {
       return
     this.consumer[isPaused ? 'pause' : 'resume']([{ topic: 't', partition }])
     this.owned.get(partition).isPaused = isPaused
-    if (this.#stoppedAtMs !== null) this.#isDisturbed = true
     this.history.counts.pauses++
   }
 
@@ -131,7 +126,7 @@ class Member {
     if (oldest === undefined) return
     this.consumer.seek({ topic: 't', partition }, Math.max(0, oldest.offset - this.random.below(10)))
     this.#reached.delete(partition)
-    this.#isDisturbed = true
+    this.#finished.delete(partition)
     this.history.counts.seeks++
   }
 
@@ -140,8 +135,7 @@ class Member {
     for (let round = 0; !this.consumer.isClosed; round++) {
       this.#stop = new AbortController()
       this.#reached.clear()
-      this.#highest.clear()
-      ;[this.#stoppedAtMs, this.#isDisturbed, this.#round] = [null, false, round]
+      this.#round = round
       // Some runs have no retries, and end with the first failure.
       const options = {
         signal: this.#stop.signal,
@@ -165,20 +159,6 @@ class Member {
       await running.catch((error) =>
         this.history.check(round % 3 === 1 && error.message === 'failed', `run ended: ${error}`),
       )
-      if (round % 3 === 0) this.#checkGapsFilled()
-    }
-  }
-
-  #checkGapsFilled() {
-    if (this.consumer.isClosed || this.#isDisturbed || this.clock.now() - this.#stoppedAtMs > 9_000) return
-    for (const one of this.consumer.assignment) {
-      if (this.owned.get(one.partition)?.isPaused !== false || !this.#highest.has(one.partition)) continue
-      const position = this.consumer.position(one)
-      this.history.check(
-        position > this.#highest.get(one.partition),
-        `G13: ${this.name} left a gap at ${one.partition}@${position}`,
-      )
-      this.history.counts.cleanStops++
     }
   }
 
@@ -186,6 +166,8 @@ class Member {
     const { history } = this
     const { partition, offset, key } = record
     const at = `${this.name} began ${nameOf(record)}`
+    history.check(!this.#stop.signal.aborted, `G13: ${at} after a stop`)
+    history.check(this.#finished.get(partition)?.has(offset) !== true, `G14: ${at} again`)
     history.check(this.owned.has(partition), `G1: ${at} without owning it`)
     history.check(this.owned.get(partition)?.isPaused !== true, `G10: ${at} while it was paused`)
     const isBeside = [...this.#running].some((one) => one.partition === partition && one.key === key)
@@ -204,20 +186,22 @@ class Member {
   async #handle(records, { signal }) {
     const { history, random } = this
     for (const record of records) this.#checkStart(record, records)
-    for (const { partition } of records)
+    for (const { partition } of records) {
       if (!this.#reached.has(partition)) this.#reached.set(partition, new Map())
+      if (!this.#finished.has(partition)) this.#finished.set(partition, new Set())
+    }
     const calls = records.map((record) => ({
       ...record,
       round: this.#round,
       state: this.owned.get(record.partition),
       reached: this.#reached.get(record.partition),
+      finished: this.#finished.get(record.partition),
     }))
     for (const call of calls) this.#running.add(call)
     const limit = this.mode === 'orderByKey' ? CONCURRENCY : RECORDS_MAX
     const count = [...this.#running].filter(({ round }) => round === this.#round).length
     history.check(count <= limit, `${this.name} has ${count} records`)
     const hangs = !history.isCalm && random.chance(0.001 * records.length)
-    this.#isDisturbed ||= hangs
     try {
       const work = this.clock.sleep(hangs ? TIMEOUT_MS + GRACE_MS - 1 : random.pick([2, 10, 30, 150]))
       await (!hangs && random.chance(0.5) && !signal.aborted
@@ -246,8 +230,7 @@ class Member {
       // A handler whose signal is aborted may have lost its partition, and its record is then delivered again.
       if (signal.aborted) continue
       call.reached.set(call.key, call.offset)
-      if (call.round === this.#round)
-        this.#highest.set(call.partition, Math.max(call.offset, this.#highest.get(call.partition) ?? 0))
+      call.finished.add(call.offset)
     }
   }
 }

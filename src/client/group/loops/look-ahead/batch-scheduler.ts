@@ -5,6 +5,7 @@
  * Invariant: a record starts only with or after all earlier records of its window.
  */
 import { pushAll } from '../../../../base/arrays.ts'
+import type { HandlerContext } from '../../handover/handler-call.ts'
 import type { Call, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { BatchConfig } from '../../run-options.ts'
@@ -91,7 +92,7 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
     return { entries: this.#takeCollected(free), failureCount: 0, cut: null }
   }
 
-  start({ entries }: Call<K, V>, context: { readonly signal: AbortSignal }): unknown {
+  start({ entries }: Call<K, V>, context: HandlerContext): unknown {
     return this.#handler(
       entries.map(({ record }) => record),
       context,
@@ -130,7 +131,7 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
       const waiting: Entry<K, V>[] = []
       for (const entry of call.entries) {
         const { window } = entry
-        if (window.isGivenUp(entry)) continue
+        if (!window.isOpen) continue
         if (isDue && !window.isPaused && !blocked.has(window)) starting.push(entry)
         else {
           waiting.push(entry)

@@ -12,6 +12,7 @@
 import { Deque } from '../../../../base/deque.ts'
 import { murmur2 } from '../../../producer/partitioner.ts'
 import type { ConsumerRecord } from '../../../consumer/consumer-options.ts'
+import type { HandlerContext } from '../../handover/handler-call.ts'
 import type { Call, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { RecordHandler } from '../workers.ts'
@@ -71,11 +72,10 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
       if (window.isPaused && window.isOpen) continue
       for (const call of calls) {
         const entry = call.entries[0]!
-        if (window.isGivenUp(entry)) {
+        if (!window.isOpen) {
           calls.delete(call)
           discard(call)
-        } else if (window.isPaused) continue
-        else if (entry.dueMs > slice.checkedAtMs) {
+        } else if (entry.dueMs > slice.checkedAtMs) {
           alarm.set(entry.dueMs)
           busyCount++
         } else {
@@ -88,7 +88,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
     return busyCount >= this.#concurrency ? null : (this.#takeReady() ?? this.#takeNew())
   }
 
-  start({ entries }: Call<K, V>, context: { readonly signal: AbortSignal }): unknown {
+  start({ entries }: Call<K, V>, context: HandlerContext): unknown {
     return this.#handler(entries[0]!.record, context)
   }
 
@@ -109,7 +109,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   #takeReady(): Call<K, V> | null {
     for (let call = this.#ready.shift(); call !== undefined; call = this.#ready.shift()) {
       const entry = call.entries[0]!
-      if (entry.window.isGivenUp(entry)) discard(call)
+      if (!entry.window.isOpen) discard(call)
       else if (!entry.window.isPaused) return call
       else this.retry([call])
     }

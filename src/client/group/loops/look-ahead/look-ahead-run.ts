@@ -11,22 +11,14 @@ import { groupBy } from '../../../../base/group-by.ts'
 import { onAbort } from '../../../../base/on-abort.ts'
 import type { ConsumerRecord } from '../../../consumer/consumer-options.ts'
 import type { TopicPartitionState } from '../../commits/progress.ts'
-import {
-  AGAIN,
-  hasFinished,
-  hasWaited,
-  PASS,
-  timeoutError,
-  WatchedContext,
-  type Step,
-  type UnfinishedCall,
-} from '../../failures/call-outcomes.ts'
+import { AGAIN, PASS, timeoutError, type Step, type UnfinishedCall } from '../../failures/call-outcomes.ts'
+import type { HandlerCall, HandlerContext } from '../../handover/handler-call.ts'
 import { asDelivered, startWorker, type RunPorts, type Worker } from '../start-worker.ts'
 import { LookAhead } from './look-ahead.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
 import { TimedOutRecords } from './timed-out-records.ts'
 
-/** How many records a partition may be ahead of its oldest unfinished one. A crash repeats up to this many. */
+/** How many records a partition may be ahead of its oldest unfinished one. A commit's metadata has room for twice as many. */
 const LOOK_AHEAD_RECORDS = 10_000
 /**
  * The limit on hung handlers that the member no longer waits for, as a multiple of `concurrency`. At the limit, the member waits
@@ -49,7 +41,7 @@ export interface Call<K, V> {
 export interface Scheduler<K, V> {
   /** Returns the records for the next handler call, or null if no call may start while `runningCount` calls are running. */
   next(runningCount: number): Call<K, V> | null
-  start(call: Call<K, V>, context: { readonly signal: AbortSignal }): unknown
+  start(call: Call<K, V>, context: HandlerContext): unknown
   finished(call: Call<K, V>): void
   /** Returns unfinished calls to the scheduler, which starts each again at the `dueMs` of its records. */
   retry(calls: readonly Call<K, V>[]): void
@@ -72,13 +64,12 @@ export interface LookAheadRunPorts<K, V> extends RunPorts<K, V> {
 
 interface CallWorker<K, V> extends Worker {
   call: Call<K, V>
-  /** The context of the last call. Calls with the same signal share it, because creating one costs more than scheduling a record. */
-  watched: WatchedContext | null
+  /** The running call of the handler, or null. */
+  running: HandlerCall | null
   /** When the running call times out, on the monotonic clock; Infinity while none runs. */
   timeoutAtMs: number
   isOverdue: boolean
-  /** Whether the last call began during the grace of a stop. */
-  isInGrace: boolean
+
   /** The ID with which the running call's timeout made the member leave its group; 0 if it did not. */
   overdueId: number
 }
@@ -118,23 +109,19 @@ export class LookAheadRun<K, V> {
   /** As `Handover.run`. The caller must have called `source.claim()`. */
   run(): Promise<void> {
     const idle = this.#startWorkers()
-    const backlog = this.#lookAhead
-    return this.#ports.handover.run({ backlog, read: () => backlog.read(), whenIdle: () => idle })
+    return this.#ports.handover.run({ read: () => this.#lookAhead.read(), whenIdle: () => idle })
   }
 
   /** Resolves when the last worker has ended after a stop. That may be long after the run, and its call must still time out. */
   async #startWorkers(): Promise<void> {
-    const { slice, handover, handlers, closeSignal } = this.#ports
+    const { slice, handover, closeSignal } = this.#ports
     const forgetClose = onAbort(closeSignal, () => this.#timeoutAlarm.clear())
     for (;;) {
       if (slice.isOver()) await slice.pause()
       const call = this.#nextCall(this.#workers.size)
       if (call !== null) this.#start(call)
-      else {
-        handlers.check()
-        if (handover.isStopping && this.#workers.size === 0 && !this.#lookAhead.isWaiting) break
-        await new Promise<void>((wake) => (this.#onChange = wake))
-      }
+      else if (handover.isStopping && this.#workers.size === 0) break
+      else await new Promise<void>((wake) => (this.#onChange = wake))
     }
     this.#retryAlarm.clear()
     this.#timeoutAlarm.clear()
@@ -149,7 +136,7 @@ export class LookAheadRun<K, V> {
   #nextCall(runningCount: number): Call<K, V> | null {
     const { handover } = this.#ports
     try {
-      if (!handover.isAborted) return this.#scheduler.next(runningCount)
+      if (!handover.isStopping) return this.#scheduler.next(runningCount)
     } catch (thrown) {
       handover.fail(thrown)
     }
@@ -160,11 +147,11 @@ export class LookAheadRun<K, V> {
   #start(call: Call<K, V>): void {
     const worker: CallWorker<K, V> = {
       call,
-      watched: null,
+      running: null,
       timeoutAtMs: Infinity,
       dueMs: Infinity,
       isOverdue: false,
-      isInGrace: false,
+
       overdueId: 0,
       isAbandoned: false,
       abandonedMax: ABANDONED_ROUNDS_MAX * this.#ports.config.concurrency,
@@ -200,37 +187,25 @@ export class LookAheadRun<K, V> {
       if (first.failure !== null && retries?.needsCopy(first, recordOf(first)) === true)
         step = { kind: 'copy' }
       else {
-        const lost = owned.lost.signal
-        const signals = handover.signals.sourceOf(owned)
-        const signal = signals.next(slice.checkedAtMs)
-        if (worker.watched?.signal !== signal || worker.watched.isReplaced)
-          worker.watched = new WatchedContext(signal, signals)
-        const { watched } = worker
-        watched.isTaken = false
+        const running = (worker.running = handover.beginCall(owned))
         worker.timeoutAtMs = slice.checkedAtMs + handlerTimeoutMs
         worker.dueMs = worker.timeoutAtMs + config.handlerGraceMs
-        if (!(handover.isStopping && this.#ports.closeSignal.aborted))
-          this.#timeoutAlarm.set(worker.timeoutAtMs)
-        let didWait = true
+        this.#timeoutAlarm.set(worker.timeoutAtMs)
         try {
           if (first.deliveryCount > 0 && !(await this.#decodeAgain(entries))) step = AGAIN
           else {
             for (const entry of entries) entry.deliveryCount++
-            worker.isInGrace = handover.isStopping
-            const handled = this.#scheduler.start(call, watched.context)
-            if (worker.isInGrace) didWait = await hasWaited(handled)
-            else if (handled !== undefined) await (handled as Promise<unknown>)
+            const handled = this.#scheduler.start(call, running.createContext())
+            if (handled !== undefined) await (handled as Promise<unknown>)
           }
           if (worker.isAbandoned) return
-          if (worker.isOverdue || !hasFinished(lost, watched))
+          if (worker.isOverdue || !running.isFinishing())
             step = outcomes.afterLateReturn(unfinishedCallOf(worker))
-          else if (worker.isInGrace && step === PASS) {
-            for (const entry of entries) entry.window.noteGraceCall(entry, didWait)
-            if (didWait) outcomes.succeededInGrace()
-          }
         } catch (thrown) {
           if (worker.isAbandoned) return
-          step = outcomes.afterThrow(unfinishedCallOf(worker), signal, thrown)
+          step = outcomes.afterThrow(unfinishedCallOf(worker), running.takeSignal(), thrown)
+        } finally {
+          running.end()
         }
         worker.timeoutAtMs = worker.dueMs = Infinity
       }
@@ -255,12 +230,12 @@ export class LookAheadRun<K, V> {
       const records = await this.#ports.source.decodeAgain(decoded, offsets)
       for (const [index, entry] of group.entries()) entry.record = records[index]!
     }
-    return entries.every((entry) => !entry.window.isGivenUp(entry) && !entry.window.isPaused)
+    return entries.every((entry) => entry.window.isOpen && !entry.window.isPaused)
   }
 
   /** Applies the outcome of the worker's handler call: finishes its records, or returns them to the scheduler for a retry. */
   #apply(worker: CallWorker<K, V>, step: Step): void {
-    const { clock, handover, retries, handlerTimeoutMs } = this.#ports
+    const { clock, retries, handlerTimeoutMs } = this.#ports
     const { call, overdueId } = worker
     const { entries } = call
     if (step.kind === 'pass') {
@@ -274,8 +249,6 @@ export class LookAheadRun<K, V> {
       for (const entry of entries) {
         // Even without a backoff, other records get their turn before a retry.
         entry.dueMs = step.kind === 'wait' ? nowMs + Math.max(1, step.delayMs) : 0
-        // A call that a stop has left unfinished would only end in the same way again.
-        if (step.kind === 'again' && handover.isStopping && !worker.isOverdue) entry.window.close()
       }
       for (const entry of entries) entry.window.release(entry)
       this.#scheduler.retry(retriesOf(call, step))
@@ -286,9 +259,8 @@ export class LookAheadRun<K, V> {
   }
 
   /**
-   * A timeout makes the member leave its group, unless that would repeat finished records and the call can be retried here. Only the
-   * call's signal is then aborted. Remembering the finished records across a loss would not be safe, because
-   * another member may have repeated an older record of their keys meanwhile.
+   * A timeout aborts only its own call if that can be retried here, and other work is under way. Otherwise the member leaves its group,
+   * so that another member can try.
    */
   readonly #checkTimeouts = (): void => {
     const { clock, logger, group, config, retries, deadlines, progress, handlerTimeoutMs } = this.#ports
@@ -304,7 +276,7 @@ export class LookAheadRun<K, V> {
       retries !== null &&
       config.handlerGraceMs !== Infinity &&
       deadlines.mayAbandon(overdue[0]!, this.#workers.size)
-    const stays = mayRetry && this.#lookAhead.hasGaps
+    const stays = mayRetry && (this.#workers.size > overdue.length || this.#lookAhead.hasGaps)
     if (stays) {
       const { topic, partition, offset } = recordOf(overdue[0]!.call.entries[0]!)
       logger.warn('Cannot process a record within handlerTimeoutMs; aborting its handler', {
@@ -319,7 +291,7 @@ export class LookAheadRun<K, V> {
     for (const worker of overdue) {
       const first = worker.call.entries[0]!
       worker.isOverdue = true
-      if (stays) worker.watched!.source.abortOne(worker.watched!.signal, timeoutError(recordOf(first)))
+      if (stays) worker.running!.timeOut(timeoutError(recordOf(first)))
       else this.#ports.onTimedOut((worker.overdueId = progress.nextWorkId()), first.window.owned)
     }
   }
@@ -329,14 +301,14 @@ function recordOf<K, V>({ record, window, offset, timestamp }: Entry<K, V>): Con
   return asDelivered(record, window.owned, offset, timestamp)
 }
 
-function unfinishedCallOf<K, V>({ call, isOverdue, isInGrace }: CallWorker<K, V>): UnfinishedCall<K, V> {
+function unfinishedCallOf<K, V>({ call, isOverdue }: CallWorker<K, V>): UnfinishedCall<K, V> {
   const { entries, failureCount, cut } = call
   const first = entries[0]!
   const isMixed = entries.some(({ window }) => window !== first.window)
   const isBatch = entries.length > 1 || cut === 'partition'
   const batch = isBatch ? { failureCount, isHalf: cut === 'half', isMixed } : null
   const hasMoved = entries.every(({ window }) => window.isStale)
-  return { record: recordOf(first), attempts: first, batch, isOverdue, hasMoved, isInGrace }
+  return { record: recordOf(first), attempts: first, batch, isOverdue, hasMoved }
 }
 
 function retriesOf<K, V>(call: Call<K, V>, { kind }: Step): Call<K, V>[] {

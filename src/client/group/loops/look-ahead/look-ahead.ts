@@ -5,10 +5,10 @@
  *
  * Invariant: a partition has at most one window, also across runs and assignments.
  */
+import { onAbort } from '../../../../base/on-abort.ts'
 import { nameOf } from '../../../cluster/leader-calls.ts'
 import type { DecodedRecords } from '../../../consumer/assigned-partition.ts'
 import { TURN_MS } from '../../../consumer/consumer-loops.ts'
-import { revocationFillMs, type Backlog } from '../../handover/handover.ts'
 import type { RunPorts } from '../start-worker.ts'
 import { PartitionWindow, type Entry, type WindowPorts } from './partition-window.ts'
 
@@ -28,14 +28,12 @@ interface Turn<K, V> {
   readonly endMs: number
 }
 
-export class LookAhead<K, V> implements Backlog {
+export class LookAhead<K, V> {
   readonly #ports: LookAheadPorts<K, V> & WindowPorts<K, V>
   /** The windows of this run that have not ended. */
   readonly #own = new Set<PartitionWindow<K, V>>()
   #turn: Turn<K, V> | null = null
   #onTurnEnded: (() => void) | null = null
-  /** The finished records that ended windows have left to be delivered again, and that no warning has reported yet. */
-  #repeatCount = 0
 
   /** @param recordsMax - How many records a partition may be ahead. @param onChanged - As in `WindowPorts`. */
   constructor(ports: LookAheadPorts<K, V>, recordsMax: number, onChanged: () => void) {
@@ -43,19 +41,19 @@ export class LookAhead<K, V> implements Backlog {
       ...ports,
       recordsMax,
       bytesMax: ports.source.prefetchBytesMax,
-      fillMs: revocationFillMs(ports.handlerTimeoutMs),
+      ordersByKey: ports.config.ordersByKey,
       total: { count: 0, bytes: 0, held: new Set() },
       onChanged,
-      onEnded: (window, repeatCount) => this.#windowEnded(window, repeatCount),
+      onEnded: (window) => {
+        ports.windows.delete(nameOf(window.owned))
+        this.#own.delete(window)
+      },
     }
-  }
-
-  get isWaiting(): boolean {
-    return [...this.#own].some(({ isWaiting }) => isWaiting)
+    onAbort(ports.handover.stopSignal, () => this.#close())
   }
 
   get hasGaps(): boolean {
-    return [...this.#own].some((window) => window.countRepeats() > 0)
+    return [...this.#own].some(({ hasGaps }) => hasGaps)
   }
 
   /**
@@ -81,6 +79,7 @@ export class LookAhead<K, V> implements Backlog {
     const turn = this.#turn
     if (turn === null) return null
     const { decoded, window } = turn
+    if (window.owned.finished !== null && window.isOpen) window.skipFinished(decoded)
     const isOver =
       decoded.index === decoded.batch.records.length ||
       (this.#ports.slice.checkedAtMs >= turn.endMs && decoded.index > turn.firstIndex)
@@ -95,44 +94,10 @@ export class LookAhead<K, V> implements Backlog {
     return window.take(decoded)
   }
 
-  fillGaps(endMs: number): void {
-    this.#endTurn()
-    for (const window of this.#own) window.fillGaps(endMs)
-    this.#ports.onChanged()
-  }
-
-  close(): void {
+  #close(): void {
     this.#endTurn()
     for (const window of this.#own) window.close()
     this.#ports.onChanged()
-  }
-
-  warnOfRepeats(): void {
-    const { logger, group } = this.#ports
-    let count = this.#repeatCount
-    this.#repeatCount = 0
-    for (const window of this.#own) if (!window.isOpen) count += window.countRepeats()
-    if (count === 0) return
-    logger.warn(
-      'Cannot commit finished records, because older records are unfinished; they will be delivered again',
-      {
-        event: 'client.records_repeated',
-        group,
-        count,
-      },
-    )
-  }
-
-  #windowEnded(window: PartitionWindow<K, V>, repeatCount: number): void {
-    const { windows, clock, handover } = this.#ports
-    windows.delete(nameOf(window.owned))
-    this.#own.delete(window)
-    this.#repeatCount += repeatCount
-    if (this.#repeatCount === 0) return
-    // Give one warning for all partitions of a revocation. A stop gives its own.
-    clock.endOfTurn(() => {
-      if (!handover.isStopping && [...this.#own].every(({ isOpen }) => isOpen)) this.warnOfRepeats()
-    })
   }
 
   readonly #beginTurn = (decoded: DecodedRecords<K, V>): true => {
@@ -141,13 +106,11 @@ export class LookAhead<K, V> implements Backlog {
     const owned = ports.progress.get(partition)
     if (owned === null) return true
     const name = nameOf(owned)
-    // Close the partition's old window (its set of unfinished records). If the partition was lost during its revocation, that
-    // window may still be processing records.
-    if (ports.windows.get(name)?.isOpen === false) ports.windows.get(name)!.close()
     const window = ports.windows.get(name) ?? new PartitionWindow(ports, owned, partition)
     ports.windows.set(name, window)
     if (window.isOpen) {
       this.#own.add(window)
+      window.noteEpochs(decoded)
       this.#turn = { decoded, window, firstIndex: index, endMs: ports.slice.checkedAtMs + TURN_MS }
       ports.onChanged()
     } else {

@@ -3,20 +3,19 @@
  * may finish in any order. A record that is unfinished while a later one has finished is a "gap".
  *
  * Invariants:
- * - The partition's processed offset is that of the oldest unfinished record, unless the application has committed more. It does not
- *   pass a record in doubt.
+ * - The partition's processed offset is that of the oldest unfinished record that the application has not committed.
  * - After a seek, an offset reset or the loss of the partition, no record starts, and none changes the processed offset.
- * - In a handover, only gaps start, and only until its deadline. handover.ts says when there is one.
+ * - A record that has finished under an earlier window or owner is not delivered again (finished-records.ts).
  * - A closed window holds its partition until its running records have ended, so that no later window overlaps them.
  */
-import { Alarm } from '../../../../base/alarm.ts'
-import type { Clock } from '../../../../env/index.ts'
 import type { AssignedPartition, DecodedRecords, TakenRecords } from '../../../consumer/assigned-partition.ts'
 import type { ConsumerRecord } from '../../../consumer/consumer-options.ts'
 import type { WorkerSource } from '../../../consumer/consumer.ts'
+import { epochsFrom, type EpochStart } from '../../../consumer/leader-epochs.ts'
+import { hasFinished, type FinishedRecords } from '../../../finished-records.ts'
 import type { UnfinishedRecord } from '../../../monitor-types.ts'
 import { noteFinished, noteTaken } from '../../commits/processed-offset.ts'
-import type { Progress, RecordFailure, TopicPartitionState } from '../../commits/progress.ts'
+import type { Progress, RecordFailure, TopicPartitionState, WindowProgress } from '../../commits/progress.ts'
 import type { RetryPolicy } from '../../failures/retry-policy.ts'
 
 /**
@@ -41,10 +40,14 @@ export interface Entry<K, V> {
   /** Copies of the record's fields, which a handler may overwrite. */
   readonly offset: number
   readonly timestamp: number
+  /** The offset of the following record, as far as it is known. */
+  readonly nextOffset: number
   record: ConsumerRecord<K, V>
   deliveryCount: number
   failure: RecordFailure | null
   isRunning: boolean
+  /** Whether the record's handler has committed it. */
+  isCommitted: boolean
   /** When a failed record may be delivered again, on the monotonic clock. */
   dueMs: number
   /** The previous and the next unfinished record of the partition. */
@@ -66,7 +69,6 @@ interface Block {
 
 /** The dependencies and limits that the windows (one per partition) of one run share. */
 export interface WindowPorts<K, V> {
-  readonly clock: Clock
   readonly source: WorkerSource<K, V>
   readonly progress: Progress
   readonly retries: RetryPolicy<K, V> | null
@@ -76,21 +78,16 @@ export interface WindowPorts<K, V> {
    */
   readonly recordsMax: number
   readonly bytesMax: number
-  /**
-   * How long after a partition's revocation begins its unfinished records may still start, in ms. It applies to records below a
-   * finished one.
-   */
-  readonly fillMs: number
+  readonly ordersByKey: boolean
   /** The number and size of the unfinished records of all partitions, and the partitions that wait until these totals fall. */
   readonly total: { count: number; bytes: number; readonly held: Set<PartitionWindow<K, V>> }
   rewind(owned: TopicPartitionState, offset: number): boolean
   /** Called when records may have become startable, or can no longer start. */
   onChanged(): void
-  /** @param repeatCount - The last result of `countRepeats`. */
-  onEnded(window: PartitionWindow<K, V>, repeatCount: number): void
+  onEnded(window: PartitionWindow<K, V>): void
 }
 
-export class PartitionWindow<K, V> implements TakenRecords {
+export class PartitionWindow<K, V> implements TakenRecords, WindowProgress {
   readonly owned: TopicPartitionState
   readonly partition: AssignedPartition
   heldBytes = 0
@@ -105,32 +102,30 @@ export class PartitionWindow<K, V> implements TakenRecords {
   #newest: Entry<K, V> | null = null
   #takenCount = 0
   #runningCount = 0
-  #highestFinishedOffset = -1
-  /** Only records below this offset may start. It is Infinity until a handover begins or the window is closed. */
-  #startEndOffset = Infinity
-  /**
-   * Set when a revocation or a stop begins: the partition's last position and its `lost` signal, and the alarm for the time until
-   * which gaps may start.
-   */
-  #handover: { readonly position: number; readonly lost: AbortSignal; readonly alarm: Alarm } | null = null
-  #fillEndMs = Infinity
+  /** The offset after the newest finished record. */
+  #finishedEndOffset = 0
+  #epochs: EpochStart[] = []
+  /** The partition's position when its revocation began, or null. */
+  #lastPosition: number | null = null
+  #isClosed = false
   /** Set while delivery from the partition is suspended because of its unfinished records. `isOver` tells when delivery may resume. */
   #hold: { readonly partition: AssignedPartition; readonly isOver: () => boolean } | null = null
-  /** The oldest record that the handler may have skipped because of the application's stop flag, or null. */
-  #doubted: Pick<Entry<K, V>, 'offset' | 'sequence'> | null = null
-  /** Whether a call that began during the grace has waited. */
-  #worksInGrace = false
+
   #isEnded = false
 
   constructor(ports: WindowPorts<K, V>, owned: TopicPartitionState, partition: AssignedPartition) {
     this.#ports = ports
     this.owned = owned
     this.partition = partition
-    partition.taken = this
+    partition.taken = owned.window = this
   }
 
   get isOpen(): boolean {
-    return this.#startEndOffset === Infinity
+    return !this.#isClosed
+  }
+
+  get hasGaps(): boolean {
+    return !this.isStale && (this.#oldest?.offset ?? Infinity) < this.#finishedEndOffset
   }
 
   get isEmpty(): boolean {
@@ -144,11 +139,6 @@ export class PartitionWindow<K, V> implements TakenRecords {
     return !isStuck || this.#ports.retries?.isUnlimited(oldest.record) !== true
   }
 
-  /** Whether the window is in a handover that waits for a gap to start. */
-  get isWaiting(): boolean {
-    return !this.isOpen && !this.#isEnded && this.#runningCount === 0
-  }
-
   /** Whether no new record is taken from the partition until one of its unfinished records has finished. */
   get isHeld(): boolean {
     return this.#hold !== null
@@ -159,17 +149,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
    * may have expired.
    */
   get isPaused(): boolean {
-    return this.#handover === null
-      ? this.partition.isPaused
-      : this.owned.isPaused || this.#handover.lost.aborted
-  }
-
-  /**
-   * Whether the record may no longer start, for example after a revocation or a seek. It then stays unfinished, and is delivered
-   * again later.
-   */
-  isGivenUp({ offset }: Entry<K, V>): boolean {
-    return offset >= this.#startEndOffset || this.owned.isUnassigned
+    return this.partition.isPaused
   }
 
   /**
@@ -182,6 +162,31 @@ export class PartitionWindow<K, V> implements TakenRecords {
     else if (this.#newest?.part.decoded !== decoded && !this.#mayGrow())
       this.hold(this.partition, this.#mayGrow)
     return this.#hold === null
+  }
+
+  /** Call it before taking records of `decoded`. */
+  noteEpochs({ chunk }: DecodedRecords<K, V>): void {
+    for (const start of chunk.epochs) {
+      const last = this.#epochs.at(-1)
+      if (last !== undefined && (start.offset <= last.offset || start.epoch === last.epoch)) continue
+      this.#epochs = [...epochsFrom(this.#epochs, this.#oldest?.offset ?? this.partition.position), start]
+    }
+  }
+
+  /** Passes the next records of `decoded`, as far as they have finished before this window began. */
+  skipFinished(decoded: DecodedRecords<K, V>): void {
+    const { owned } = this
+    const { records, nextOffset } = decoded.batch
+    while (decoded.index < records.length) {
+      const { offset } = records[decoded.index]!
+      const isFinished = hasFinished(owned.finished!, offset, decoded.chunk.epochs)
+      if (isFinished === null) owned.finished = null
+      if (isFinished !== true) return
+      this.#takenCount++
+      this.#finishedEndOffset = offset + 1
+      this.partition.position = records[++decoded.index]?.offset ?? nextOffset
+      this.#advance()
+    }
   }
 
   /** Takes the next record of `decoded`. Hot path. */
@@ -197,10 +202,12 @@ export class PartitionWindow<K, V> implements TakenRecords {
       sequence: this.#takenCount++,
       offset,
       timestamp,
+      nextOffset: records[++decoded.index]?.offset ?? nextOffset,
       record,
       deliveryCount: 0,
       failure: null,
       isRunning: false,
+      isCommitted: false,
       dueMs: 0,
       older,
       newer: null,
@@ -211,7 +218,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
     part.unfinishedCount++
     this.#ports.total.count++
     noteTaken(this.owned, offset)
-    this.partition.position = records[++decoded.index]?.offset ?? nextOffset
+    this.partition.position = entry.nextOffset
     return entry
   }
 
@@ -224,7 +231,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
   release(entry: Entry<K, V>): void {
     entry.isRunning = false
     this.#runningCount--
-    if (!this.isOpen) this.#endIfIdle()
+    if (this.#isClosed) this.#endIfIdle()
   }
 
   /** Ends an attempt that has processed the record, or stored its dead letter. Hot path. */
@@ -235,26 +242,40 @@ export class PartitionWindow<K, V> implements TakenRecords {
     if (newer === null) this.#newest = older
     else newer.older = older
     entry.older = entry.newer = null
-    if (entry.offset > this.#highestFinishedOffset) this.#highestFinishedOffset = entry.offset
-    if (older === null) this.#advance()
+    if (entry.offset >= this.#finishedEndOffset) this.#finishedEndOffset = entry.offset + 1
+    if (older === null || older.isCommitted) this.#advance()
     this.#ports.total.count--
     if (--part.unfinishedCount === 0) this.#count(part, -1)
     if (this.#hold !== null) this.#checkHold()
     this.release(entry)
   }
 
-  /**
-   * Call it before a record finishes whose call began during the grace. If the call did not wait for I/O or a timer, its handler may have
-   * returned because of the application's stop flag. The record then counts only once another such call of this partition has waited.
-   * Other partitions are no evidence, because the application may route them to other handlers.
-   */
-  noteGraceCall({ offset, sequence }: Entry<K, V>, hasWaited: boolean): void {
-    if (this.#worksInGrace) return
-    this.#worksInGrace = hasWaited
-    if (hasWaited) {
-      this.#doubted = null
-      this.#advance()
-    } else if (offset < (this.#doubted?.offset ?? Infinity)) this.#doubted = { offset, sequence }
+  noteCommit(offset: number): number {
+    // Among concurrent calls, the caller is unknown. Their records then count only once they have finished.
+    const isCaller = (entry: Entry<K, V>): boolean =>
+      !this.#ports.ordersByKey || (this.#runningCount === 1 && entry.offset === offset - 1)
+    let nextOffset = offset
+    for (let entry = this.#oldest; entry !== null && entry.offset < offset; entry = entry.newer) {
+      if (!entry.isRunning || this.isStale || !isCaller(entry)) continue
+      entry.isCommitted = true
+      this.#finishedEndOffset = Math.max(this.#finishedEndOffset, entry.offset + 1)
+      nextOffset = Math.max(offset, entry.nextOffset)
+    }
+    this.#advance()
+    return nextOffset
+  }
+
+  findFinished(): FinishedRecords | null {
+    if (this.isStale) return null
+    const earlier = this.owned.finished
+    const position = this.#position
+    const ahead = earlier !== null && earlier.endOffset > position ? earlier : null
+    const endOffset = ahead?.endOffset ?? this.#finishedEndOffset
+    const unfinished = new Set<number>()
+    for (let entry = this.#oldest; entry !== null && entry.offset < endOffset; entry = entry.newer)
+      if (!entry.isCommitted) unfinished.add(entry.offset)
+    for (const offset of ahead?.unfinished ?? []) if (offset >= position) unfinished.add(offset)
+    return { endOffset, unfinished, epochs: ahead?.epochs ?? this.#epochs }
   }
 
   /** Stops the delivery of `partition` until `isOver` holds, or the window has ended. */
@@ -264,29 +285,10 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.#ports.total.held.add(this)
   }
 
-  /**
-   * Begins a handover, or shortens it. Records above the newest one that has finished or is running are left to the next owner.
-   *
-   * @param endMs - Until when gaps may start, on the monotonic clock.
-   */
-  fillGaps(endMs: number): void {
-    let running = this.#newest
-    while (running !== null && !running.isRunning) running = running.older
-    const gapsEndOffset = Math.max(this.#highestFinishedOffset, running?.offset ?? -1)
-    this.#startEndOffset = Math.min(this.#startEndOffset, gapsEndOffset)
-    const alarm = new Alarm(this.#ports.clock, () => this.close())
-    this.#handover ??= { position: this.partition.position, lost: this.owned.lost.signal, alarm }
-    this.#fillEndMs = Math.min(this.#fillEndMs, endMs)
-    this.#handover.alarm.set(endMs)
-    this.hold(this.#hold?.partition ?? this.partition)
-    this.#endIfIdle()
-    this.#ports.onChanged()
-  }
-
   /** Lets no further record start. When the running records have ended, the partition seeks back to the oldest unfinished record. */
   close(): void {
     if (this.#isEnded) return
-    this.#startEndOffset = -1
+    this.#isClosed = true
     if (this.#runningCount > 0) this.hold(this.#hold?.partition ?? this.partition)
     this.#endIfIdle()
     this.#ports.onChanged()
@@ -298,18 +300,15 @@ export class PartitionWindow<K, V> implements TakenRecords {
   }
 
   onPauseChanged(): void {
-    if (!this.isOpen) this.#endIfIdle()
     this.#ports.onChanged()
   }
 
   onJump(): void {
     if (this.owned.isRevoking) {
       this.owned.isDraining = true
-      this.fillGaps(this.#ports.clock.monotonicMs() + this.#ports.fillMs)
-    } else {
-      this.isStale = true
-      this.close()
-    }
+      this.#lastPosition ??= this.partition.position
+    } else this.isStale = true
+    this.close()
   }
 
   findUndeliveredOffset(): number | null {
@@ -324,18 +323,14 @@ export class PartitionWindow<K, V> implements TakenRecords {
     return { offset, timestamp, deliveryCount }
   }
 
-  /** Counts the finished records above the oldest unfinished one, which a restart at the processed offset would repeat. */
-  countRepeats(): number {
-    let count = this.isStale
-      ? 0
-      : Math.max(this.#span, this.#takenCount - (this.#doubted?.sequence ?? Infinity))
-    for (let entry = this.#oldest; entry !== null && count > 0; entry = entry.newer) count--
-    return count
+  #advance(): void {
+    let entry = this.#oldest
+    while (entry?.isCommitted === true) entry = entry.newer
+    if (!this.isStale) noteFinished(this.owned, entry?.offset ?? this.#position)
   }
 
-  #advance(): void {
-    const nextOffset = this.#oldest?.offset ?? this.#handover?.position ?? this.partition.position
-    if (!this.isStale) noteFinished(this.owned, Math.min(nextOffset, this.#doubted?.offset ?? Infinity))
+  get #position(): number {
+    return this.#lastPosition ?? this.partition.position
   }
 
   get #span(): number {
@@ -390,22 +385,12 @@ export class PartitionWindow<K, V> implements TakenRecords {
   }
 
   #endIfIdle(): void {
-    const oldest = this.#oldest
-    // Once no handler is running, only records below the highest finished offset may still start. A failed record above that
-    // offset is left to the partition's next owner.
-    if (this.#runningCount === 0)
-      this.#startEndOffset = Math.min(this.#startEndOffset, this.#highestFinishedOffset)
-    // Start no further record if the oldest unfinished one cannot finish before the handover ends. The partition's next owner
-    // will repeat all later records anyway.
-    if (oldest === null || this.isGivenUp(oldest) || this.isPaused || oldest.dueMs > this.#fillEndMs)
-      this.#startEndOffset = -1
-    if (this.#startEndOffset >= 0) return
-    this.#handover?.alarm.clear()
     if (this.#runningCount > 0 || this.#isEnded) return
+    const oldest = this.#oldest
     const ports = this.#ports
-    const repeatCount = this.countRepeats()
     this.#isEnded = true
-    this.partition.taken = null
+    this.owned.finished = this.findFinished()
+    this.partition.taken = this.owned.window = null
     // Unlink the records, because a hung handler may still refer to one of them, and would keep all of them in memory.
     for (let entry = oldest; entry !== null; entry = this.#oldest) {
       this.#oldest = entry.newer
@@ -416,11 +401,10 @@ export class PartitionWindow<K, V> implements TakenRecords {
     this.#blocks.clear()
     this.#addBytes(-this.heldBytes)
     this.#checkHold()
-    const resumeOffset = Math.min(oldest?.offset ?? Infinity, this.#doubted?.offset ?? Infinity)
-    const isRewound = resumeOffset < Infinity && !this.isStale && ports.rewind(this.owned, resumeOffset)
+    const isRewound = oldest !== null && !this.isStale && ports.rewind(this.owned, oldest.offset)
     if (isRewound && this.failedOffset !== null) this.partition.deferral.begin(this.failedOffset)
     ports.progress.endDraining(this.owned)
-    ports.onEnded(this, repeatCount)
+    ports.onEnded(this)
     ports.onChanged()
   }
 }
