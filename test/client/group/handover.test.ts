@@ -370,7 +370,7 @@ describe.each([
       await scene.world.run(transaction.commit())
       await scene.world.clock.advance(3_000)
       expect(stored).toEqual([isolation === 'read_committed' ? 2 : 1])
-      expect(await scene.world.run(member.committed())).toEqual([
+      expect(await scene.world.run(member.committed()), 'G13').toEqual([
         { ...PARTITION, offset: 2, metadata: 'mine' },
       ])
     },

@@ -129,7 +129,7 @@ export const LOOK_AHEAD_BUGS: readonly PlantedBug[] = [
     what: 'a member that has caught up does not commit past aborted records and markers',
     breaks: ['G13'],
     scenarios: [],
-    catcher: { test: KEYS },
+    catcher: { test: { file: 'test/client/group/handover.test.ts', name: 'passes the last marker' } },
   },
   {
     id: 'commit-passes-records-as-markers',
