@@ -48,21 +48,26 @@ async function relay(lock: HeldLock): Promise<void> {
 async function publish(rows: readonly Row[], { signal, token }: HeldLock): Promise<void> {
   const rowsByKey = new Map<string, Row[]>()
   for (const row of rows) rowsByKey.set(row.key, [...(rowsByKey.get(row.key) ?? []), row])
-  const published: string[] = []
+  const published: Row[] = []
   const results = await Promise.allSettled(
     Array.from(rowsByKey.values(), async (rowsOfKey) => {
       // One at a time, so that no event overtakes one that failed. Different keys share requests.
-      for (const { position, id, key, value } of rowsOfKey) {
+      for (const row of rowsOfKey) {
+        const { position, id, key, value } = row
         // The ID drops an event that was sent but not deleted. The token stops a relay that has lost the lock.
         await producer.send({ topic: TOPIC, key, value }, { id, token, signal }).catch((cause: Error) => {
           throw new Error(`the row at position ${position} is not confirmed: ${cause.message}`, { cause })
         })
-        published.push(position)
+        published.push(row)
       }
     }),
   )
+  // The position finds a row quickly. The ID must match too: after a failover, another event can have that position.
   await inTransaction(pool, (transaction) =>
-    transaction.query('DELETE FROM outbox WHERE position = ANY($1)', [published]),
+    transaction.query('DELETE FROM outbox WHERE position = ANY($1) AND id = ANY($2)', [
+      published.map(({ position }) => position),
+      published.map(({ id }) => id),
+    ]),
   )
   const failure = results.find((result) => result.status === 'rejected')
   if (failure === undefined) return

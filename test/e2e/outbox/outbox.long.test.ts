@@ -316,3 +316,16 @@ it(
     expect(idsOf(await shop.events())).toEqual(['1', '2'])
   },
 )
+
+it('keeps an unsent event that has the position of a sent one, as after a failover', LONG, async () => {
+  const shop = await start(1)
+  await shop.startRelay().line()
+  const { pid } = shop.cluster.broker(1)
+  process.kill(pid, 'SIGSTOP')
+  await shop.post(orderOf('lost'))
+  await pause(1000) // The relay reads the row, and waits for the broker.
+  await shop.postgres.query(`UPDATE outbox SET id = gen_random_uuid(), value = '{"id":"new"}'`)
+  process.kill(pid, 'SIGCONT')
+  await shop.drained()
+  expect(idsOf(await shop.events())).toEqual(['lost', 'new'])
+})
