@@ -28,6 +28,7 @@ import type {
 } from './schema-types.ts'
 import { DESERIALIZER_OPTIONS, SERDE_OPTIONS } from './serde-options.ts'
 import { SerializerId, type FindId } from './serializer-id.ts'
+import { findRuleRefusal } from './write-rules.ts'
 
 const CODECS: Readonly<Record<SchemaType, () => Promise<FormatCodecs>>> = {
   AVRO: async () => (await import('../../schemas/avro/avro-codecs.ts')).avroCodecs,
@@ -68,7 +69,7 @@ export class SchemaSerdes {
   async serde<T>(options: SchemaSerdeOptions): Promise<SchemaSerde<T>> {
     checkOptions('the options of a serde', options, SERDE_OPTIONS)
     const style = styleOf(options)
-    const { holder, source, encode } = await this.#encoder(options, style)
+    const { holder, source, encode } = await this.#encoder(await this.#resolve(options), options, style)
     const serialize = (value: T | null): Uint8Array | null => (value === null ? null : encode(value))
     return {
       get id() {
@@ -99,16 +100,19 @@ export class SchemaSerdes {
 
   async jsonEncoder(options: SchemaSerdeOptions): Promise<(json: string) => Uint8Array> {
     checkOptions('the options of a JSON encoder', options, SERDE_OPTIONS)
-    const { source, encode } = await this.#encoder(options, JSON_STYLE)
+    const schema = await this.#resolve(options)
+    const refusal = findRuleRefusal(schema)
+    if (refusal !== null) throw refusal
+    const { source, encode } = await this.#encoder(schema, options, JSON_STYLE)
     const numbers = source.type === 'JSON' ? 'written' : 'exact'
     return (json) => encode(checked('parse the value', () => parseJson(json, VALUE_DEPTH_MAX, { numbers })))
   }
 
   async #encoder(
+    { id, ...schema }: RegisteredSchema,
     options: SchemaSerdeOptions,
     style: ValueStyle,
   ): Promise<{ holder: SerializerId; source: SchemaSource; encode: (value: unknown) => Uint8Array }> {
-    const { id, ...schema } = await this.#resolve(options)
     const { generation } = this.#cluster
     const source = await this.#sourceOf(schema, options)
     const codecs = await loadCodecs(source.type)
@@ -126,7 +130,10 @@ export class SchemaSerdes {
     holder.set(id)
     guard.add(holder, generation)
     const writer = new ValueWriter()
+    // Refuse each value, and not the serde, because that also decodes.
+    const refusal = findRuleRefusal({ id, ...schema })
     const encode = (value: unknown): Uint8Array => {
+      if (refusal !== null) throw refusal
       writer.position = 0
       writer.raw(holder.prefix)
       try {
@@ -157,14 +164,20 @@ export class SchemaSerdes {
       // Compare the references' contents too, because equal text may refer to versions that differ between the registries.
       const isSame = async (found: RegisteredSchema, text = found.schema): Promise<boolean> =>
         JSON.stringify({ ...(await serdes.#sourceOf(found, callOptions)), text }) === JSON.stringify(source)
+      // The other registry may have a write rule for the same text. A schema that had one before has encoded nothing.
+      const idOf = (found: RegisteredSchema): number => {
+        const refusal = findRuleRefusal(found)
+        if (refusal !== null && findRuleRefusal({ ...schema, id: lastId }) === null) throw refusal
+        return found.id
+      }
       const last = await orNull(serdes.#registry.getSchema(lastId, callOptions))
-      if (last !== null && (await isSame(last))) return lastId
+      if (last !== null && (await isSame(last))) return idOf(last)
       const wanted = { ...schema, ...callOptions, normalize, version: undefined }
       const found = await (mayBeCentral && last === null
         ? orNull(serdes.#resolve({ ...wanted, register: false }))
         : serdes.#resolve({ ...wanted, register: registers }))
       if (found === null) return null
-      if (await isSame(found, source.text)) return found.id
+      if (await isSame(found, source.text)) return idOf(found)
       const message = `Cannot use schema ${found.id} of '${subject}': it refers to other schemas than before`
       throw new ClientError('CLIENT_BAD_FORMAT', message)
     }

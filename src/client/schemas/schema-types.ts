@@ -43,7 +43,7 @@ export interface SchemaDefinition {
   readonly normalize?: boolean | undefined
   /** Confluent's metadata. Default: that of the subject's latest version; `{}` is none. */
   readonly metadata?: Readonly<Record<string, unknown>> | undefined
-  /** Confluent's data rules, with the same default as `metadata`. They are stored and returned; neither brokers nor this client run them. */
+  /** Confluent's data rules, with the same default as `metadata`. They are stored but not run, so encoding with an enabled write rule fails. */
   readonly ruleSet?: Readonly<Record<string, unknown>> | undefined
 }
 

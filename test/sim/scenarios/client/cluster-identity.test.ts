@@ -487,6 +487,23 @@ describe('a serializer that outlives its cluster', () => {
       expect(await world.run(sending)).toEqual(STALE)
     })
 
+    it('writes nothing if the schema has a write rule in the new registry', async () => {
+      const { world, connect, moveTo } = await start({ settings })
+      const client = connect('app')
+      const producer = client.producer({ value: await serdeOf(world, client, 'own', OWN) })
+      await world.run(producer.send(record(payment)))
+      const ruleSet = { domainRules: [{ name: 'cards', type: 'ENCRYPT', mode: 'WRITEREAD' }] }
+      await world.run(
+        world
+          .side(world.west)
+          .client.schemas()
+          .register('own', { ...OWN, ruleSet }),
+      )
+      await moveTo(world.west)
+      const send = () => producer.send(record(payment))
+      await expect(world.run(send().catch(send))).rejects.toThrow("it has the write rule 'cards'")
+    })
+
     it('decodes with new schemas after a reset, but keeps them for a recreated topic', async () => {
       const { world, connect, moveTo } = await start({ settings })
       const client = connect('app')
