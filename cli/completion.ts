@@ -161,7 +161,10 @@ async function findNames(context: Context, what: Named, options: ConnectOptions)
   })
   const timer = setTimeout(() => void client.close(), NAMES_TIMEOUT_MS)
   try {
-    if (what === 'groups') return (await client.admin().listGroups()).map(({ groupId }) => groupId)
+    if (what === 'groups')
+      return (await client.admin().listGroups({ onIncomplete: () => undefined })).map(
+        ({ groupId }) => groupId,
+      )
     const topics = await client.admin().listTopics()
     return topics.filter(({ isInternal }) => !isInternal).map(({ name }) => name)
   } finally {

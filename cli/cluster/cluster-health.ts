@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import type { Client } from '../../src/index.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { noteGap } from '../listings.ts'
 import { codeOf, describeError } from '../errors.ts'
 import type { ExitCode } from '../exit-codes.ts'
 import { assessHealth, type Health, type HealthFacts } from '../../src/health/assess-health.ts'
@@ -111,12 +112,14 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     : []
   const queues =
     quorum !== null && topics.some(({ name }) => name === '__consumer_offsets')
-      ? await admin.describeQueues(null, options).catch(async (error: unknown) => {
-          // Report only a refused request here. Unavailable brokers are covered by other findings.
-          if (codeOf(error).endsWith('AUTHORIZATION_FAILED') || codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
-            await context.err.note(`Cannot check the queues: ${describeError(error).message}`)
-          return undefined
-        })
+      ? await admin
+          .describeQueues(null, { ...options, onIncomplete: noteGap(context) })
+          .catch(async (error: unknown) => {
+            // Report only a refused request here. Unavailable brokers are covered by other findings.
+            if (codeOf(error).endsWith('AUTHORIZATION_FAILED') || codeOf(error) === 'CLIENT_CLUSTER_TOO_OLD')
+              await context.err.note(`Cannot check the queues: ${describeError(error).message}`)
+            return undefined
+          })
       : []
   // Skip the mirrors if the key store is unavailable, which other findings report.
   const statuses =

@@ -24,7 +24,7 @@ export async function withGroup<T>(client: Client, groupId: string, work: () => 
 async function groupMissing(client: Client, groupId: string): Promise<CommandError> {
   const names = await client
     .admin()
-    .listGroups()
+    .listGroups({ onIncomplete: () => undefined })
     .then((groups) => groups.map((group) => group.groupId))
     .catch((): string[] => []) // The suggestion is optional; the missing group is still reported.
   const nearest = nearestName(groupId, names)

@@ -4,6 +4,7 @@ import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { noteGap } from '../listings.ts'
 import { CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { describeCommand } from './group-describe.ts'
@@ -66,6 +67,7 @@ function listCommand(context: Context): Command {
     withClient(context, options, async (client) => {
       const { state, kind, output } = options
       const groups = await client.admin().listGroups({
+        onIncomplete: noteGap(context),
         ...(state === undefined ? {} : { states: [state] }),
         ...(kind === undefined ? {} : { kinds: [kind] }),
       })

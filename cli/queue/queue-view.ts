@@ -45,7 +45,9 @@ export async function getQueue(client: Client, groupId: string): Promise<QueueDe
   const other = await findGroup(client, groupId)
   if (other !== null)
     throw new CommandError(EXIT.notFound, `${attempted}: it is a ${other.kind} group`, 'Use `millrace group`')
-  const names = (await client.admin().listGroups({ kinds: ['share'] })).map((group) => group.groupId)
+  const names = (await client.admin().listGroups({ kinds: ['share'], onIncomplete: () => undefined })).map(
+    (group) => group.groupId,
+  )
   const nearest = nearestName(groupId, names)
   const advice =
     nearest === null

@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { noteGap } from '../listings.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import { configureCommand, pauseCommand, resumeCommand } from './queue-configure.ts'
 import { deadLettersCommand, discardCommand, redriveCommand } from './queue-dead-letters.ts'
@@ -44,7 +45,7 @@ function listCommand(context: Context): Command {
   addOutputOption(command)
   return addConnectOptions(command).action((options: OutputOptions) =>
     withClient(context, options, async (client) => {
-      const queues = await client.admin().describeQueues(null)
+      const queues = await client.admin().describeQueues(null, { onIncomplete: noteGap(context) })
       const whenEmpty = 'There are no queues; create one with `millrace queue create`'
       await printRows(
         context.out,

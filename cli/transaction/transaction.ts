@@ -3,6 +3,7 @@ import { Command, Option } from 'commander'
 import type { TransactionDescription, TransactionListing } from '../../src/index.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { noteGap } from '../listings.ts'
 import { placeOf } from '../group/group-view.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printFields, printRows, type Column } from '../terminal/output.ts'
@@ -77,6 +78,7 @@ function listCommand(context: Context): Command {
         return
       }
       const listed = await admin.listTransactions({
+        onIncomplete: noteGap(context),
         states: options.state === undefined ? [] : [options.state],
       })
       await printRows(out, format, LISTED_COLUMNS, listed, 'No transactions found')

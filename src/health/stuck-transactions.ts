@@ -46,7 +46,7 @@ export async function findStuckTransactions(
 
   const coordinators = await coordinatorEpochs(admin, options)
   const producerIds = [...new Set(open.map(({ producerId }) => producerId))]
-  const listed = await admin.listTransactions({ ...options, producerIds })
+  const listed = await admin.listTransactions({ ...options, producerIds, onIncomplete: () => undefined })
   const described = await admin.describeTransactions(
     listed.map(({ transactionalId }) => transactionalId),
     options,

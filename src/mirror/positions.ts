@@ -7,7 +7,7 @@
  * - A group that has read further on the target is not rewound.
  */
 import { Admin } from '../client/admin/admin.ts'
-import type { AdminOptions, ListingGap } from '../client/admin/admin-types.ts'
+import type { AdminOptions } from '../client/admin/admin-types.ts'
 import { gapError } from '../client/admin/listing-gap.ts'
 import {
   hasMembers,
@@ -163,12 +163,7 @@ export async function findActiveGroups(
   options: AdminOptions,
 ): Promise<string[]> {
   const admin = source.admin()
-  const onIncomplete = (gap: ListingGap): never => {
-    throw gapError('Cannot list groups', gap)
-  }
-  const listed = (await admin.listGroups({ ...options, onIncomplete })).filter(
-    (one) => one.state === null || hasMembers(one),
-  )
+  const listed = (await admin.listGroups(options)).filter((one) => one.state === null || hasMembers(one))
   const isMirrored = ({ topic }: TopicPartition): boolean => topics.has(topic)
   const active = await mapConcurrently(listed, GROUPS_AT_ONCE, async ({ groupId, kind }) => {
     try {

@@ -81,7 +81,7 @@ export async function listGroups(
     const found = new Map(values.flatMap(({ groups }) => groups).map((listing) => [listing.groupId, listing]))
     if (failures.length === 0) {
       reportListingGap(
-        requests,
+        attempted,
         await findListingGap(requests, '__consumer_offsets', values, options),
         options,
       )

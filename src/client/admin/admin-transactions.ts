@@ -54,7 +54,7 @@ export async function listTransactions(
     }
     return { listed: [...found.keys()].sort().map((id) => found.get(id)!), views: values }
   })
-  reportListingGap(requests, await findListingGap(requests, '__transaction_state', views, options), options)
+  reportListingGap(attempted, await findListingGap(requests, '__transaction_state', views, options), options)
   return listed
 }
 

@@ -25,7 +25,10 @@ export interface ListingGap {
 
 /** Options of the calls that gather a list from all coordinators. */
 export interface ListingOptions extends AdminOptions {
-  /** Called before an incomplete list is returned. If it throws, the call fails with that error. Default: log a warning. */
+  /**
+   * Accepts a list that lacks what a partition without a leader stores, and is told what is missing. Without this option,
+   * such a call fails with the retriable `COORDINATOR_NOT_AVAILABLE`.
+   */
   readonly onIncomplete?: ((gap: ListingGap) => void) | undefined
 }
 

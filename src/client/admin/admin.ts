@@ -204,8 +204,8 @@ export class Admin {
   }
 
   /**
-   * Lists the transactional IDs of all running coordinators, sorted by ID. `onIncomplete` is called if some have no
-   * coordinator.
+   * Lists the transactional IDs of all coordinators, sorted by ID. It fails if some have no coordinator, unless you
+   * pass `onIncomplete`.
    */
   async listTransactions(options: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
     return (await loadModule(() => import('./admin-transactions.ts'))).listTransactions(
@@ -352,8 +352,8 @@ export class Admin {
   }
 
   /**
-   * Lists the groups of all coordinators, sorted by ID. It fails if a coordinator does not respond. Groups that have no
-   * coordinator are left out, and `onIncomplete` is called.
+   * Lists the groups of all coordinators, sorted by ID. It fails if a coordinator does not respond. It also fails if
+   * some groups have no coordinator, unless you pass `onIncomplete`.
    *
    * @throws {ClientError} `COORDINATOR_LOAD_IN_PROGRESS` and others; `failures` names the brokers.
    */

@@ -42,20 +42,15 @@ export async function findListingGap(
   return { topic, partitions, message }
 }
 
+/** @throws {ClientError} `COORDINATOR_NOT_AVAILABLE`, unless `onIncomplete` accepts the gap. */
 export function reportListingGap(
-  { cluster }: AdminRequests,
+  attempted: string,
   gap: ListingGap | null,
   { onIncomplete }: ListingOptions,
 ): void {
   if (gap === null) return
-  const { topic, partitions, message } = gap
-  if (onIncomplete !== undefined) onIncomplete(gap)
-  else
-    cluster.ports.logger.warn(`The list may be incomplete: ${message}`, {
-      event: 'client.listing_incomplete',
-      topic,
-      partitions: partitions.join(),
-    })
+  if (onIncomplete === undefined) throw gapError(attempted, gap)
+  onIncomplete(gap)
 }
 
 /** Converts the description of an incomplete listing to an error, for callers that need a complete list. */

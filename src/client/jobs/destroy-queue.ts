@@ -31,9 +31,8 @@ import { checkPermissions } from '../admin/admin-permissions.ts'
 import { describePartitions, describeSettings } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import { deleteTopics, listTopics } from '../admin/admin-topics.ts'
-import type { AdminOptions, ListingGap } from '../admin/admin-types.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
 import { redriveGroupOf } from '../admin/dead-letter-ranges.ts'
-import { gapError } from '../admin/listing-gap.ts'
 
 const RETAINING_GROUPS = 'retention.share.groups'
 
@@ -57,9 +56,7 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   if (groupId === '') throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: its name is empty`)
   const isMillrace = await isMillraceCluster(requests, attempted, options)
   if (isMillrace) await checkRights(call, attempted)
-  const gaps: ListingGap[] = []
-  const groups = await listGroups(requests, { ...options, onIncomplete: (gap) => void gaps.push(gap) })
-  if (gaps.length > 0) throw gapError(attempted, gaps[0]!)
+  const groups = await listGroups(requests, options)
   const users = await findOtherUsers(call, groups, attempted)
   const [group] = (await unlessMissing(describeGroups(requests, [groupId], options))) ?? []
   if (group !== undefined && group.kind !== 'share')

@@ -58,7 +58,8 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
   const queues = useQuery({
     queryKey: ['health-queues'],
     refetchInterval: QUEUE_POLL_MS,
-    queryFn: () => admin.describeQueues(null, READ),
+    // Another finding reports a coordinator's partition that has no leader.
+    queryFn: () => admin.describeQueues(null, { ...READ, onIncomplete: () => undefined }),
   })
   const configured = new Set(
     queues.data?.flatMap(({ groupId, settings, partitions }) =>

@@ -122,6 +122,7 @@ async function readTransactions(
   const listed = await admin.listTransactions({
     ...READ,
     producerIds: open.map(({ producerId }) => producerId),
+    onIncomplete: () => undefined, // A transaction is also shown without its ID.
   })
   const described = await admin.describeTransactions(
     listed.map(({ transactionalId }) => transactionalId),

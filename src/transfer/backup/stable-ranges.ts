@@ -74,7 +74,7 @@ async function stillOpen(
   const open = producers.find(
     ({ transactionStartOffset }) => (transactionStartOffset ?? Infinity) < endOffset,
   )
-  const listed = await admin.listTransactions(options).catch(() => [])
+  const listed = await admin.listTransactions({ ...options, onIncomplete: () => undefined }).catch(() => [])
   const id = listed.find(({ producerId }) => producerId === open?.producerId)?.transactionalId
   const owner = id === undefined ? `producer ${open?.producerId ?? 'unknown'}` : JSON.stringify(id)
   return new TransferError(

@@ -1,7 +1,6 @@
 /** Listings, backups and mirrors while a partition of a coordinators' topic has no leader. */
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Coordinators } from '../../../../../src/broker/coordinator/coordinators.ts'
-import { Admin } from '../../../../../src/client/admin/admin.ts'
 import { BackupClient } from '../../../../../src/client/backup/backup-client.ts'
 import { findActiveGroups, readPositions } from '../../../../../src/mirror/positions.ts'
 import { backUp } from '../../../../../src/transfer/backup/back-up.ts'
@@ -25,12 +24,8 @@ async function start(hasTransactions = false) {
   const cluster = await SimCluster.start({ seed: 'offline coordinator', settings: SETTINGS })
   await cluster.createTopic('t', { assignments: [[1, 2]] })
   await sendEach(cluster, 't', ['a'])
-  const warnings = []
   const client = cluster.client('operator')
   const admin = client.admin()
-  const { logger } = Admin.requestsOf(admin).cluster.ports
-  const spy = vi.spyOn(logger, 'warn').mockImplementation((_, { event }) => warnings.push(event))
-  onTestFinished(() => spy.mockRestore())
   for (const id of IDS) {
     await cluster.run(admin.alterGroupOffsets(id, [{ topic: 't', partition: 0, offset: 1 }]))
     if (!hasTransactions) continue
@@ -51,7 +46,7 @@ async function start(hasTransactions = false) {
   }
   await cluster.run(cluster.end(cluster.host(3), 'close'))
   await cluster.pass(1000)
-  return { cluster, client, admin, warnings, gapIn, save }
+  return { cluster, client, admin, gapIn, save }
 }
 
 it.each([true, false])(
@@ -61,7 +56,7 @@ it.each([true, false])(
       const spy = vi.spyOn(Coordinators.prototype, 'coverage', 'get').mockReturnValue({})
       onTestFinished(() => spy.mockRestore())
     }
-    const { cluster, admin, warnings, gapIn } = await start(true)
+    const { cluster, admin, gapIn } = await start(true)
     const gaps = []
     const options = { onIncomplete: (gap) => gaps.push(gap) }
     const list = async () => [
@@ -73,9 +68,16 @@ it.each([true, false])(
     expect(gaps.splice(0)).toEqual(
       ['__consumer_offsets', '__consumer_offsets', '__transaction_state'].map(gapIn),
     )
-    expect(warnings).not.toContain('client.listing_incomplete')
-    expect(await cluster.run(admin.listGroups())).toHaveLength(6)
-    expect(warnings).toContain('client.listing_incomplete')
+    for (const call of [
+      () => admin.listGroups(),
+      () => admin.describeQueues(null),
+      () => admin.listTransactions(),
+    ])
+      await expect(cluster.run(call())).rejects.toMatchObject({
+        code: 'COORDINATOR_NOT_AVAILABLE',
+        retriable: true,
+        message: expect.stringMatching(/^Cannot list \w+: partition.* no leader/),
+      })
 
     await cluster.run(cluster.revive(cluster.host(3)))
     await cluster.untilWhole()
