@@ -4,6 +4,9 @@
 export const DEFAULT_PRIORITY = 'normal'
 /** The topic config that names the queue for which a topic was created. */
 export const QUEUE_OWNER_CONFIG = 'queue.owner'
+
+/** The configs of a new dead-letter topic, of a queue or of a consumer. It keeps every record until it is trimmed. */
+export const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
 const PRIORITIES_MAX = 5
 const PRIORITY_NAME = /^\w{1,32}$/
 

@@ -14,7 +14,7 @@ const LOOKUP_MS = 2000
  * @param policy - The `cleanup.policy` that the topic is about to get. Default: its current policy.
  */
 export async function warnIfCompacted(cluster: Cluster, topic: string, policy?: string): Promise<void> {
-  if (!(policy ?? (await readPolicy(cluster, topic))).includes('compact')) return
+  if (!(policy ?? (await readTopicConfig(cluster, topic, POLICY))).includes('compact')) return
   const { message, advice } = describeCompaction(topic)
   cluster.ports.logger.warn(`${message}. ${advice}`, { event: 'client.dead_letters_compacted', topic })
 }
@@ -26,13 +26,13 @@ export function warnOfDropping({ ports }: Cluster, groupId: string, formerTopic:
   )
 }
 
-/** Returns the topic's `cleanup.policy`; empty if the topic is missing, or the caller may not read its configs. */
-async function readPolicy(cluster: Cluster, topic: string): Promise<string> {
-  const body = { resources: [{ resourceType: TOPIC, resourceName: topic, configurationKeys: [POLICY] }] }
+/** Returns a config of a topic; empty if the topic is missing, or the caller may not read its configs. */
+export async function readTopicConfig(cluster: Cluster, topic: string, config: string): Promise<string> {
+  const body = { resources: [{ resourceType: TOPIC, resourceName: topic, configurationKeys: [config] }] }
   const aborter = new AbortController()
   const cancel = cluster.ports.clock.after(LOOKUP_MS, () => aborter.abort())
   const response = await askAnyBroker(cluster, 'DescribeConfigs', () => body, { signal: aborter.signal })
     .catch(() => null) // Ignore a failure: the caller's own requests report an outage.
     .finally(cancel)
-  return response?.results[0]?.configs.find(({ name }) => name === POLICY)?.value ?? ''
+  return response?.results[0]?.configs.find(({ name }) => name === config)?.value ?? ''
 }

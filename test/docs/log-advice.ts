@@ -52,7 +52,9 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.coordinator_lost':
     "The member [aborts its handlers' signals](client-behaviour.md#aborted-handlers), and its records may be processed twice. Check the network and the cluster's health.",
   'client.dead_letter_failed':
-    'No record is lost. Check that the [dead-letter topic](client-behaviour.md#dead-letters-of-a-consumer) exists, that the user may write to it, and that its `max.message.bytes` is large enough.',
+    'No record is lost. Check that the [dead-letter topic](client-behaviour.md#dead-letters-of-a-consumer) exists or that the user may create it, that the user may write to it, and that its `max.message.bytes` is large enough.',
+  'client.dead_letter_shortened':
+    'The record is complete, but its copy does not name its origin or its error. Raise `max.message.bytes` of the [dead-letter topic](client-behaviour.md#dead-letters-of-a-consumer).',
   'client.dead_letters_compacted':
     'The dead-letter topic is compacted, so that earlier dead letters of a key get lost. Choose another topic, or run the command in the message.',
   'client.dead_letters_dropped': 'Nothing is needed if failed jobs may be lost.',
@@ -107,8 +109,6 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.list_offsets_retry': 'The consumer waits meanwhile.',
   'client.list_topics_retry': 'The consumer finds new topics later than usual.',
   'client.listener_failed': 'The client continues. Correct the callback that failed with `error`.',
-  'client.listing_incomplete':
-    'The coordinator of the named partitions is unavailable, so a listing may lack its groups or transactions. Run `millrace cluster health`, and list again. Pass `onIncomplete` to handle this case yourself.',
   'client.lock_not_released':
     "The next holder waits for the lock's TTL. Make the work honour its signal, or raise `closeTimeoutMs`.",
   'client.locks_lost':

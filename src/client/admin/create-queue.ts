@@ -1,5 +1,6 @@
 /** Creates a queue with its topics. Every step can be repeated, so another call completes an interrupted one. Control plane. */
 import {
+  DEAD_LETTER_CONFIGS,
   namesOf,
   outcomeTopic,
   ownDeadLetterTopic,
@@ -43,7 +44,6 @@ const RETAINING_GROUPS = 'retention.share.groups'
 const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
 /** What `createQueue` sets on a queue's topic. */
 export const QUEUE_TOPIC_CONFIGS: readonly string[] = Object.keys(queueTopicConfigs([]))
-export const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
 /** The configs of the outcome topic. Short segments let retention delete an outcome soon after its one-day retention. */
 export const OUTCOME_CONFIGS = {
   'cleanup.policy': 'delete',

@@ -1,10 +1,14 @@
 /** Copies records that a consumer cannot deserialize or process to a dead-letter topic. */
+import { DEAD_LETTER_CONFIGS } from '../../base/queue-topics.ts'
+import { errorByCode } from '../../protocol/errors.ts'
 import { isOffsetCondition } from '../../records/append-conditions.ts'
+import { AdminRequests } from '../admin/admin-requests.ts'
+import { createTopics } from '../admin/admin-topics.ts'
 import { ClientError, isTooLarge, toError } from '../client-error.ts'
+import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { warnIfCompacted } from '../dead-letter-warnings.ts'
+import { readTopicConfig, warnIfCompacted } from '../dead-letter-warnings.ts'
 import { Producer } from '../producer/producer.ts'
-import type { HeadersInput } from '../producer/producer-options.ts'
 import type { ConsumerRecord } from './consumer-options.ts'
 
 /**
@@ -15,7 +19,13 @@ const MESSAGE_LENGTH_MAX = 500
 
 const STACK_HEADER = 'millrace.error.stack'
 
+const SIZE_LIMIT = 'max.message.bytes'
+/** The room for the added headers in a new dead-letter topic. It holds the longest message and stack trace in any script. */
+const HEADER_BYTES = 16 * 1024
+const INT32_MAX = 2 ** 31 - 1
+
 type Compression = 'none' | 'gzip'
+type Header = readonly [string, Uint8Array | string | null]
 
 /** Why a record becomes a dead letter. */
 export interface CopyCause {
@@ -27,41 +37,30 @@ export interface CopyCause {
 export class DeadLetterWriter {
   readonly #cluster: Cluster
   readonly #producers = new Map<Compression, Producer>()
+  /** The lookup or creation of each dead-letter topic. A failed copy removes it, because the topic may have been deleted. */
+  readonly #preparations = new Map<string, Promise<void>>()
   readonly #checkedTopics = new Set<string>()
-  #isClosed = false
+  readonly #closing = new AbortController()
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
   }
 
   /**
-   * Copies a record to the dead-letter topic. Resolves with null once the copy is acknowledged, or with the error if it
-   * failed.
+   * Copies a record to the dead-letter topic, which is created if it is missing. Resolves with null once the copy is
+   * acknowledged, or with the error if it failed.
    */
   async copy(
     record: ConsumerRecord,
-    { reason, stack }: CopyCause,
+    copyCause: CopyCause,
     deadLetterTopic: string,
   ): Promise<ClientError | null> {
-    const { topic, partition, offset, key, value } = record
+    const { topic, partition, offset } = record
     try {
-      // The copy gets a new timestamp. With the original one, retention could delete the copy at once.
-      const send = async (compression: Compression, kept = stack): Promise<void> => {
-        const copy = { topic: deadLetterTopic, key, value, headers: headersOf(record, reason, kept) }
-        try {
-          await this.#producer(compression).send(copy)
-        } catch (error) {
-          if (kept === '' || !isTooLarge(error)) throw error
-          await send(compression, '')
-        }
-      }
-      try {
-        await send('none')
-      } catch (error) {
-        // Retry an oversized copy with gzip. The original may have fit into its topic only because it was compressed.
-        if (!isTooLarge(error)) throw error
-        await send('gzip')
-      }
+      const preparation = this.#preparations.get(deadLetterTopic) ?? this.#prepare(deadLetterTopic, topic)
+      this.#preparations.set(deadLetterTopic, preparation)
+      await preparation
+      await this.#send(record, copyCause, deadLetterTopic)
       this.#cluster.monitor.counters.consumer.deadLetterRecords++
       if (!this.#checkedTopics.has(deadLetterTopic)) {
         this.#checkedTopics.add(deadLetterTopic)
@@ -69,6 +68,7 @@ export class DeadLetterWriter {
       }
       return null
     } catch (cause) {
+      this.#preparations.delete(deadLetterTopic)
       const { code, retriable } =
         cause instanceof ClientError ? cause : ({ code: 'CLIENT_BAD_FORMAT', retriable: false } as const)
       const message = `Cannot copy the record at offset ${offset} of ${topic}-${partition} to dead-letter topic '${deadLetterTopic}': ${toError(cause).message}`
@@ -78,29 +78,80 @@ export class DeadLetterWriter {
 
   /** Aborts the pending copies. Their records were not skipped, so the next consumer reads and copies them again. */
   close(): void {
-    this.#isClosed = true
+    this.#closing.abort()
     for (const producer of this.#producers.values()) void producer.abort()
   }
 
+  /** Creates the topic if it is missing. A topic that a send creates would delete its dead letters after a week. */
+  async #prepare(name: string, sourceTopic: string): Promise<void> {
+    const options = { signal: this.#closing.signal }
+    // Look first, so that an existing topic needs neither the controller nor the right to create it.
+    const body = { topics: [{ name }], allowAutoTopicCreation: false }
+    const { topics } = await askAnyBroker(this.#cluster, 'Metadata', () => body, options)
+    if (errorByCode(topics[0]?.errorCode ?? 0).name !== 'UNKNOWN_TOPIC_OR_PARTITION') return
+    const sourceLimit = Number(await readTopicConfig(this.#cluster, sourceTopic, SIZE_LIMIT))
+    const configs = {
+      ...DEAD_LETTER_CONFIGS,
+      ...(sourceLimit > 0 && { [SIZE_LIMIT]: Math.min(sourceLimit + HEADER_BYTES, INT32_MAX) }),
+    }
+    const requests = new AdminRequests(this.#cluster)
+    await createTopics(requests, [{ name, partitions: 1, configs }], { ...options, ifNotExists: true })
+  }
+
+  /** Sends the most complete copy that the topic accepts. */
+  async #send(record: ConsumerRecord, { reason, stack }: CopyCause, deadLetterTopic: string): Promise<void> {
+    const { topic, partition, offset, key, value } = record
+    const own = record.headers
+      .filter((header) => !isOffsetCondition(header.key) && header.key !== STACK_HEADER)
+      .map((header): Header => [header.key, header.value])
+    const described = [...own, ...describeFailure(record, reason)]
+    const full: Header[][] = stack === '' ? [described] : [[...described, [STACK_HEADER, stack]], described]
+    // The original may have fit into its topic only because it was compressed, or with no room for another header.
+    const attempts = [full, [own]].flatMap((forms) =>
+      (['none', 'gzip'] as const).flatMap((compression) =>
+        forms.map((headers) => ({ compression, headers })),
+      ),
+    )
+    for (const attempt of attempts) {
+      const { compression, headers } = attempt
+      try {
+        // The copy gets a new timestamp. With the original one, retention could delete the copy at once.
+        await this.#producer(compression).send({ topic: deadLetterTopic, key, value, headers })
+      } catch (error) {
+        if (isTooLarge(error) && attempt !== attempts.at(-1)) continue
+        throw error
+      }
+      if (headers === own)
+        this.#cluster.ports.logger.warn(
+          'A dead letter was stored without its error headers, which did not fit',
+          {
+            event: 'client.dead_letter_shortened',
+            topic,
+            partition,
+            offset,
+            deadLetterTopic,
+          },
+        )
+      return
+    }
+  }
+
   #producer(compression: Compression): Producer {
-    if (this.#isClosed) throw new ClientError('CLIENT_CLOSED', 'the consumer is closed')
+    if (this.#closing.signal.aborted) throw new ClientError('CLIENT_CLOSED', 'the consumer is closed')
     const producer =
-      this.#producers.get(compression) ?? new Producer(this.#cluster, { compression }, () => undefined)
+      this.#producers.get(compression) ??
+      new Producer(this.#cluster, { compression, mayCreateTopics: false }, () => undefined)
     this.#producers.set(compression, producer)
     return producer
   }
 }
 
-function headersOf(record: ConsumerRecord, reason: string, stack: string): HeadersInput {
+function describeFailure(record: ConsumerRecord, reason: string): Header[] {
   return [
-    ...record.headers
-      .filter(({ key }) => !isOffsetCondition(key) && key !== STACK_HEADER)
-      .map(({ key, value }) => [key, value] as const),
     ['millrace.error.topic', record.topic],
     ['millrace.error.partition', String(record.partition)],
     ['millrace.error.offset', String(record.offset)],
     ['millrace.error.timestamp', String(record.timestamp)],
     ['millrace.error.message', reason.slice(0, MESSAGE_LENGTH_MAX)],
-    ...(stack === '' ? [] : [[STACK_HEADER, stack] as const]),
   ]
 }

@@ -3,7 +3,6 @@ import { pushAll, replaceRange } from '../../base/arrays.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { ConfigEntry, NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import {
-  DEAD_LETTER_CONFIGS,
   OUTCOME_CONFIGS,
   QUEUE_TOPIC_CONFIGS,
   queueTopicConfigs,
@@ -15,6 +14,7 @@ import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
 import {
+  DEAD_LETTER_CONFIGS,
   ownDeadLetterTopic,
   QUEUE_OWNER_CONFIG,
   queueTopics,

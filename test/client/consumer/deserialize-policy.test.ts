@@ -57,6 +57,7 @@ it('does not commit past a skipped record while the one before it is unprocessed
 })
 
 it('commits past a bad record only after the dead-letter topic has it', async () => {
+  await run(client.admin().createTopics([{ name: 'dead', configs: { 'max.message.bytes': 1 } }]))
   const consumer = client.consumer({
     ...options,
     group: 'g',
@@ -65,13 +66,15 @@ it('commits past a bad record only after the dead-letter topic has it', async ()
   const values = []
   const handle = ({ value }) => void values.push(value)
   await expect(run(consumer.run(handle))).rejects.toMatchObject({
-    code: 'UNKNOWN_TOPIC_OR_PARTITION',
+    code: 'MESSAGE_TOO_LARGE',
     topic: 't',
     offset: 1,
   })
   expect(await committed()).toBe(1)
 
-  await run(client.admin().createTopics([{ name: 'dead', partitions: 1 }]))
+  await run(
+    client.admin().alterConfigs([{ type: 'topic', name: 'dead', set: { 'max.message.bytes': null } }]),
+  )
   void consumer.run(handle)
   await cluster.pass(5000)
   expect(values).toEqual([1, 2])

@@ -20,6 +20,9 @@ function failing(world, makeError = () => new Error('declined')) {
   }
 }
 
+const limitDeadLetters = ({ world, admin }, bytes) =>
+  world.run(admin.alterConfigs([{ type: 'topic', name: 'dead', set: { 'max.message.bytes': bytes } }]))
+
 it('retries with a doubling backoff while other partitions go on, then stores a dead letter', async () => {
   await using scene = await startScene({ t: 2, dead: 1 })
   const { world } = scene
@@ -93,8 +96,9 @@ it('gives each attempt a fresh value, and copies the original bytes of rejected 
 })
 
 it('stays at a record while its dead letter cannot be stored, and passes it afterwards', async () => {
-  await using scene = await startScene({ t: 2 }, { settings: { 'auto.create.topics.enable': 'false' } })
+  await using scene = await startScene({ t: 2, dead: 1 })
   const { world } = scene
+  await limitDeadLetters(scene, 1)
   await scene.send(['bad', 'next'])
   const { handler, handled, attemptsAtMs, errors, onError } = failing(world)
   void scene.member().run(handler, { deliveryLimit: 1, deadLetterTopic: 'dead', onError, concurrency: 1 })
@@ -102,9 +106,9 @@ it('stays at a record while its dead letter cannot be stored, and passes it afte
   expect(handled, 'G4').toEqual([])
   await scene.send(['other'], 1)
   await world.run(() => handled.length > 0)
-  expect(errors[2]).toEqual(['UNKNOWN_TOPIC_OR_PARTITION', 0, 0, 1])
+  expect(errors[2]).toEqual(['MESSAGE_TOO_LARGE', 0, 0, 1])
   expect([handled, await scene.committed()]).toEqual([['other'], 0])
-  await world.run(scene.admin.createTopics([{ name: 'dead', partitions: 1 }]))
+  await limitDeadLetters(scene, null)
   await world.run(() => handled.includes('next'))
   expect([attemptsAtMs.length, (await scene.read('dead')).length]).toEqual([1, 1])
 })
@@ -343,8 +347,9 @@ it.each([
 })
 
 it('holds only the partition of an unreadable record whose copy fails', async () => {
-  await using scene = await startScene({ t: 2 }, { settings: { 'auto.create.topics.enable': 'false' } })
+  await using scene = await startScene({ t: 2, dead: 1 })
   const { world } = scene
+  await limitDeadLetters(scene, 1)
   await scene.send(['not JSON', '1'])
   const seen = []
   void scene.member({ value: json() }).run(({ value }) => seen.push(value), { deadLetterTopic: 'dead' })
@@ -352,7 +357,7 @@ it('holds only the partition of an unreadable record whose copy fails', async ()
   await scene.send(['2'], 1)
   await world.run(() => seen.length === 1)
   expect([seen, await scene.committed()]).toEqual([[2], 0])
-  await world.run(scene.admin.createTopics([{ name: 'dead' }]))
+  await limitDeadLetters(scene, null)
   await world.run(() => seen.length === 2)
   expect(await scene.read('dead')).toHaveLength(1)
 })
