@@ -151,7 +151,10 @@ export class Readers {
     await Promise.allSettled(this.#members.map(({ consumer }) => consumer.close()))
   }
 
-  async #addTeam({ group, clients, isolation }: Team, signal: AbortSignal): Promise<void> {
+  async #addTeam(
+    { group, clients, isolation = 'read_uncommitted' }: Team,
+    signal: AbortSignal,
+  ): Promise<void> {
     const topic = this.#topic
     const positions = this.#ranges.map(({ startOffset }) => startOffset)
     if (group === null) {
@@ -159,7 +162,7 @@ export class Readers {
         const own = positions
           .map((from, partition) => ({ topic, partition, from }))
           .filter(({ partition }) => partition % clients.length === index)
-        const consumer = client.consumer({ onOutOfRange: 'beginning', ...(isolation && { isolation }) })
+        const consumer = client.consumer({ onOutOfRange: 'beginning', isolation })
         this.#members.push({ consumer, positions, begin: () => consumer.assign(own) })
       }
       return
@@ -168,6 +171,8 @@ export class Readers {
       const consumer: GroupConsumer = client.consumer({
         group,
         topics: [topic],
+        from: 'end',
+        isolation,
         onOutOfRange: 'beginning',
         onAssigned: (partitions) => {
           if (!this.#hasBegun) consumer.pause(partitions)

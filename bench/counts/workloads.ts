@@ -31,7 +31,7 @@ export async function prepareWorkload(world: World, name: WorkloadName, partitio
   const all = Array.from({ length: partitions }, (_, partition) => ({ topic, partition }))
 
   if (name === 'commit') {
-    const member = client.consumer({ group: name, topics: [topic], commit: 'manual' })
+    const member = client.consumer({ group: name, topics: [topic], from: 'end', commit: 'manual' })
     await member.ready()
     await world.run(() => member.assignment.length === partitions)
     let offset = 0

@@ -59,7 +59,7 @@ export async function groupLoad(bootstrap: string): Promise<{
     join: async ({ group, topic, members: count }) => {
       const opened = await Promise.all(Array.from({ length: count }, open))
       const startMs = performance.now()
-      members = opened.map((client) => client.consumer({ group, topics: [topic] }))
+      members = opened.map((client) => client.consumer({ group, topics: [topic], from: 'end' }))
       return performance.now() - startMs
     },
     /** @returns Ms until the members here own so many partitions, as evenly as can be. */
@@ -90,6 +90,7 @@ export async function groupLoad(bootstrap: string): Promise<{
           client.consumer({
             group: `${name}-${first + index}`,
             topics: [topics[(first + index) % topics.length]!],
+            from: 'end',
             commit: 'manual',
           }),
         )

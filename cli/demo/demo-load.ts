@@ -29,7 +29,7 @@ export class DemoLoad {
     this.#client = client
     this.#topic = topic
     this.#producer = client.producer({ acks: 'all' })
-    this.#tail = client.consumer({ topics: [topic], from: 'beginning' })
+    this.#tail = client.consumer({ topics: [topic], from: 'beginning', isolation: 'read_committed' })
   }
 
   get acknowledgedCount(): number {
@@ -68,7 +68,11 @@ export class DemoLoad {
     this.stop()
     await Promise.all(this.#pending)
     const log: number[] = []
-    const reader = this.#client.consumer({ topics: [this.#topic], from: 'beginning', untilEnd: true })
+    const reader = this.#client.consumer({
+      topics: [this.#topic],
+      untilEnd: true,
+      isolation: 'read_committed',
+    })
     for await (const { value } of reader) log.push(numberOf(value))
     await reader.close()
     await this.#tailUntil(log.length)

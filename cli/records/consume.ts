@@ -13,6 +13,7 @@ import type { Context } from '../context.ts'
 import { codeOf } from '../errors.ts'
 import { placeOf } from '../group/group-view.ts'
 import { selectPartitions } from '../offsets.ts'
+import { withTransactionNotes } from './open-transactions.ts'
 import {
   addDecodingOptions,
   addIsolationOption,
@@ -75,12 +76,23 @@ export function consumeCommand(context: Context): Command {
 }
 
 async function consume(reading: Reading, topics: readonly string[], options: ConsumeOptions): Promise<void> {
-  const { context, client, signal, isolation } = reading
-  const { group, from = { kind: 'beginning' }, count = Infinity } = options
+  const { client, signal } = reading
   const partitions: TopicPartition[] = []
   for (const topic of topics)
     pushAll(partitions, await selectPartitions(client, topic, options.partitions, { signal }))
   const until = options.until ?? (options.exitAtEnd === true ? { kind: 'end' } : null)
+  await withTransactionNotes(reading, partitions, until, () => read(reading, partitions, until, options))
+}
+
+async function read(
+  reading: Reading,
+  partitions: readonly TopicPartition[],
+  until: Position | null,
+  options: ConsumeOptions,
+): Promise<void> {
+  const { context, client, signal, isolation } = reading
+  const { group, from = { kind: 'beginning' }, count = Infinity } = options
+  const topics = [...new Set(partitions.map(({ topic }) => topic))]
   const stops = until === null ? null : await StopOffsets.resolve(reading, partitions, until)
   const scope = options.partitions === undefined && stops === null ? 'topics' : 'partitions'
   const consumer =

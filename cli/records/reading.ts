@@ -48,7 +48,7 @@ export function addIsolationOption(command: Command): Command {
   return command.addOption(
     new Option('--isolation <level>', 'read_committed skips aborted transactions and waits for open ones')
       .choices(ISOLATIONS)
-      .default(ISOLATIONS[0]),
+      .default('read_committed'),
   )
 }
 

@@ -10,6 +10,7 @@ import { addConnectOptions, withTopic, type ConnectOptions } from '../connect.ts
 import type { Context } from '../context.ts'
 import { selectPartitions } from '../offsets.ts'
 import { Backlog } from './backlog.ts'
+import { withTransactionNotes } from './open-transactions.ts'
 import {
   addDecodingOptions,
   addIsolationOption,
@@ -79,10 +80,21 @@ export function tailCommand(context: Context): Command {
 }
 
 async function tail(reading: Reading, topic: string, options: TailOptions): Promise<void> {
-  const { client, signal, isolation } = reading
+  const { client, signal } = reading
+  const partitions = await selectPartitions(client, topic, options.partitions, { signal })
+  const until = options.exitAtEnd === true ? ({ kind: 'end' } as const) : null
+  await withTransactionNotes(reading, partitions, until, () => read(reading, topic, partitions, options))
+}
+
+async function read(
+  reading: Reading,
+  topic: string,
+  partitions: readonly TopicPartition[],
+  options: TailOptions,
+): Promise<void> {
+  const { client, isolation } = reading
   const { group, since, last = LAST_COUNT, exitAtEnd = false } = options
   const from: Position | undefined = since === undefined ? options.from : { kind: 'time', timestampMs: since }
-  const partitions = await selectPartitions(client, topic, options.partitions, { signal })
   if (group !== undefined) {
     await follow(
       reading,

@@ -19,7 +19,13 @@ export async function* readRecords(
   for (const some of groupBy(places, ({ topic, partition }) => `${topic} ${partition}`).values()) {
     const { topic, partition, offset } = some[0]!
     const wanted = new Set(some.map((one) => one.offset))
-    const consumer = client.consumer({ ...FETCH_LIMITS, untilEnd: true, onOutOfRange: 'beginning' })
+    // A queue may deliver the records of open and aborted transactions.
+    const consumer = client.consumer({
+      ...FETCH_LIMITS,
+      isolation: 'read_uncommitted',
+      untilEnd: true,
+      onOutOfRange: 'beginning',
+    })
     try {
       consumer.assign([{ topic, partition, from: offset }])
       const batches = consumer.batches({ signal })

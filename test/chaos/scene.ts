@@ -103,8 +103,14 @@ export class Scene {
     this.#logs = logs
     this.load = new ClusterLoad({ seed, topic: TOPIC, partitions: PARTITIONS, pauseMs, valueBytesMax: 200 })
     this.group = new GroupReaders(members!, TOPIC, PARTITIONS)
-    this.load.follow('TCP follower', tcp!.consumer({ topics: [TOPIC], from: 'beginning' }))
-    this.load.follow('WebSocket follower', webSocket!.consumer({ topics: [TOPIC], from: 'beginning' }))
+    this.load.follow(
+      'TCP follower',
+      tcp!.consumer({ topics: [TOPIC], from: 'beginning', isolation: 'read_uncommitted' }),
+    )
+    this.load.follow(
+      'WebSocket follower',
+      webSocket!.consumer({ topics: [TOPIC], from: 'beginning', isolation: 'read_uncommitted' }),
+    )
     this.load.writeWith('tcp', tcp!.producer())
     this.load.writeWith('webSocket', webSocket!.producer({ compression: 'lz4' }))
     const kafkajsLog = logs.of('kafkajs')

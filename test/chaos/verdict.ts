@@ -32,7 +32,7 @@ export async function judge(scene: Scene): Promise<Verdict> {
     group.finish(ends, STEP_MS_MAX),
     2 * STEP_MS_MAX,
   )
-  const last = observer.consumer({ topics: [TOPIC], from: 'beginning', untilEnd: true })
+  const last = observer.consumer({ topics: [TOPIC], untilEnd: true, isolation: 'read_uncommitted' })
   await scene.closeClients()
   const { faults, aboveHighWatermark } = await scene.step(
     'reading all',

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { findStuckTransactions } from '../../src/health/stuck-transactions.ts'
 import { TransactionSession } from '../../src/client/producer/transaction/transaction-session.ts'
@@ -95,9 +96,46 @@ it('reads at the chosen isolation level', async () => {
   await (await write('abc')).commit()
   await (await write('XZX')).abort()
   await write('Y')
-  expect(await values('consume orders -e')).toBe('abcXZXY')
-  expect(await values('consume orders -e --isolation read_committed')).toBe('abc')
-  expect(await values('consume orders -e -g readers --isolation read_committed')).toBe('abc')
-  expect(await values('tail orders -e -n 2')).toBe('XY')
-  expect(await values('tail orders -e -n 2 --isolation read_committed')).toBe('bc')
+  expect(await values('consume orders -e --isolation read_uncommitted')).toBe('abcXZXY')
+  expect(await values('consume orders -e')).toBe('abc')
+  expect(await values('consume orders -e -g readers')).toBe('abc')
+  expect(await values('tail orders -e -n 2 --isolation read_uncommitted')).toBe('XY')
+  expect(await values('tail orders -e -n 2')).toBe('bc')
 })
+
+it('says when an open transaction ends the output early, and only then', async () => {
+  await client.producer().send({ topic: 'orders', value: 'a' })
+  const tx = await write('b')
+  const note = 'Stopping at an open transaction at offset 1 of orders-0. See it with'
+  for (const line of [
+    'consume orders -e',
+    'consume orders --until 2',
+    'tail orders -e',
+    'tail orders -e --from 0',
+  ])
+    expect(await millrace(line), line).toMatchObject({
+      code: 0,
+      out: 'a\n',
+      err: expect.stringContaining(note),
+    })
+  for (const line of [
+    'consume orders --until 1',
+    'consume orders -n 1',
+    'consume orders -e --isolation read_uncommitted',
+  ])
+    expect((await millrace(line)).err, line).toBe('')
+  await tx.commit()
+  await expect.poll(() => millrace('consume orders -e')).toMatchObject({ out: 'a\nb\n', err: '' })
+})
+
+it('says once that it waits for an open transaction', async () => {
+  const tx = await write('a')
+  const following = millrace('consume orders -n 1')
+  await delay(5000)
+  await tx.commit()
+  const { out, err } = await following
+  expect([out, err.match(/Waiting for an open transaction at offset 0 of orders-0/g)?.length]).toEqual([
+    'a\n',
+    1,
+  ])
+}, 20_000)

@@ -6,7 +6,7 @@ export type Record = ConsumerRecord<Uint8Array | null, Uint8Array | null>
 /** All records of a topic, by partition and offset. */
 export async function readAll(bootstrap: string, topic: string): Promise<Record[]> {
   await using client = new Client({ bootstrap })
-  await using consumer = client.consumer({ topics: [topic], from: 'beginning', untilEnd: true })
+  await using consumer = client.consumer({ topics: [topic], untilEnd: true, isolation: 'read_uncommitted' })
   const records: Record[] = []
   for await (const record of consumer) records.push(record)
   return records.sort((a, b) => a.partition - b.partition || a.offset - b.offset)

@@ -301,7 +301,9 @@ export async function* read(
   options: AdminOptions,
 ): AsyncGenerator<ConsumerBatch> {
   const { cluster } = requests
-  const consumer = new Consumer(cluster, { untilEnd: true, onOutOfRange: 'beginning' }, () => undefined)
+  // An open transaction in the topic must not hide the dead letters behind it.
+  const reading = { isolation: 'read_uncommitted', untilEnd: true, onOutOfRange: 'beginning' } as const
+  const consumer = new Consumer(cluster, reading, () => undefined)
   try {
     consumer.assign([{ topic, partition, from: offset }])
     const batches = consumer.batches({ signal: options.signal })

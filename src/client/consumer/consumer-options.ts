@@ -82,7 +82,7 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
   readonly topics?: Topics | undefined
   /**
    * Where to start reading a partition. A committed offset, or a `from` passed to `assign`, takes precedence. Default
-   * 'end'.
+   * 'beginning' in a group or with `untilEnd`, and otherwise 'end'.
    */
   readonly from?: StartPosition | undefined
   /**
@@ -96,7 +96,10 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
    * 'beginning' and 'end' read the new topic from its beginning.
    */
   readonly onOutOfRange?: 'beginning' | 'end' | 'error' | undefined
-  /** Default 'read_uncommitted'. */
+  /**
+   * 'read_committed' (default) skips the records of aborted transactions, and treats the start of a partition's oldest
+   * open transaction as its end. 'read_uncommitted' delivers all records.
+   */
   readonly isolation?: 'read_uncommitted' | 'read_committed' | undefined
   /**
    * Bytes fetched ahead of the application. This is a soft limit: a fetch may exceed it by up to `partitionBytesMax`,
@@ -174,17 +177,15 @@ export const CONSUMER_OPTIONS: Readonly<Record<keyof ConsumerOptions, true>> = {
   untilEnd: true,
 }
 
-const ISOLATIONS = ['read_uncommitted', 'read_committed'] as const
-
 /** Validates a consumer's options and applies the defaults. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function consumerConfig<K, V>(options: ConsumerOptions<K, V>): ConsumerConfig<K, V> {
-  const from = options.from ?? 'end'
+  const from = options.from ?? (options.untilEnd === true ? 'beginning' : 'end')
   checkStart(from)
   return {
     from,
     untilEnd: flag('untilEnd', options.untilEnd ?? false),
     onOutOfRange: oneOf('onOutOfRange', options.onOutOfRange ?? 'error', ['beginning', 'end', 'error']),
-    isReadCommitted: oneOf('isolation', options.isolation ?? ISOLATIONS[0], ISOLATIONS) === 'read_committed',
+    isReadCommitted: readsCommitted(options),
     prefetchBytesMax: wholeNumber('prefetchBytesMax', options.prefetchBytesMax ?? 32 * 1024 * 1024, 1),
     partitionBytesMax: wholeNumber('partitionBytesMax', options.partitionBytesMax ?? 2 * 1024 * 1024, 1),
     maxWaitMs: wholeNumber('maxWaitMs', options.maxWaitMs ?? 2000, 0),
@@ -196,6 +197,12 @@ export function consumerConfig<K, V>(options: ConsumerOptions<K, V>): ConsumerCo
     deserializeValue:
       functionOf('value', options.value, 'deserialize') ?? (bytes.deserialize as Deserializer<V>),
   }
+}
+
+/** Validates the `isolation` option and applies its default. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function readsCommitted({ isolation }: Pick<ConsumerOptions, 'isolation'>): boolean {
+  const level = oneOf('isolation', isolation ?? 'read_committed', ['read_uncommitted', 'read_committed'])
+  return level === 'read_committed'
 }
 
 /** Validates the `rack` option, and returns null if it is absent. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */

@@ -233,7 +233,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onFailed: (error: unknown) => this.#failed(error),
     }
     this.#autoCommit = new AutoCommit(ports)
-    this.#baseline = new PartitionBaseline(cluster, this.#offsets, options.from ?? 'end')
+    this.#baseline = new PartitionBaseline(cluster, this.#offsets, options.from ?? 'beginning')
     this.#idle = new IdleTimer(cluster.ports.clock, config.handlerTimeoutMs, {
       prepare: () => this.#autoCommit.commitProcessed(this.#progress.all()),
       leave: () => this.#leaveIdle(),
@@ -471,7 +471,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   /**
    * Calls the handler for each record, and produces its output exactly once: each transaction commits the output
    * together with the input offsets. `transform` runs until the signal is aborted or the consumer closes, and retries
-   * after rebalances and broker failures. The consumer needs `commit: 'manual'` and `isolation: 'read_committed'`.
+   * after rebalances and broker failures. The consumer needs `commit: 'manual'`, and the default `isolation`.
    *
    * @param producer - A producer whose `transactionalId` no other producer uses.
    * @throws The handler's error, or a `TransactionError` that a retry cannot fix. Uncommitted records are delivered
@@ -487,7 +487,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#checkNotTransforming()
     if (this.#config.isAuto || !this.#config.isReadCommitted) {
       const message =
-        "Cannot transform records: create the consumer with commit: 'manual' and isolation: 'read_committed'"
+        "Cannot transform records: create the consumer with commit: 'manual', and without isolation: 'read_uncommitted'"
       throw new ClientError('CLIENT_BAD_ARGUMENT', message)
     }
     const ports = {

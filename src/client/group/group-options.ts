@@ -3,7 +3,7 @@ import type { RecordBytes } from '../consumed-bytes.ts'
 import { checkOptions, oneOf } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
-import { rackOf, SHARED_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
+import { rackOf, readsCommitted, SHARED_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { selectTopics, toRe2, type Topics } from '../consumer/topic-selection.ts'
 import { offeredAssignors } from './membership/classic-assignors.ts'
@@ -132,7 +132,7 @@ export function groupConfig<K, V>(options: GroupConsumerOptions<K, V>): GroupCon
     group: options.group,
     instanceId: options.instanceId ?? null,
     isAuto: oneOf('commit', options.commit ?? 'auto', ['auto', 'manual']) === 'auto',
-    isReadCommitted: options.isolation === 'read_committed',
+    isReadCommitted: readsCommitted(options),
     commitIntervalMs: wholeNumber('commitIntervalMs', options.commitIntervalMs ?? 1_000, 1),
     handlerTimeoutMs: wholeNumber('handlerTimeoutMs', options.handlerTimeoutMs ?? 300_000, 1),
     assignor: options.assignor ?? null,

@@ -56,3 +56,22 @@ it('lists the subscribed topics if the broker does not name the denied one', () 
     "'t19' and 980 more",
   )
 })
+
+it('a consumer needs CREATE only for a dead-letter topic that is missing, and waits without it', async () => {
+  const { cluster, grant } = await startSecured()
+  const operator = cluster.client('operator', { sasl: saslOf('admin') })
+  await cluster.run(operator.admin().createTopics([{ name: 'open', partitions: 1 }]))
+  await cluster.run(operator.producer().send({ topic: 'open', value: 'bad' }))
+  await grant('alice', 'ALL GROUP *', 'READ TOPIC open', 'WRITE TOPIC dead')
+  const client = cluster.client('app', { sasl: saslOf('alice') })
+  const errors = []
+  const options = { deadLetterTopic: 'dead', deliveryLimit: 1, onError: (error) => errors.push(error) }
+  void client.consumer({ group: 'g', topics: ['open'] }).run(() => Promise.reject(new Error('no')), options)
+  await cluster.run(() => errors.length === 2)
+  expect(errors[1]).toMatchObject({
+    code: 'TOPIC_AUTHORIZATION_FAILED',
+    message: expect.stringContaining("Cannot create topic 'dead'"),
+  })
+  await cluster.run(operator.admin().createTopics([{ name: 'dead', partitions: 1 }]))
+  await cluster.run(() => client.stats().consumer.deadLetterRecords === 1)
+})

@@ -248,9 +248,9 @@ describe('Consumer', () => {
     one.append(['committed'], transaction).appendBatch(marker('commit', 5))
     one.aborted = [{ producerId: 5, firstOffset: 1 }]
     const options: Text = { topics: ['t'], from: 'beginning', untilEnd: true }
-    const uncommitted = await start([one], options)
+    const uncommitted = await start([one], { ...options, isolation: 'read_uncommitted' })
     expect(await uncommitted.all()).toEqual(['plain', 'aborted', 'other', 'committed'])
-    const committed = await start([one], { ...options, isolation: 'read_committed' })
+    const committed = await start([one], options)
     expect(await committed.all()).toEqual(['plain', 'other', 'committed'])
     expect(committed.consumer.position({ topic: 't', partition: 0 })).toBe(one.endOffset)
   })

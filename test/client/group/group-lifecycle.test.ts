@@ -139,18 +139,20 @@ describe.each(['consumer', 'classic'])('under the %s protocol', (protocol) => {
   })
 
   describe("with from: 'end'", () => {
+    const fromEnd = { ...options, from: 'end' }
+
     it.each(['running', 'stopped'])(
       'reads a partition that was added while the group was %s',
       async (state) => {
         await using scene = await start()
         const { world, admin } = scene
         await scene.send('old')
-        let consumer = world.client('a').consumer(options)
+        let consumer = world.client('a').consumer(fromEnd)
         await world.run(consumer.ready())
         if (state === 'stopped') await world.run(consumer.close())
         await world.run(admin.createPartitions([{ name: 't', count: 2 }]))
         await scene.send('new', 1)
-        if (state === 'stopped') consumer = world.client('b').consumer(options)
+        if (state === 'stopped') consumer = world.client('b').consumer(fromEnd)
         const values = collect(consumer)
         await world.clock.advance(30_000)
         expect(values).toEqual(['new'])
@@ -165,11 +167,11 @@ describe.each(['consumer', 'classic'])('under the %s protocol', (protocol) => {
       const { world, admin } = scene
       await world.run(admin.createPartitions([{ name: 't', count: 2 }]))
       await scene.send('old', 1)
-      const first = world.client('a').consumer({ ...options, commit: 'manual' })
+      const first = world.client('a').consumer({ ...fromEnd, commit: 'manual' })
       await world.run(first.ready())
       await world.run(first.commit([{ topic: 't', partition: 0, offset: 0 }]))
       await world.run(first.close())
-      const values = collect(world.client('b').consumer(options))
+      const values = collect(world.client('b').consumer(fromEnd))
       await world.clock.advance(15_000)
       await scene.send('new', 1)
       await world.run(() => values.length > 0)
@@ -182,7 +184,7 @@ describe.each(['consumer', 'classic'])('under the %s protocol', (protocol) => {
         await using scene = await start()
         const { world, admin } = scene
         await scene.send('old')
-        const consumer = world.client('a').consumer({ ...options, topics })
+        const consumer = world.client('a').consumer({ ...fromEnd, topics })
         await world.run(consumer.ready())
         await world.run(admin.createTopics([{ name: 'later', partitions: 1 }]))
         await scene.send('new', 0, 'later')

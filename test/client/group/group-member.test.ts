@@ -341,7 +341,7 @@ describe('A member of a group', () => {
     const working = (async () => {
       for (; count < 100; count++)
         await client
-          .consumer({ group: 'g', topics: ['t'] })
+          .consumer({ group: 'g', topics: ['t'], from: 'end' })
           .records()
           .next()
     })().catch((error: unknown) => error)

@@ -23,7 +23,13 @@ const SETTINGS = {
   'auto.create.topics.enable': 'false',
 }
 
-const READ = { topics: [TOPIC], from: 'beginning', onOutOfRange: 'beginning', value: text }
+const READ = {
+  topics: [TOPIC],
+  from: 'beginning',
+  isolation: 'read_uncommitted',
+  onOutOfRange: 'beginning',
+  value: text,
+}
 const run = (part, note) => part.run(note).finally(() => part.close())
 
 /** Each resolves or rejects only if its reader ends. */
@@ -181,7 +187,7 @@ export class ClientWorld {
     const acknowledged = [...this.#acknowledged]
     const stored = []
     await this.#direct(async (client) => {
-      const options = { ...READ, untilEnd: true, isolation: 'read_uncommitted' }
+      const options = { ...READ, untilEnd: true }
       for await (const { value } of client.consumer(options)) stored.push(value)
     }, hosts)
     const values = new Set(stored)

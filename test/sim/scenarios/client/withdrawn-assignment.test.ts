@@ -5,7 +5,8 @@ import { startJob } from '../../support/transform-job.ts'
 it('acknowledges the revocation of a partition whose offset it was still fetching', async () => {
   await using job = await startJob()
   const { world, admin } = job
-  const join = (name) => world.client(name).consumer({ group: 'job', topics: ['input'], commit: 'manual' })
+  const join = (name) =>
+    world.client(name).consumer({ group: 'job', topics: ['input'], from: 'end', commit: 'manual' })
 
   await world.run(async () => {
     const survivor = join('survivor')
