@@ -19,7 +19,7 @@ const client = new Client({ bootstrap })
 
 async function readAccount() {
   const account = { balance: 0, nextOffset: 0 }
-  const consumer = client.consumer({ topics: [topic], from: 'beginning', untilEnd: true, value: json() })
+  const consumer = client.consumer({ topics: [topic], untilEnd: true, value: json() })
   for await (const { offset, value } of consumer) {
     account.balance += value.amount
     account.nextOffset = offset + 1

@@ -69,7 +69,6 @@ try {
   const consumer = client.consumer({
     group: 'tellers',
     topics: [commands],
-    from: 'beginning',
     value: { deserialize: parseCommand },
     onDeserializeError: 'skip',
   })

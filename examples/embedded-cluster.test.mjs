@@ -20,7 +20,7 @@ test('orders survive the crash of their partition leader', async (t) => {
   await producer.send({ topic: 'orders', value: 'after' })
 
   const values = []
-  for await (const { value } of client.consumer({ topics: ['orders'], from: 'beginning', untilEnd: true })) {
+  for await (const { value } of client.consumer({ topics: ['orders'], untilEnd: true })) {
     values.push(value.toString())
   }
   assert.deepEqual(values, ['before', 'after'])

@@ -4,7 +4,7 @@
 //
 //   node examples/exactly-once.mjs
 //   echo 'order-1:{"quantity":2,"price":25}' | npx millrace produce orders -k :
-//   npx millrace consume invoices --isolation read_committed
+//   npx millrace consume invoices
 import { Client, json } from 'millrace'
 
 const [bootstrap = 'localhost:9092', name = 'worker-1'] = process.argv.slice(2)
@@ -23,9 +23,7 @@ try {
   const consumer = client.consumer({
     group: 'invoicing',
     topics: ['orders'],
-    from: 'beginning',
     commit: 'manual',
-    isolation: 'read_committed',
     value: json(),
     onAssigned: (partitions) => console.log(`Assigned ${partitions.length} partitions`),
   })

@@ -20,7 +20,6 @@ try {
   const consumer = client.consumer({
     group: 'billing',
     topics: ['orders'],
-    from: 'beginning',
     value: json(),
     onAssigned: (partitions) => console.log(`Assigned ${partitions.length} partitions`),
   })

@@ -22,7 +22,7 @@ await tracer.startActiveSpan('checkout', async (span) => {
 })
 
 const stop = new AbortController()
-const consumer = client.consumer({ group: 'billing', topics: ['orders'], from: 'beginning' })
+const consumer = client.consumer({ group: 'billing', topics: ['orders'] })
 await consumer.run(
   ({ headers }) => {
     for (const { key, value } of headers) console.log(`${key}: ${value}`)

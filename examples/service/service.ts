@@ -17,7 +17,6 @@ export function addOrderService(app: FastifyInstance, client: Client, databaseUr
   const consumer = client.consumer({
     group: 'order-store',
     topics: [ORDERS],
-    from: 'beginning',
     value: order,
   })
 
@@ -34,7 +33,7 @@ export function addOrderService(app: FastifyInstance, client: Client, databaseUr
 
   app.get('/dead-letters', async () => {
     const values: (string | null)[] = []
-    const reader = client.consumer({ topics: [DEAD_LETTERS], from: 'beginning', untilEnd: true, value: text })
+    const reader = client.consumer({ topics: [DEAD_LETTERS], untilEnd: true, value: text })
     for await (const { value } of reader.records({ signal: AbortSignal.timeout(10_000) })) values.push(value)
     return values
   })
@@ -60,7 +59,9 @@ export function addOrderService(app: FastifyInstance, client: Client, databaseUr
   async function work(shutdown: AbortSignal): Promise<void> {
     while (!shutdown.aborted) {
       try {
-        await client.admin().createTopics([{ name: ORDERS, partitions: 12 }, { name: DEAD_LETTERS }], {
+        // `run` would create the dead-letter topic at its first failure, but a route reads it before that.
+        const deadLetters = { name: DEAD_LETTERS, configs: { 'retention.ms': -1 } }
+        await client.admin().createTopics([{ name: ORDERS, partitions: 12 }, deadLetters], {
           ifNotExists: true,
           signal: shutdown,
         })
