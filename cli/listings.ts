@@ -1,5 +1,5 @@
 /** Lets a command list what the available coordinators have, while others have no leader. */
-import type { ListingGap } from '../src/client/admin/admin-types.ts'
+import type { ListingGap } from '../src/index.ts'
 import type { Context } from './context.ts'
 
 /** Returns an `onIncomplete` that says on stderr what the list lacks. */

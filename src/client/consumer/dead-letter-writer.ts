@@ -2,9 +2,7 @@
 import { DEAD_LETTER_CONFIGS } from '../../base/queue-topics.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { isOffsetCondition } from '../../records/append-conditions.ts'
-import { AdminRequests } from '../admin/admin-requests.ts'
-import { createTopics } from '../admin/admin-topics.ts'
-import { ClientError, isTooLarge, toError } from '../client-error.ts'
+import { brokerError, ClientError, isTooLarge, toError } from '../client-error.ts'
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { readTopicConfig, warnIfCompacted } from '../dead-letter-warnings.ts'
@@ -94,8 +92,19 @@ export class DeadLetterWriter {
       ...DEAD_LETTER_CONFIGS,
       ...(sourceLimit > 0 && { [SIZE_LIMIT]: Math.min(sourceLimit + HEADER_BYTES, INT32_MAX) }),
     }
-    const requests = new AdminRequests(this.#cluster)
-    await createTopics(requests, [{ name, partitions: 1, configs }], { ...options, ifNotExists: true })
+    const created = {
+      name,
+      numPartitions: 1,
+      replicationFactor: -1,
+      assignments: [],
+      configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: String(value) })),
+    }
+    const request = { topics: [created], timeoutMs: this.#cluster.config.requestTimeoutMs }
+    const controller = await this.#cluster.controllerLink(options.signal)
+    const response = await controller.request('CreateTopics', request, options)
+    const { errorCode, errorMessage } = response.topics[0]!
+    if (errorCode !== 0 && errorByCode(errorCode).name !== 'TOPIC_ALREADY_EXISTS')
+      throw brokerError(`Cannot create topic '${name}'`, errorCode, errorMessage)
   }
 
   /** Sends the most complete copy that the topic accepts. */
