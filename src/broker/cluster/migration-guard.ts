@@ -9,8 +9,14 @@
  * Invariant: until the migration is committed, a node writes nothing that its previous release cannot read. The exception is a
  * leader's record of the voters, which the first release cannot read; a node that finds that release running never leads.
  */
-import { finalizedVersion, findOlderNodes, FLOOR_LEVEL, needsMigration } from '../../metadata/features.ts'
-import type { FinalizedFeatures, NodeFeatures } from '../../metadata/features.ts'
+import {
+  finalizedVersion,
+  findOlderNodes,
+  FLOOR_LEVEL,
+  needsMigration,
+  type FinalizedFeatures,
+  type NodeFeatures,
+} from '../../metadata/features.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import { BrokerError } from '../broker-error.ts'
 

@@ -232,14 +232,14 @@ export class TransformLoop<K, V, OutK, OutV> {
     let heldBytes = 0
     let lastSend: Promise<unknown> = Promise.resolve()
     let call: HandlerCall
-    let isFinished = false
+    let isUnfinished = false
     const handle = tracedHandler<K, V>(
       cluster.config.clientId,
       this.#ports.groupMetadata().group,
       async (record, context) => {
         const output = await this.#handler(record, context)
-        isFinished = call.isFinishing()
-        if (!isFinished || output === null || output === undefined) return
+        isUnfinished = !call.isFinishing()
+        if (isUnfinished || output === null || output === undefined) return
         if (held === null) lastSend = isList(output) ? transaction.sendAll(output) : transaction.send(output)
         else
           for (const one of isList(output) ? output : [output]) {
@@ -265,12 +265,11 @@ export class TransformLoop<K, V, OutK, OutV> {
         const range = this.#hold(owned, record.offset)
         if (range === null) continue
         call = this.#handover.beginCall(owned)
-        isFinished = false as boolean
         this.#isInHandler = true
         try {
           await this.#ports.handlers.run<unknown>(() => handle(record, call.createContext()))
         } catch (thrown) {
-          isFinished = false
+          isUnfinished = true
           if (
             !isCausedByAbort(call.takeSignal(), thrown) &&
             !isCausedByAbort(this.#handover.stopSignal, thrown)
@@ -284,7 +283,7 @@ export class TransformLoop<K, V, OutK, OutV> {
           this.#isInHandler = false
           this.#limitShutdown()
         }
-        if (!isFinished) {
+        if (isUnfinished) {
           // The round still commits the earlier records, unless a partition was lost or the consumer is closing.
           if (!owned.isRevoking && !this.#ports.closeSignal.aborted) engine.seek(owned, record.offset)
           break

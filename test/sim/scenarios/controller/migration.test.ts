@@ -20,7 +20,7 @@ const upTo = (max) => new Map([[MILLRACE_VERSION, { min: 1, max }]])
 const SINGLE_VOTER = { 'controller.quorum.voters': '1@b1:9092' }
 
 /** A running cluster of old nodes that holds `SENT`, and whose metadata then says `level`. */
-async function startOld(level, options = {}, moreRecords = (_image) => []) {
+async function startOld(level, options = {}, moreRecords = () => []) {
   const cluster = new SimCluster(options)
   for (const host of cluster.hosts) host.features = upTo(9)
   await cluster.begun()
