@@ -4,6 +4,7 @@
  */
 // Includes the types for `await using`. A browser project's default `lib` lacks them, and the client's declarations need them.
 /// <reference lib="esnext.disposable" preserve="true" />
+import { checkOptions } from './client/check-options.ts'
 import { Client as PortableClient } from './client/client.ts'
 import type { ClientOptions } from './client/client-options.ts'
 import { browserEnv, type BrowserEnvOptions } from './env/browser/browser-env.ts'
@@ -15,6 +16,7 @@ export class Client extends PortableClient {
    * @param environment - A logger, or a replacement for the global `WebSocket`.
    */
   constructor(options: ClientOptions, environment: BrowserEnvOptions = {}) {
+    checkOptions('the environment of a client', environment, { logger: true, WebSocket: true })
     super(browserEnv(environment), options)
   }
 }

@@ -5,6 +5,7 @@
  * All three run the production broker. Millrace clients in the same process connect without a socket; other
  * Kafka clients use `bootstrap`, a free loopback port.
  */
+import { checkOptions } from './client/check-options.ts'
 import type { Broker } from './server/broker.ts'
 import { flagsOf, type Settings } from './broker/config/broker-config.ts'
 import { nodeEnv } from './env/node/index.ts'
@@ -97,6 +98,12 @@ let startedCount = 0
 
 /** Starts an embedded broker and resolves when it accepts requests. Groups have no initial rebalance delay. */
 export async function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
+  checkOptions('the options of startBroker', options, {
+    settings: true,
+    listens: true,
+    secure: true,
+    directory: true,
+  })
   startedCount++
   const name = `test-${startedCount}${IN_PROCESS_SUFFIX}`
   const listeners = [

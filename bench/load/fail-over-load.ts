@@ -48,7 +48,7 @@ export async function failOverLoad(bootstrap: string): Promise<{
       const leader = ids.find((id) => (id === controller) === isController)!
       await createTopic(client, { ...wanted, assignments: [[leader, ...ids.filter((id) => id !== leader)]] })
       producer = client.producer({ batchBytesMax: 1 })
-      await producer.send({ topic: wanted.topic, partition: 0 })
+      await producer.send({ topic: wanted.topic, partition: 0, value: null })
       const actual = await leaderOf(client, wanted.topic)
       if (actual !== leader)
         throw new Error(`Cannot prepare a failover: broker ${actual} leads, expected ${leader}`)

@@ -70,7 +70,7 @@ async function write(client: Client, { spec, chunks, commitIntervalMs }: WriteWo
   const producer = client.producer(commitIntervalMs === null ? {} : { transactionalId: 'writer' })
   const round = (send: (target: Pick<Transaction, 'sendAll'>) => Promise<unknown>): Promise<unknown> =>
     commitIntervalMs === null ? send(producer) : producer.transaction(send)
-  await round((target) => target.sendAll([{ topic: spec.topic }])) // Connects and obtains a producer ID.
+  await round((target) => target.sendAll([{ topic: spec.topic, value: null }])) // Connects and obtains a producer ID.
 
   let sent = 0
   let records = 0

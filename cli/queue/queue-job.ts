@@ -1,5 +1,6 @@
 /** `millrace queue job`: one job in full, and why it has not finished. */
 import { Command } from 'commander'
+import { writeJson } from '../../src/base/json-text.ts'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, DeadLetter, JobStatus, QueueDescription, QueueOffset } from '../../src/index.ts'
 import { findNamedJobs } from '../../src/inspection/find-named-job.ts'
@@ -12,15 +13,8 @@ import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { memberHost } from '../group/group-view.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
-import {
-  addOutputOption,
-  formatJson,
-  jsonLine,
-  outputFormat,
-  printFields,
-  type Column,
-} from '../terminal/output.ts'
-import { printable } from '../terminal/terminal.ts'
+import { addOutputOption, outputFormat, printFields, type Column } from '../terminal/output.ts'
+import { printable, printableJson } from '../terminal/terminal.ts'
 import { JOB_HELP, LIST_ADVICE, parseJob } from './queue-jobs.ts'
 import { getQueue, parseSearch } from './queue-view.ts'
 
@@ -130,7 +124,7 @@ export function jobCommand(context: Context): Command {
             deadLetter: letter && { id: letterId(letter), error: letter.error ?? letter.reason },
             stack,
           }
-          await out.line(format === 'json' ? formatJson(json) : jsonLine(json))
+          await out.line(printableJson(writeJson(json, undefined, format === 'json' ? 2 : 0)))
         } else {
           const [key, value] = [await textOf(client, record.key), await textOf(client, record.value)]
           const columns: Column<Row>[] = [
@@ -208,7 +202,7 @@ function resultOf({ outcome }: Row): unknown {
 }
 
 function jsonOf(value: unknown): string | null {
-  return value === undefined ? null : JSON.stringify(value)
+  return value === undefined ? null : writeJson(value)
 }
 
 async function textOf(client: Client, bytes: Uint8Array | null): Promise<string | null> {

@@ -56,9 +56,10 @@ export async function verifyBucket(
   format: OutputFormat,
 ): Promise<void> {
   const { out, err } = context
+  const { endpoint, region, quick, topic: topics } = options
   const library = await import('../../src/index.ts')
   const report = await library
-    .verifyBucket(url, { ...options, topics: options.topic })
+    .verifyBucket(url, { endpoint, region, point: options.point, quick, topics })
     .catch((error: unknown) => {
       const code = codeOf(error)
       if (!code.startsWith('STORE_')) throw error

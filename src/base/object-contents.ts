@@ -50,7 +50,38 @@ export function inheritedNames(value: object): string[] {
   return [...new Set(prototypesOf(value).flatMap((one) => Object.getOwnPropertyNames(one)))]
 }
 
-export function isGetter(value: object, name: string): boolean {
+/** Whether an object inherits a getter. It calls none. */
+export function hasGetters(value: object): boolean {
+  return inheritedNames(value).some((name) => name !== '__proto__' && isGetter(value, name))
+}
+
+/** The values of an object's getters, and the values that it inherits from `Object.create(base)`. */
+export function inheritedEntries(value: object): [string, unknown][] {
+  return inheritedNames(value)
+    .map((name): [string, unknown] => [name, readField(value, name)])
+    .filter(([, item]) => item !== undefined)
+}
+
+export function classNameOf(value: object): string {
+  const name: unknown = (value as { constructor?: { name?: unknown } }).constructor?.name
+  return typeof name === 'string' && name !== '' ? name : 'an anonymous class'
+}
+
+/** Names a value that JSON would turn into something else, with the remedy. Null for any other value. */
+export function lossOf(value: unknown): string | null {
+  if (typeof value === 'number')
+    return Number.isFinite(value) ? null : `${value}, which would become null. Give a finite number or null`
+  const tag = tagOf(value)
+  if (tag === 'Date' && Number.isNaN((value as Date).getTime()))
+    return 'an invalid Date, which would become null. Give a valid one or null'
+  if (tag === 'Error' || value instanceof Error)
+    return 'an error, which would lose its message. Give the fields to store, such as error.message'
+  if (ArrayBuffer.isView(value) || tag === 'ArrayBuffer' || tag === 'SharedArrayBuffer')
+    return `an instance of ${tag}, which JSON cannot hold. Give an array, or text such as Base64`
+  return null
+}
+
+function isGetter(value: object, name: string): boolean {
   const holder = [value, ...prototypesOf(value)].find((one) => Object.hasOwn(one, name))
   return holder !== undefined && 'get' in Object.getOwnPropertyDescriptor(holder, name)!
 }

@@ -4,10 +4,19 @@
  */
 import { ClientError } from './client-error.ts'
 
+/** The options of a call that can only be aborted, and of one that also has a timeout. */
+export const SIGNAL_OPTION = { signal: true } as const
+export const WAIT_OPTIONS = { timeoutMs: true, signal: true } as const
+
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkObject(what: string, value: unknown): void {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return
-  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${what}: ${show(value)}, expected an object`)
+  const fault = objectFault(what, value)
+  if (fault !== null) throw fault
+}
+
+function objectFault(what: string, value: unknown): ClientError | null {
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return null
+  return new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${what}: ${show(value)}, expected an object`)
 }
 
 /**
@@ -16,15 +25,28 @@ export function checkObject(what: string, value: unknown): void {
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT` if `options` is not an object or has an unknown name.
  */
 export function checkOptions(what: string, options: unknown, known: Readonly<Record<string, true>>): void {
-  checkObject(what, options)
-  for (const [name, value] of Object.entries(options as object)) {
-    if (value === undefined || Object.hasOwn(known, name)) continue
-    const names = Object.keys(known).join(', ')
-    throw new ClientError(
-      'CLIENT_BAD_ARGUMENT',
-      `Cannot use ${what}: unknown option '${name}', expected ${names}`,
-    )
+  const fault = optionsFault(what, options, known)
+  if (fault !== null) throw fault
+}
+
+/** The error that `checkOptions` throws, or null. It never quotes an option's value, which may be a secret. */
+export function optionsFault(
+  what: string,
+  options: unknown,
+  known: Readonly<Record<string, true>>,
+): ClientError | null {
+  const fault = objectFault(what, options)
+  if (fault !== null) return fault
+  // Inherited names count too, so that a signal in place of the options is noticed. Inherited methods do not.
+  for (const name in options as object) {
+    if (Object.hasOwn(known, name)) continue
+    const value: unknown = Reflect.get(options as object, name)
+    if (value === undefined || (typeof value === 'function' && !Object.hasOwn(options as object, name)))
+      continue
+    const message = `Cannot use ${what}: unknown option '${name}', expected ${Object.keys(known).join(', ')}`
+    return new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
+  return null
 }
 
 /** Returns `value` if it is one of `choices`. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */

@@ -12,7 +12,7 @@ import { IterableWeakMap } from '../env/iterable-weak-map.ts'
 import { adaptLogger } from './adapt-logger.ts'
 import { Admin } from './admin/admin.ts'
 import { parseBootstrap } from './cluster/address.ts'
-import { checkOptions } from './check-options.ts'
+import { checkOptions, SIGNAL_OPTION } from './check-options.ts'
 import { clientConfig, type ClientOptions, type ClientPorts } from './client-options.ts'
 import { Cluster } from './cluster/cluster.ts'
 import { Consumer } from './consumer/consumer.ts'
@@ -79,6 +79,7 @@ export class Client {
    * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, `CLIENT_UNSUPPORTED_BY_BROKER`, `CLIENT_ABORTED`, `CLIENT_CLOSED`.
    */
   async connect(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    checkOptions('the options of connect', options, SIGNAL_OPTION)
     await this.#cluster.connect(options.signal)
   }
 

@@ -2,16 +2,8 @@
  * From application values to bytes and back. A serializer may return text, which the producer writes as UTF-8 straight
  * into the batch; a deserializer gets a view of the fetched bytes, which it must copy if it keeps it.
  */
-import {
-  hidesContents,
-  isOpaque,
-  isPlain,
-  isPromise,
-  isThenable,
-  showsNothing,
-  tagOf,
-} from '../base/object-contents.ts'
-import { storedEntries } from '../base/stored-getters.ts'
+import { JsonFault, readJson, writeJson } from '../base/json-text.ts'
+import { isPlain } from '../base/object-contents.ts'
 import { deferred, withAsyncTwin } from './async-serde.ts'
 import { checkOptions, flag } from './check-options.ts'
 import { ClientError } from './client-error.ts'
@@ -20,8 +12,8 @@ import { isStandardSchema, validate, type StandardSchema } from './standard-sche
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 
 /**
- * A serialized key, value or header value. Text is written as UTF-8. Null and undefined are written as null: as a value,
- * a tombstone.
+ * A serialized key, value or header value. Text is written as UTF-8. Null as a value is a tombstone. Undefined is written
+ * as null in a key or a header, and is an error as a value.
  */
 export type Payload = Uint8Array | string | null | undefined
 
@@ -50,12 +42,14 @@ export const text: Serde<string | null> = {
 
 /** Options of `json()`. */
 export interface JsonOptions {
-  /** Whether an object that would become `{}` is stored with the values of its getters. If false, it is stored as `{}`. Default true. */
+  /**
+   * What becomes of an object that has getters but no public fields and no `toJSON`. True stores the values of its getters, which may
+   * expose private fields. False stores `{}`. By default it is rejected.
+   */
   readonly getters?: boolean | undefined
+  /** Whether an integer is read as a bigint if a number would print other digits. If false, it is rounded. Default true. */
+  readonly bigints?: boolean | undefined
 }
-
-const GETTERS_ADVICE =
-  'Give the class a toJSON method to choose what is stored, or use json({ getters: false })'
 
 /**
  * JSON that is checked against a Standard Schema, such as one of Zod, Valibot or ArkType. A producer takes the schema's input, and
@@ -71,9 +65,8 @@ export function json<Input, Output = Input>(
 /** @hidden Without parameters, `json<T>` can be a callback, as in `topics.map(json<T>)`. */
 export function json<T>(): Serde<T | null>
 /**
- * JSON, as `JSON.stringify` writes it. Null is written as a Kafka null, not as the text `null`. A promise is rejected.
- * An object that would become `{}` has its getters read, with one warning for its class, or is rejected if it is a
- * `Map` or the like.
+ * JSON that keeps the digits of long integers: see `JsonOptions.bigints`. Null is written as a Kafka null, not as the text `null`.
+ * It rejects what `JSON.stringify` would falsify: NaN, Infinity, an invalid `Date`, an error, a typed array, a promise, a `Map` or a `Set`.
  */
 // eslint-disable-next-line @typescript-eslint/unified-signatures -- See the previous signature.
 export function json<T>(options?: JsonOptions): Serde<T | null>
@@ -82,70 +75,40 @@ export function json(first?: StandardSchema | JsonOptions, second?: JsonOptions)
   // When `json` is a callback of `map`, it receives an item and its index. The item is then not validated as options.
   const isCallback = typeof second === 'number'
   if (options && isPlain(options) && !isCallback)
-    checkOptions('the options of json', options, { getters: true })
-  const readsGetters = flag('getters', options?.getters ?? true)
-  if (isStandardSchema(first)) return checkedJson(first, readsGetters)
+    checkOptions('the options of json', options, { getters: true, bigints: true })
+  const getters = options?.getters === undefined ? undefined : flag('getters', options.getters)
+  const parse: Parse = flag('bigints', options?.bigints ?? true) ? readJson : JSON.parse
+  if (isStandardSchema(first)) return checkedJson(first, getters, parse)
   return {
-    serialize: (value) => (value === null ? null : stringify(value, readsGetters)),
-    deserialize: (value) => (value === null ? null : parse(value)),
+    serialize: (value) => (value === null ? null : stringify(value, getters)),
+    deserialize: (value) => (value === null ? null : parse(decodeUtf8Anew(value, 0, value.length))),
   }
 }
 
-function checkedJson(schema: StandardSchema, readsGetters: boolean): Serde<unknown> {
+type Parse = (text: string) => unknown
+
+function checkedJson(schema: StandardSchema, getters: boolean | undefined, parse: Parse): Serde<unknown> {
   return {
     serialize: withAsyncTwin<unknown>((value) => {
       if (value === null) return null
-      const written = stringify(value, readsGetters)
-      // Validate the value as it is after parsing its JSON text, because that is what consumers validate. There, a `Date` is a
-      // string and `NaN` is null.
-      const result = validate(schema, written === undefined ? undefined : JSON.parse(written))
+      const written = stringify(value, getters)
+      // Validate the value as it is after parsing its JSON text, because that is what consumers validate. There, a `Date` is a string.
+      const result = validate(schema, parse(written))
       return 'value' in result ? written : result.then(() => written)
     }),
     deserialize: (bytes) => {
       if (bytes === null) return null
-      const result = validate(schema, parse(bytes))
+      const result = validate(schema, parse(decodeUtf8Anew(bytes, 0, bytes.length)))
       return 'value' in result ? result.value : deferred(result.then(({ value }) => value))
     },
   }
 }
 
-function parse(bytes: Uint8Array): unknown {
-  return JSON.parse(decodeUtf8Anew(bytes, 0, bytes.length))
-}
-
-/** Rejects a function or a symbol. `JSON.stringify` returns undefined for them, which would be sent as a tombstone. */
-function refuseAccidentalTombstone(value: unknown): void {
-  if (typeof value !== 'function' && typeof value !== 'symbol') return
-  const message = `Cannot encode the value as JSON: it is a ${typeof value}. Give data, or null for a tombstone`
-  throw new ClientError('CLIENT_BAD_FORMAT', message)
-}
-
-function stringify(value: unknown, readsGetters: boolean): string | undefined {
-  const written = JSON.stringify(value) as string | undefined
-  if (written === undefined) {
-    refuseAccidentalTombstone(value)
-    return undefined
+function stringify(value: unknown, getters: boolean | undefined): string {
+  try {
+    return writeJson(value, getters)
+  } catch (error) {
+    if (!(error instanceof JsonFault)) throw error
+    throw new ClientError('CLIENT_BAD_FORMAT', `Cannot encode the value as JSON: ${error.message}`)
   }
-  if (!written.includes('{}') && !isPromise(value)) return written
-  const refuse = (cause: string): never => {
-    throw new ClientError('CLIENT_BAD_FORMAT', `Cannot encode the value as JSON: ${cause}`)
-  }
-  // Make only one copy of each object, so that `JSON.stringify` still detects a cycle.
-  const copies = new Map<object, object>()
-  return JSON.stringify(value, (_key, item: unknown) => {
-    if (typeof item !== 'object' || item === null || Array.isArray(item)) return item
-    if (showsNothing(item) && !isOpaque(item)) {
-      if (!readsGetters) return item
-      if (!copies.has(item)) copies.set(item, Object.fromEntries(storedEntries(item, GETTERS_ADVICE)))
-      return copies.get(item)
-    }
-    if (!isPromise(item) && !hidesContents(item)) return item
-    if (isThenable(item)) refuse('it holds a promise. Await it first')
-    // Within a larger value, reject only a `Map` or a `Set`. Other built-in objects are often handles that are not meant to be stored.
-    if (written !== '{}' && !['Map', 'Set'].includes(tagOf(item))) return item
-    const isEmpty = 'size' in item && item.size === 0
-    return isEmpty
-      ? item
-      : refuse(`an instance of ${tagOf(item)} would become {}. Give a plain object or an array`)
-  })
 }

@@ -2,6 +2,7 @@
  * Connects kafkajs over WebSocket, through a `socketFactory` for the brokers' WebSocket listeners. kafkajs is used unchanged and
  * is not a dependency, so the arguments that it passes to a socket factory are declared here, matching its own types.
  */
+import { checkOptions } from '../client/check-options.ts'
 import { RESPONSE_BYTES_MAX } from '../client/client-options.ts'
 import { openWebSocketStream } from '../env/node/websocket-stream.ts'
 import type { TlsOptions } from '../env/tls.ts'
@@ -36,6 +37,7 @@ export interface WebSocketSocketFactoryOptions {
  * `ssl` set or the `url` function returns an invalid URL; kafkajs reports that as `Failed to connect: …`.
  */
 export function webSocketSocketFactory(options: WebSocketSocketFactoryOptions = {}) {
+  checkOptions('the options of webSocketSocketFactory', options, { url: true, tls: true })
   const { url = ownUrl, tls } = options
   if (typeof url === 'string') checkUrl(url)
   return ({ host, port, ssl, onConnect }: KafkajsSocketRequest) => {

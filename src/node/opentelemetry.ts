@@ -2,6 +2,7 @@
  * Turns the client's tracing channels into OpenTelemetry spans, which follow the semantic conventions for messaging and for Kafka.
  * It shares only those channels with the client, so it covers every client in the process, from whichever package or bundle.
  */
+import { checkOptions } from '../client/check-options.ts'
 import {
   context,
   propagation,
@@ -41,6 +42,7 @@ let disableCurrent: (() => void) | null = null
  * @returns A function that turns tracing off. Spans in progress still end.
  */
 export function enableOpenTelemetry(options: OpenTelemetryOptions = {}): () => void {
+  checkOptions('the options of enableOpenTelemetry', options, { tracerProvider: true })
   disableCurrent?.()
   const tracer = (options.tracerProvider ?? trace).getTracer('millrace', PACKAGE_VERSION)
   const stops = [

@@ -1,4 +1,5 @@
 /** Quorum recovery on the real disk, for `millrace cluster quorum recover`. */
+import { checkOptions } from '../client/check-options.ts'
 import type { QuorumRecoveryPlan } from '../broker/cluster/quorum-recovery.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
 
@@ -13,6 +14,7 @@ export async function recoverMetadataQuorum(
   dataDirectory: string,
   options: { readonly dryRun: boolean },
 ): Promise<QuorumRecoveryPlan> {
+  checkOptions('the options of recoverMetadataQuorum', options, { dryRun: true })
   // Import on first use, so that programs that use only the client do not load the broker's code.
   const { nodeEnv } = await import('../env/node/index.ts')
   const { recoverQuorum } = await import('../broker/cluster/quorum-recovery.ts')

@@ -4,6 +4,7 @@
  * Faults can be injected into brokers, disks and links between brokers. For client faults and virtual time, use
  * `simulate()`.
  */
+import { checkOptions } from '../client/check-options.ts'
 import { maxOf } from '../base/arrays.ts'
 import type { Broker } from '../server/broker.ts'
 import { flagsOf, type Settings } from '../broker/config/broker-config.ts'
@@ -98,6 +99,13 @@ export class Cluster {
   }
 
   static async #start(options: ClusterOptions): Promise<Cluster> {
+    checkOptions('the options of a cluster', options, {
+      brokers: true,
+      settings: true,
+      racks: true,
+      listens: true,
+      secure: true,
+    })
     const { brokers = BROKERS } = options
     if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX)
       throw new Error(`Cannot start a cluster of ${brokers} brokers: expected 1 to ${BROKERS_MAX}`)

@@ -4,6 +4,7 @@
  * Power cuts and clock faults need `simulate()`: an in-memory disk has no unsynced data, and all brokers share
  * one clock.
  */
+import { checkOptions } from '../client/check-options.ts'
 import type { Broker } from '../server/broker.ts'
 import type { Clock, Env, Random } from '../env/index.ts'
 import { Gate, gatedClock } from '../env/memory/gate.ts'
@@ -147,6 +148,7 @@ export class ClusterBroker {
 
   /** Slows disk operations, by default to a hundred times the latency of a healthy disk. */
   slowDisk(slowness: DiskSlowness = {}): void {
+    checkOptions('the options of slowDisk', slowness, { readMs: true, writeMs: true, syncMs: true })
     this.#disk.slow(slowness)
   }
 
@@ -162,6 +164,7 @@ export class ClusterBroker {
 
   /** Makes disk operations fail. After a failed write or sync, the broker stops using the disk until it restarts. */
   failDisk(failure: DiskFailure = {}): void {
+    checkOptions('the options of failDisk', failure, { operations: true, topic: true, once: true })
     this.#disk.fail(failure)
   }
 

@@ -1,4 +1,5 @@
 /** Verification of a real bucket, for `millrace verify`. */
+import { checkOptions } from '../client/check-options.ts'
 import type {
   BucketReport,
   VerifiedCopy,
@@ -20,6 +21,13 @@ export interface VerifyBucketOptions extends VerifyStoreOptions {
  * @throws If the store cannot be used; `code` is `STORE_DENIED`, `STORE_NOT_FOUND`, `STORE_UNAVAILABLE` or `STORE_INVALID_URL`.
  */
 export async function verifyBucket(url: string, options: VerifyBucketOptions = {}): Promise<BucketReport> {
+  checkOptions('the options of verifyBucket', options, {
+    endpoint: true,
+    region: true,
+    quick: true,
+    topics: true,
+    point: true,
+  })
   // Import on first use, so that programs that use only the client do not load this code.
   const { nodeEnv } = await import('../env/node/index.ts')
   const { verifyStore } = await import('../services/tiered/store/verify-bucket.ts')

@@ -2,6 +2,7 @@
  * The records of a queue's outcome topic, which workers and brokers write, and web pages read. Their format is a contract
  * (docs/applications/queues/flows.md).
  */
+import { readJson, writeJson } from '../base/json-text.ts'
 import type { JobOutcome } from '../base/job-outcome.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from './batch-builder.ts'
@@ -68,7 +69,7 @@ export function outcomeRecord(
   }
   return {
     key: encoder.encode(outcomeKey(job)),
-    value: encoder.encode(JSON.stringify(stored)),
+    value: encoder.encode(writeJson(stored)),
     timestamp: Math.floor(Math.max(nowMs, Math.min(timestamp, nowMs + CLOCK_SKEW_MS_MAX))),
     headers: report.state === 'running' ? [{ key: PROGRESS_HEADER, value: null }] : [],
   }
@@ -91,7 +92,7 @@ export function isOlderJob(
 export function parseOutcome(value: Uint8Array | null): StoredOutcome | null {
   if (value === null) return null
   try {
-    const stored = JSON.parse(decodeUtf8Anew(value, 0, value.length)) as StoredOutcome
+    const stored = readJson(decodeUtf8Anew(value, 0, value.length)) as StoredOutcome
     const isKnown = ['running', 'completed', 'failed', 'cancelled'].includes(stored.state)
     return isKnown && Number.isInteger(stored.offset) && Number.isInteger(stored.timestamp) ? stored : null
   } catch {

@@ -26,3 +26,12 @@ export function checkNumber(name: string, value: number, min: number, max = Infi
   const range = max === Infinity ? `${min} or more` : `${min} to ${max}`
   throw new WorldError('WORLD_BAD_ARGUMENT', `Cannot use ${name}: ${value}, expected ${range}`)
 }
+
+/** @throws {WorldError} `WORLD_BAD_ARGUMENT` if `options` has a name that is not in `known`. */
+export function checkNames(call: string, options: object, known: readonly string[]): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || known.includes(name)) continue
+    const message = `Cannot use the options of ${call}: unknown option '${name}', expected ${known.join(', ')}`
+    throw new WorldError('WORLD_BAD_ARGUMENT', message)
+  }
+}

@@ -18,7 +18,7 @@ import { PATIENCE_MS, SimCluster } from './sim-cluster.ts'
 import { PORT } from './sim-host.ts'
 import { VirtualTime, type RealPorts } from './virtual-time.ts'
 import { WorldBroker } from './world-broker.ts'
-import { WorldError, checkNumber } from './world-error.ts'
+import { WorldError, checkNames, checkNumber } from './world-error.ts'
 
 export interface SimulateOptions {
   /** Determines every random choice. Default 1. */
@@ -42,6 +42,16 @@ export interface SimulateOptions {
    */
   readonly stallMs?: number | undefined
 }
+
+const OPTIONS: readonly (keyof SimulateOptions)[] = [
+  'seed',
+  'brokers',
+  'settings',
+  'racks',
+  'limitMs',
+  'startMs',
+  'stallMs',
+]
 
 export interface WaitOptions {
   /** Timeout in virtual ms; `Infinity` for none. Default: the world's `limitMs`. */
@@ -83,6 +93,7 @@ export class World {
 
   /** Use `World.start()`. */
   private constructor(options: SimulateOptions, real: RealPorts) {
+    checkNames('simulate', options, OPTIONS)
     const { seed = 1, brokers = BROKERS, racks = [], limitMs = PATIENCE_MS, startMs } = options
     if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX)
       throw new WorldError(
@@ -190,6 +201,7 @@ export class World {
     options: WaitOptions = {},
   ): Promise<T> {
     this.#time.checkOpen()
+    checkNames('a wait', options, ['limitMs'])
     const { limitMs } = options
     return this.#time.run(goal, limitMs === undefined ? undefined : checkNumber('limitMs', limitMs, 0))
   }

@@ -20,7 +20,9 @@ const USES = {
   'an unused producer': (client) => client.producer(),
   'a producer': (client) => after(client.producer(), (one) => one.send(record)),
   'a producer whose send failed': (client) =>
-    after(client.producer({ mayCreateTopics: false }), (one) => one.send({ topic: 'x' }).catch(() => null)),
+    after(client.producer({ mayCreateTopics: false }), (one) =>
+      one.send({ topic: 'x', value: null }).catch(() => null),
+    ),
   'a transactional producer': (client) =>
     after(client.producer({ transactionalId: 'x' }), (one) => one.transaction((tx) => tx.send(record))),
   'a finished loop': (client) => after(client.consumer({ ...ALL, untilEnd: true }), valuesOf),

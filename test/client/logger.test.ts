@@ -60,7 +60,7 @@ it.each([
   events.length = 0
   await broker.close()
   expect(consumer.isClosed).toBe(true)
-  await expect(producer.send({ topic: 't' })).rejects.toMatchObject({ code: 'CLIENT_CLOSED' })
+  await expect(producer.send({ topic: 't', value: null })).rejects.toMatchObject({ code: 'CLIENT_CLOSED' })
   release()
   running.catch(() => undefined)
   await new Promise((resolve) => stuck.on('connectError', resolve))

@@ -1,8 +1,6 @@
 /** Events, statistics and warnings. */
 import { expect, it } from 'vitest'
-import { silentLogger } from '../../src/index.ts'
 import { SimCluster } from '../../src/sim/sim-cluster.ts'
-import { startBroker } from '../../src/testing.ts'
 import { produced, ScriptedBroker } from './scripted-broker.ts'
 
 it('reports a lost connection and the retry, whatever another listener throws', async () => {
@@ -18,8 +16,13 @@ it('reports a lost connection and the retry, whatever another listener throws', 
     client.on(name, (event) => events.push({ name, ...event }))
   client.on('connect', () => events.push('removed'))()
   const producer = client.producer()
-  await broker.settled(producer.sendAll([{ topic: 't' }, { topic: 't' }]))
-  await expect(broker.settled(producer.send({ topic: 't' }))).rejects.toMatchObject({
+  await broker.settled(
+    producer.sendAll([
+      { topic: 't', value: null },
+      { topic: 't', value: null },
+    ]),
+  )
+  await expect(broker.settled(producer.send({ topic: 't', value: null }))).rejects.toMatchObject({
     topic: 't',
     partition: 0,
   })
@@ -58,7 +61,7 @@ it('reports rebalances, and the lag of assigned partitions', async () => {
   const place = { topic: 't', partition: 0 }
   const events = []
   client.on('rebalance', (event) => events.push(event))
-  await cluster.run(client.producer().sendAll([place, place, place]))
+  await cluster.run(client.producer().sendAll(Array(3).fill({ ...place, value: null })))
   const consumer = client.consumer({ group: 'g', topics: ['t'], from: 0, handlerTimeoutMs: 1000 })
   const records = consumer.records()
   await cluster.run(records.next())
@@ -72,23 +75,4 @@ it('reports rebalances, and the lag of assigned partitions', async () => {
     ['assigned', 'lost', 'assigned', 'revoked'].map((type) => ({ type, group: 'g', partitions: [place] })),
   )
   expect(client.stats()).toMatchObject({ rebalances: 4, consumer: { partitions: [] } })
-})
-
-it('warns once about each misspelled record field and names the right one', async () => {
-  await using broker = await startBroker({ listens: false })
-  const warnings = []
-  await using client = broker.client({
-    logger: { ...silentLogger, warn: (_message, fields) => warnings.push(fields) },
-  })
-  const producer = client.producer()
-  await producer.send({ topic: 't', value: 'v', Key: 'k', offset: 3, deliveryCount: 2 })
-  await producer.sendAll([
-    { topic: 't', value: 'v', Key: 'k' },
-    { topic: 't', value: 'v', header: {} },
-  ])
-  expect(warnings.filter(({ event }) => event === 'client.unknown_record_field')).toMatchObject([
-    { field: 'Key', expected: 'key' },
-    { field: 'header', expected: 'headers' },
-  ])
-  await expect(producer.send({ topic: 't', Value: 'v' })).rejects.toThrow("did you mean 'value'?")
 })

@@ -75,9 +75,9 @@ describe.each(['in-process', 'tcp', 'websocket'] as const)('over %s', (transport
     await using client = connect()
     const topic = await makeTopic(client)
     await using producer = client.producer()
-    await producer.send({ topic, headers: new Map([['a', '1']]) })
+    await producer.send({ topic, value: null, headers: new Map([['a', '1']]) })
     const pairs = [['a', '1'], ['a', '2']] as const // prettier-ignore
-    await producer.send({ topic, headers: pairs })
+    await producer.send({ topic, value: null, headers: pairs })
     await using consumer = client.consumer({ topics: [topic], from: 'beginning' })
     const keys: string[][] = []
     for await (const { headers } of consumer) {

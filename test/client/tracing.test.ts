@@ -19,7 +19,8 @@ it("adds a subscriber's headers without changing the caller's records", async ()
   listen('millrace:connect', ({ clientId }) => seen.add(clientId))
   listen('millrace:receive', ({ batch }) => seen.add(batch.topic))
   const producer = client.producer()
-  const record = (headers) => Object.freeze({ topic: 't', partition: 0, headers: Object.freeze(headers) })
+  const record = (headers) =>
+    Object.freeze({ topic: 't', partition: 0, value: null, headers: Object.freeze(headers) })
   await producer.send(record(undefined))
   await producer.sendAll([
     record([

@@ -83,9 +83,6 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.event_listener_failed':
     'The client continues. Correct the listener that was passed to `client.on`.',
   'client.fetch_retry': 'The consumer waits meanwhile.',
-  'client.getter_failed': 'Correct the getter, or give the class a `toJSON` method.',
-  'client.getters_stored':
-    'Check that the getters expose no secret. To choose what is stored, give the class a `toJSON` method.',
   'client.handler_abandoned':
     'The record is delivered again, so the abandoned handler can [overlap with its retry](../applications/consumer-groups.md#timeouts) and with later records.',
   'client.handler_failed':
@@ -152,10 +149,6 @@ export const ADVICE: Readonly<Record<string, string>> = {
     '`transform` [aborts and processes the records again](client-behaviour.md#exactly-once-processing), so no output is duplicated.',
   'client.transform_slow':
     'A round took over half of `transactionTimeoutMs`. The output is still [written exactly once](client-behaviour.md#exactly-once-processing), but later. Shorten the handler, or raise the timeout.',
-  'client.undefined_value': 'Check whether a variable was unset by mistake.',
-  'client.unknown_option': 'The call continues. Correct the name, or remove the option.',
-  'client.unknown_record_field': 'Correct its name, and put your own data in `value` or `headers`.',
-  'client.unknown_send_option': 'A misspelled condition is not checked. Correct the call.',
   'client.worker_stuck':
     'Other workers continue. With `rejectWhenStuck`, `run` rejects so that a supervisor can restart the process. See [hung handlers](queue-behaviour.md#handlers-hang).',
   'config.inert': "The config is stored for Kafka's tools. Delete it if you do not need it.",

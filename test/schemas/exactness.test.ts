@@ -239,8 +239,8 @@ describe('JSON Schema', () => {
     expect([accepts(twice, '{}'), accepts(twice, '1')], 'once it is stored').toEqual([true, false])
   })
 
-  it('writes NaN as null where the schema allows that, and decodes to doubles for the client', () => {
-    expect(decode('JSON', {}, encode('JSON', {}, [NaN]))).toEqual([null])
+  it('refuses NaN even where the schema allows null, and decodes to doubles for the client', () => {
+    expect(() => encode('JSON', {}, [NaN])).toThrow('NaN')
     expect(() => encode('JSON', { type: 'number' }, NaN)).toThrow(SchemaFault)
     expect(decode('JSON', {}, encodeJson('JSON', {}, '[0.10000000000000000001,1.0]'))).toEqual([0.1, 1])
   })

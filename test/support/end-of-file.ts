@@ -1,6 +1,5 @@
 /** Runs for every test file, also where files share a process: what a file leaves behind is gone when it has ended. */
 import { afterAll } from 'vitest'
-import { logGetterWarnings } from '../../src/base/stored-getters.ts'
 import { killRunning } from './child-process.ts'
 import { removeTemporaryDirectories } from './temp-directory.ts'
 
@@ -8,8 +7,6 @@ import { removeTemporaryDirectories } from './temp-directory.ts'
 const CLEANUP_MS_MAX = 900_000
 
 afterAll(async () => {
-  // A serde that was called without a client would otherwise have its warnings logged by a client of the next file.
-  logGetterWarnings({ warn: () => undefined })
   await killRunning()
   await removeTemporaryDirectories()
 }, CLEANUP_MS_MAX)

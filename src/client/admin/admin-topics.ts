@@ -31,12 +31,6 @@ const NEW_TOPIC = {
   assignments: true,
   configs: true,
 } as const satisfies Record<keyof NewTopic, true>
-const CREATE_OPTIONS = {
-  timeoutMs: true,
-  signal: true,
-  validateOnly: true,
-  ifNotExists: true,
-} as const satisfies Record<keyof CreateTopicsOptions, true>
 
 type Cursor = NonNullable<RequestInputOf<'DescribeTopicPartitions'>['cursor']>
 
@@ -48,7 +42,6 @@ export async function createTopics(
   const attempted = 'Cannot create topics'
   checkList(attempted, topics, { name: 'events' })
   for (const topic of topics) checkOptions('a new topic', topic, NEW_TOPIC)
-  checkOptions('the options of createTopics', options, CREATE_OPTIONS)
   const results = await retryThrottled(requests, attempted, options, async (isPending, remaining) => {
     const answer = await requests.change('CreateTopics', attempted, remaining, (timeoutMs) => ({
       topics: topics

@@ -87,7 +87,7 @@ import type {
   TransactionDescription,
   TransactionListing,
 } from './admin-transaction-types.ts'
-import { OptionChecker } from './option-checker.ts'
+import { checkAdminCall } from './option-checker.ts'
 import { isRequested } from '../validate-only.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
@@ -113,12 +113,10 @@ const loadAcls = () => loadModule(() => import('./admin-acls.ts'))
  */
 export class Admin {
   readonly #requests: AdminRequests
-  readonly #options: OptionChecker
 
   /** @hidden */
   constructor(cluster: Cluster) {
     this.#requests = new AdminRequests(cluster)
-    this.#options = new OptionChecker(cluster.ports.logger)
   }
 
   /** @hidden */
@@ -178,7 +176,7 @@ export class Admin {
     resources: readonly ConfigResource[],
     options: DescribeConfigsOptions = {},
   ): Promise<ConfigDescription[]> {
-    return configs.describeConfigs(this.#checked('describeConfigs', options), resources, options)
+    return configs.describeConfigs(this.#checked('describeConfigs', options, resources), resources, options)
   }
 
   /**
@@ -236,7 +234,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<ProducerDescription[]> {
     return (await loadModule(() => import('./admin-transactions.ts'))).describeProducers(
-      this.#checked('describeProducers', options),
+      this.#checked('describeProducers', options, partitions),
       partitions,
       options,
     )
@@ -270,7 +268,7 @@ export class Admin {
     queries: readonly ListOffsetsQuery[],
     options: ListOffsetsOptions = {},
   ): Promise<ListedOffset[]> {
-    return records.listOffsets(this.#checked('listOffsets', options), queries, options)
+    return records.listOffsets(this.#checked('listOffsets', options, queries), queries, options)
   }
 
   /**
@@ -281,7 +279,11 @@ export class Admin {
     partitions: readonly TopicPartition[],
     options: ListOffsetsOptions = {},
   ): Promise<OffsetRange[]> {
-    return records.listOffsetRanges(this.#checked('listOffsetRanges', options), partitions, options)
+    return records.listOffsetRanges(
+      this.#checked('listOffsetRanges', options, partitions),
+      partitions,
+      options,
+    )
   }
 
   /**
@@ -345,7 +347,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<Reassignment[]> {
     return (await loadReplicas()).listPartitionReassignments(
-      this.#checked('listPartitionReassignments', options),
+      this.#checked('listPartitionReassignments', options, partitions),
       partitions,
       options,
     )
@@ -711,12 +713,16 @@ export class Admin {
     queries: readonly PermissionQuery[],
     options: AdminOptions = {},
   ): Promise<boolean[]> {
-    return checkPermissions(this.#checked('checkPermissions', options), queries, options)
+    return checkPermissions(this.#checked('checkPermissions', options, queries), queries, options)
   }
 
   /** Lists the quotas of the entities that include the given user and client id; by default all. */
   async describeQuotas(filter: QuotaTarget = {}, options: AdminOptions = {}): Promise<QuotaDescription[]> {
-    return (await loadQuotas()).describeQuotas(this.#checked('describeQuotas', options), filter, options)
+    return (await loadQuotas()).describeQuotas(
+      this.#checked('describeQuotas', options, filter),
+      filter,
+      options,
+    )
   }
 
   /** Lists the quotas of all IP addresses, which `describeQuotas` omits unless its filter has an `ip`. */
@@ -934,8 +940,7 @@ export class Admin {
 
   /** Validates a method's options and returns the request sender. Every method must get the sender here, so none can skip the validation. */
   #checked(method: keyof Admin, options: unknown, items?: unknown): AdminRequests {
-    this.#options.check(method, options)
-    this.#options.checkItems(method, items)
+    checkAdminCall(method, options, items)
     return this.#requests
   }
 }

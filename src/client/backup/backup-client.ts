@@ -1,4 +1,5 @@
 /** The requests that `millrace backup` and `millrace restore` need beyond those of `Admin`. */
+import { checkOptions, WAIT_OPTIONS } from '../check-options.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { RESTORED_OFFSET_MAX } from '../../protocol/messages/restore-batches.ts'
 import { BatchBuilder } from '../../records/batch-builder.ts'
@@ -70,6 +71,7 @@ export class BackupClient {
     sources: CutSources<Positions>,
     options: AdminOptions = {},
   ): Promise<Cut<Positions> | null> {
+    checkOptions('the options of takeCut', options, WAIT_OPTIONS)
     return takeCut(this.#requests, sources, options)
   }
 
@@ -80,6 +82,7 @@ export class BackupClient {
    * @returns The pinned (compacted) ranges that compaction may have changed.
    */
   renewCut(cut: Cut<unknown>, options: AdminOptions = {}): Promise<CutRange[]> {
+    checkOptions('the options of renewCut', options, WAIT_OPTIONS)
     return renewCut(this.#requests, cut, options.signal)
   }
 
@@ -94,11 +97,13 @@ export class BackupClient {
    * @throws {ClientError} `CLIENT_LOG_TRUNCATED`, `CLIENT_CORRUPT_BATCH` and others.
    */
   readBatches(range: CutRange, options: AdminOptions = {}): AsyncGenerator<BatchChunk> {
+    checkOptions('the options of readBatches', options, WAIT_OPTIONS)
     return readBatches(this.#requests, this.#codecs, range, options)
   }
 
   /** As `Admin.listGroupOffsets`, without waiting for offsets in open transactions. */
   listPositions(groupIds: readonly string[], options: AdminOptions = {}): Promise<GroupOffsets[]> {
+    checkOptions('the options of listPositions', options, WAIT_OPTIONS)
     return listGroupOffsets(this.#requests, groupIds, options, false)
   }
 
@@ -121,6 +126,11 @@ export class BackupClient {
     readonly gap: ListingGap | null
     readonly unavailable: Pick<GroupPositions, 'groupId' | 'unavailable'>[]
   }> {
+    checkOptions('the options of a read of positions', options, {
+      ...WAIT_OPTIONS,
+      attemptsMax: true,
+      leaderWaitMs: true,
+    })
     const { groups, failures, gap } = await readGroupPositions(this.#requests, { ...options, types: [type] })
     throwFailures('Cannot list committed offsets', failures)
     return {
@@ -136,6 +146,7 @@ export class BackupClient {
 
   /** Lists the groups that have configs, including groups that do not exist yet. */
   async listConfiguredGroups(options: AdminOptions = {}): Promise<string[]> {
+    checkOptions('the options of listConfiguredGroups', options, WAIT_OPTIONS)
     const attempted = 'Cannot list group configs'
     const response = await this.#requests.ask('ListConfigResources', attempted, options, (_, ready) => {
       // Version 0, of Kafka 3.7 to 4.0, lists only the configs of client metrics.
@@ -169,6 +180,7 @@ export class BackupClient {
    * @throws {ClientError} `OFFSET_OUT_OF_RANGE` if the log holds anything else from `startOffset` on, and others.
    */
   restoreBatches({ batches, ...range }: RestoredRange, options: AdminOptions = {}): Promise<void> {
+    checkOptions('the options of restoreBatches', options, WAIT_OPTIONS)
     const attempted = `Cannot restore ${range.topic}-${range.partition}`
     return callLeader(this.#requests, range, attempted, options, async (link, timeoutMs) => {
       const sent = { signal: options.signal, timeoutMs: timeoutMs + ANSWER_GRACE_MS }
@@ -183,6 +195,7 @@ export class BackupClient {
 
   /** Returns the users' SCRAM credentials as the brokers store them. Needs ALTER on the cluster. */
   async exportCredentials(options: AdminOptions = {}): Promise<StoredCredential[]> {
+    checkOptions('the options of exportCredentials', options, WAIT_OPTIONS)
     const attempted = 'Cannot export credentials'
     const response = await this.#requests.ask('ExportCredentials', attempted, options, () => ({
       users: null,
@@ -199,6 +212,7 @@ export class BackupClient {
     credentials: readonly StoredCredential[],
     options: AdminOptions = {},
   ): Promise<void> {
+    checkOptions('the options of importCredentials', options, WAIT_OPTIONS)
     // Send separate requests for each mechanism, because a request may name a user only once.
     for (const { name: mechanism } of SCRAM_VARIANTS) {
       const waiting = credentials

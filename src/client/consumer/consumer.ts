@@ -19,7 +19,7 @@ import { CodecSet } from '../../records/compression/codec-set.ts'
 import { AssignedPartition, UNKNOWN, type DecodedRecords, type Origin } from './assigned-partition.ts'
 import { Activity } from '../activity.ts'
 import { abortable } from '../abortable-waits.ts'
-import { checkPartitions } from '../check-options.ts'
+import { checkOptions, checkPartitions, SIGNAL_OPTION } from '../check-options.ts'
 import { abortedError, ClientError, codecError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
@@ -274,6 +274,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
    * @throws {ClientError} If the lookup fails. A loop over the consumer throws the same error.
    */
   async ready(options: ReadOptions = {}): Promise<void> {
+    checkOptions('the options of ready', options, SIGNAL_OPTION)
     this.#reactivate()
     this.#resolver.retryIfReported()
     while (this.#resolver.attempt !== null)
@@ -376,6 +377,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
    * @throws {ClientError} As the loop does.
    */
   async endOffsets(options: ReadOptions = {}): Promise<(TopicPartition & { readonly offset: number })[]> {
+    checkOptions('the options of endOffsets', options, SIGNAL_OPTION)
     await this.ready(options)
     const results = await this.#resolver.lookUp(
       this.assignment.map((one) => ({ ...one, timestamp: LATEST })),
@@ -389,6 +391,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** Iterates over records. After a loop is left, the next loop continues at the same position. */
   records(options: ReadOptions = {}): AsyncIterableIterator<ConsumerRecord<K, V>> {
+    checkOptions('the options of records', options, SIGNAL_OPTION)
     return recordLoop(this.#source, options.signal)
   }
 
@@ -397,6 +400,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
    * delivered, the partition's position moves to the batch's `nextOffset`.
    */
   batches(options: ReadOptions = {}): AsyncIterableIterator<ConsumerBatch<K, V>> {
+    checkOptions('the options of batches', options, SIGNAL_OPTION)
     return batchLoop(this.#source, this.#batchLimit, options.signal)
   }
 

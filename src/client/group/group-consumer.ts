@@ -22,9 +22,10 @@
  * - A member that was removed from the group loses all partitions before it rejoins. It cannot commit the offsets of
  *   records that it read before the removal (docs/development/faults.md G3).
  */
+import { checkItems } from '../misplaced-fields.ts'
 import type { RecordBytes } from '../consumed-bytes.ts'
 import { abortable, settledBy } from '../abortable-waits.ts'
-import { show, INT64_MAX } from '../check-options.ts'
+import { checkOptions, INT64_MAX, show, SIGNAL_OPTION, WAIT_OPTIONS } from '../check-options.ts'
 import { ClientError, toError, errorAt, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -303,6 +304,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    * @throws {ClientError} If the member cannot join.
    */
   async ready(options: ReadOptions = {}): Promise<void> {
+    checkOptions('the options of ready', options, SIGNAL_OPTION)
     this.#checkOpen()
     this.#reconnect()
     this.#idle.reset()
@@ -350,7 +352,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   async run(handler: RecordHandler<K, V>, options: RunOptions<K, V> = {}): Promise<void> {
     checkHandler(handler, 'a record')
-    const config = groupRunConfig(options, this.#cluster.ports.logger)
+    const config = groupRunConfig(options)
     const traced = tracedHandler(this.#cluster.config.clientId, this.group, handler)
     const { concurrency } = config
     await this.#run(config, options, (ports: LookAheadRunPorts<K, V>) =>
@@ -371,7 +373,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   async runBatches(handler: BatchHandler<K, V>, options: RunBatchesOptions<K, V> = {}): Promise<void> {
     checkHandler(handler, 'an array of records')
-    const config = batchRunConfig(options, this.#cluster.ports.logger)
+    const config = batchRunConfig(options)
     const traced = tracedBatchHandler(this.#cluster.config.clientId, this.group, handler)
     await this.#run(
       config,
@@ -534,6 +536,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    *   unassigned partition; `CLIENT_TIMED_OUT` if the result is unknown; or a Kafka error.
    */
   async commit(offsets?: readonly OffsetToCommit[], options: OffsetOptions = {}): Promise<void> {
+    checkOptions('the options of commit', options, WAIT_OPTIONS)
+    checkItems('commit', offsets, WAIT_OPTIONS)
     // Check `#hasLeft` instead of `isClosed`, because `onRevoked` may still commit while the consumer is closing.
     if (this.#hasLeft) this.#checkOpen()
     if (offsets === undefined) {
@@ -552,6 +556,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** Fetches the group's committed offsets for the assigned partitions. */
   async committed(options: OffsetOptions = {}): Promise<CommittedOffset[]> {
+    checkOptions('the options of committed', options, WAIT_OPTIONS)
     this.#checkOpen()
     const committed = await this.#offsets.committed(this.#progress.all(), options)
     return committed.map((one) => ({ ...one, metadata: applicationMetadata(one.metadata) }))
@@ -563,6 +568,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    * @throws {ClientError} The same errors as iterating over `records`.
    */
   async lag(options: ReadOptions = {}): Promise<PartitionLag[]> {
+    checkOptions('the options of lag', options, SIGNAL_OPTION)
     this.#checkOpen()
     const ends = await this.#engine.endOffsets(options)
     return ends.flatMap(({ topic, partition, offset: end }) => {

@@ -3,8 +3,7 @@
  * some defaults differ, such as `drainTimeoutMs` and `handlerGraceMs`.
  */
 import type { BackoffOptions } from '../../base/backoff.ts'
-import type { Logger } from '../../env/index.ts'
-import { flag, show } from '../check-options.ts'
+import { checkOptions, flag, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { RecordBytes } from '../consumed-bytes.ts'
@@ -127,13 +126,12 @@ const BATCH_OPTIONS: Record<keyof RunBatchesOptions, true> = {
 }
 
 /**
- * Validates the options of `run` and applies the defaults. Unknown options cause only a warning, because an error would
- * break existing programs that pass extra properties.
+ * Validates the options of `run` and applies the defaults.
  *
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
  */
-export function groupRunConfig<K, V>(options: RunOptions<K, V>, logger: Logger): GroupRunConfig<K, V> {
-  warnOfUnknown('run', options, RUN_OPTIONS, logger)
+export function groupRunConfig<K, V>(options: RunOptions<K, V>): GroupRunConfig<K, V> {
+  checkOptions('the options of run', options, RUN_OPTIONS)
   return {
     ...sharedConfig(options),
     concurrency: wholeNumber('concurrency', options.concurrency ?? 8, 1),
@@ -142,30 +140,14 @@ export function groupRunConfig<K, V>(options: RunOptions<K, V>, logger: Logger):
 }
 
 /** As `groupRunConfig`, for `runBatches`. */
-export function batchRunConfig<K, V>(
-  options: RunBatchesOptions<K, V>,
-  logger: Logger,
-): GroupRunConfig<K, V> & BatchConfig {
-  warnOfUnknown('runBatches', options, BATCH_OPTIONS, logger)
+export function batchRunConfig<K, V>(options: RunBatchesOptions<K, V>): GroupRunConfig<K, V> & BatchConfig {
+  checkOptions('the options of runBatches', options, BATCH_OPTIONS)
   return {
     ...sharedConfig(options),
     concurrency: 1,
     ordersByKey: false,
     recordsMax: wholeNumber('recordsMax', options.recordsMax ?? 1_000, 1),
     lingerMs: wholeNumber('lingerMs', options.lingerMs ?? 0, 0),
-  }
-}
-
-function warnOfUnknown(method: string, options: object, known: object, logger: Logger): void {
-  for (const [option, value] of Object.entries(options)) {
-    if (value === undefined || Object.hasOwn(known, option)) continue
-    logger.warn(
-      `Cannot use the option '${option}' of ${method}: it is unknown, expected ${Object.keys(known).join(', ')}`,
-      {
-        event: 'client.unknown_option',
-        option,
-      },
-    )
   }
 }
 

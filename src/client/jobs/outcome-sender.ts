@@ -5,6 +5,7 @@
  * - A result is committed before its job is acknowledged, unless no retry could store it.
  * - Nothing is sent for a delivery after its lock was lost, or after its result.
  */
+import { readJson } from '../../base/json-text.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { sleep } from '../../base/wait.ts'
 import type { JobOutcome } from '../../base/job-outcome.ts'
@@ -158,6 +159,5 @@ export class OutcomeSender {
 /** Copies a value through the `json()` serializer, which rejects values such as a `Map`. */
 function asJson(value: unknown): unknown {
   if (value === undefined || value === null) return value
-  const text = serialize(value) as string | undefined
-  return text === undefined ? undefined : JSON.parse(text)
+  return readJson(serialize(value) as string)
 }

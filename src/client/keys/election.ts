@@ -1,4 +1,5 @@
 /** Leader election: a lock whose holder publishes a value, and which others can observe. */
+import { checkOptions, SIGNAL_OPTION, WAIT_OPTIONS } from '../check-options.ts'
 import { checkName } from './key-checks.ts'
 import type { KeySession, WireEntry } from './key-session.ts'
 import type { HeldLock, KeyCallOptions, LockClaim, LockOptions, ObserveOptions } from './key-types.ts'
@@ -30,13 +31,15 @@ export class Election {
 
   /** The current leader, or null. */
   async leader(options: KeyCallOptions = {}): Promise<LockClaim | null> {
+    checkOptions('the options of leader', options, WAIT_OPTIONS)
     return leaderOf(await this.#session.children(this.name, options))
   }
 
   /** Yields the current leader, or null, and then each change. A slow reader skips to the latest. */
-  async *observe({ signal }: ObserveOptions = {}): AsyncGenerator<LockClaim | null, void> {
+  async *observe(options: ObserveOptions = {}): AsyncGenerator<LockClaim | null, void> {
+    checkOptions('the options of observe', options, SIGNAL_OPTION)
     let last: LockClaim | null | undefined
-    for await (const children of this.#session.observeChildren(this.name, signal)) {
+    for await (const children of this.#session.observeChildren(this.name, options.signal)) {
       const leader = leaderOf(children)
       if (last === undefined || leader?.token !== last?.token) yield leader
       last = leader

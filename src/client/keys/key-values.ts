@@ -1,5 +1,4 @@
 /** Converts the values of keys, and applies the policy for one that cannot be deserialized. */
-import { logGetterWarnings } from '../../base/stored-getters.ts'
 import { within } from '../../base/wait.ts'
 import type { Logger } from '../../env/index.ts'
 import { NO_LEASE } from '../../protocol/key-limits.ts'
@@ -50,7 +49,6 @@ export class KeyValues<V, In> {
     } catch (cause) {
       throw badFormat('serialize', key, cause)
     }
-    logGetterWarnings(this.#logger)
     return valueBytes(key, payload)
   }
 

@@ -1,6 +1,6 @@
 /** Service discovery: each member is a key `name/id` under a lease. */
 import { onAbort } from '../../base/on-abort.ts'
-import { checkOptions, show } from '../check-options.ts'
+import { checkOptions, show, SIGNAL_OPTION, WAIT_OPTIONS } from '../check-options.ts'
 import { toError } from '../client-error.ts'
 import { checkName, checkTtl, valueBytes } from './key-checks.ts'
 import type { KeySession, LeasedKey, LeasedKeyRequest, WireEntry } from './key-session.ts'
@@ -47,13 +47,15 @@ export class Service {
 
   /** The live members, oldest first. */
   async members(options: KeyCallOptions = {}): Promise<ServiceMember[]> {
+    checkOptions('the options of members', options, WAIT_OPTIONS)
     return this.#membersOf(await this.#session.children(this.name, options))
   }
 
   /** Yields the live members now and after each change. A slow reader skips to the latest list. */
-  async *observe({ signal }: ObserveOptions = {}): AsyncGenerator<ServiceMember[], void> {
+  async *observe(options: ObserveOptions = {}): AsyncGenerator<ServiceMember[], void> {
+    checkOptions('the options of observe', options, SIGNAL_OPTION)
     let last: string | undefined
-    for await (const children of this.#session.observeChildren(this.name, signal)) {
+    for await (const children of this.#session.observeChildren(this.name, options.signal)) {
       const version = children
         .flatMap(({ key, revision, isClaim }) => (isClaim ? [] : [key, revision]))
         .join()

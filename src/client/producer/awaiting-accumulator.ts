@@ -94,6 +94,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
       return record
     })
     if (pending.length === 0 && this.#waiting.size === 0) return enter(records)
+    for (const record of records) record.copyBytes(this.#config)
     const previous = this.#tail
     let leave: () => void
     const left = new Promise<void>((resolve) => (leave = resolve))

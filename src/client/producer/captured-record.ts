@@ -1,6 +1,6 @@
 /**
- * A record that cannot enter a batch during its `send`, as it was at that call. The application may change its objects afterwards,
- * and a serializer may reuse its buffer. Records that enter a batch at once are not captured.
+ * A record that cannot enter a batch during its `send`, as it was at that call. The application may change its objects and
+ * buffers afterwards, and a serializer may reuse its buffer. Records that enter a batch at once are not captured.
  *
  * Invariant: capturing never throws. A failure is kept, and fails the record when its turn comes, so that conditional sends behind
  * it fail in order.
@@ -11,7 +11,7 @@ import { findAsyncTwin, isPending } from '../async-serde.ts'
 import { isDate } from '../check-options.ts'
 import { toError } from '../client-error.ts'
 import type { Payload, Serializer } from '../serde.ts'
-import { serializerError } from './delivery-errors.ts'
+import { checkSerialized, serializerError } from './delivery-errors.ts'
 import { headerPairs } from './header-pairs.ts'
 import type { ProducerConfig, ProducerRecord } from './producer-options.ts'
 
@@ -26,14 +26,18 @@ const encoder = new TextEncoder()
 /** Returns the form in which a serializer's result waits. */
 type Keep = (result: Payload) => Payload
 
-/** For each producer's serializers, the last value that had to wait: the serializer's text, if any, and the waiting form. */
-const lastValues = new WeakMap<object, { text: string | null; kept: Payload }>()
+/** A value, or the position of a header. */
+type Slot = 'value' | number
+type Slots = Map<Slot, { text: string | null; kept: Payload }>
+
+/** For each producer's serializers, the last payloads that had to wait: the serializer's text, if any, and the waiting form. */
+const lastPayloads = new WeakMap<object, Slots>()
 
 type Serializers<K, V> = Pick<ProducerConfig<K, V>, 'serializeKey' | 'serializeValue'>
 
 /**
  * A copy of a record as it was when `send` was called. It has only the public fields of an ordinary record, because the producer
- * warns about unknown fields.
+ * checks a record's fields.
  */
 export class CapturedRecord<K, V> {
   /** The topic. For a job, `Jobs.add` sets it once the queue's topics are known. */
@@ -49,6 +53,10 @@ export class CapturedRecord<K, V> {
   #failure: Error | null = null
   #validation: Promise<unknown> | null = null
   #isSerialized = false
+  /** Whether a payload, or the headers, may still be the application's own bytes. */
+  #borrowsKey = false
+  #borrowsValue = false
+  #borrowsHeaders = true
 
   /** Reads the record's fields and headers. Call `serialize` before the application runs again. */
   static of<K, V>(record: ProducerRecord<K, V>): CapturedRecord<K, V> {
@@ -90,29 +98,40 @@ export class CapturedRecord<K, V> {
     this.#failure ??= error
   }
 
-  /**
-   * Calls the serializers, unless that was done before. The caller's own bytes are not copied: one large buffer may be in thousands
-   * of waiting sends.
-   */
+  /** Calls the serializers, unless that was done before. If the record has to wait, also call `copyBytes`. */
   serialize(serializers: Serializers<K, V>): void {
     if (this.#isSerialized) return
     this.#isSerialized = true
     this.#serializePart('key', serializers.serializeKey, this.key, toWaiting)
     this.#serializePart('value', serializers.serializeValue, this.value, (result) =>
-      sharedValue(serializers, result),
+      shared(serializers, 'value', result),
     )
     this.key = this.value = null as never
   }
 
-  /**
-   * Like `serialize`, but also copies the bytes, because the record is sent later and the application cannot await that send. The
-   * key and value are kept for tracing subscribers.
-   */
+  /** Replaces the application's own bytes with copies, unless that was done before. Call it before the application runs again. */
+  copyBytes(serializers: Serializers<K, V>): void {
+    try {
+      if (this.#borrowsKey) this.#keyPayload = copied(this.#keyPayload)
+      if (this.#borrowsValue) this.#valuePayload = shared(serializers, 'value', this.#valuePayload)
+      if (this.#borrowsHeaders && this.headers?.some(([, one]) => isBytes(one)) === true)
+        this.headers = this.headers.map(([name, one], index) => [
+          name,
+          isBytes(one) ? shared(serializers, index, one) : one,
+        ])
+    } catch (thrown) {
+      this.fail(toError(thrown))
+    }
+    this.#borrowsKey = this.#borrowsValue = this.#borrowsHeaders = false
+  }
+
+  /** Serializes and copies a record that is sent later. The key and value are kept for tracing subscribers. */
   holdBack(serializers: Serializers<K, V>): void {
     const key = (this.key = copied(this.key))
     const value = (this.value = copied(this.value))
-    this.headers = this.headers?.map(([name, one]) => [name, copied(one)])
     this.serialize(serializers)
+    this.#borrowsKey = this.#borrowsValue = false
+    this.copyBytes(serializers)
     this.key = key
     this.value = value
   }
@@ -121,11 +140,13 @@ export class CapturedRecord<K, V> {
     if (given === undefined || given === null || this.#failure !== null) return
     try {
       const twin = findAsyncTwin(serialize)
-      const result = (twin ?? serialize)(given)
+      const result = checkSerialized(part, (twin ?? serialize)(given))
       if (twin !== null && isPending(result)) this.#await(part, result.then(keep))
+      else if (result !== given) this.#store(part, keep(result as Payload))
       else {
-        const payload = result as Payload
-        this.#store(part, result === given ? payload : keep(payload))
+        this.#store(part, result)
+        if (part === 'key') this.#borrowsKey = isBytes(result)
+        else this.#borrowsValue = isBytes(result)
       }
     } catch (thrown) {
       this.fail(serializerError(part, this.topic, thrown))
@@ -151,10 +172,15 @@ function toWaiting(result: Payload): Payload {
   return result.length < OFF_HEAP_LENGTH_MIN ? result : encoder.encode(result)
 }
 
-/** As `toWaiting`, but equal values in a row share their memory, as when one document goes to many keys. */
-function sharedValue(serializers: object, result: Payload): Payload {
-  let last = lastValues.get(serializers)
-  if (last === undefined) lastValues.set(serializers, (last = { text: null, kept: null }))
+/** As `toWaiting`, but equal payloads in a row share their memory, as when one document goes to many keys. */
+function shared(serializers: object, slot: Slot, result: Payload): Payload {
+  let slots = lastPayloads.get(serializers)
+  if (slots === undefined) {
+    slots = new Map()
+    lastPayloads.set(serializers, slots)
+  }
+  let last = slots.get(slot)
+  if (last === undefined) slots.set(slot, (last = { text: null, kept: null }))
   const isText = typeof result === 'string'
   const isSame = isText
     ? result === last.text

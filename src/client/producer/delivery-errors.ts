@@ -81,6 +81,12 @@ export function serializerError(part: 'key' | 'value', topic: string, thrown: un
   return new ClientError('CLIENT_BAD_FORMAT', message, { cause: thrown })
 }
 
+/** Returns a serializer's result. @throws {Error} If there is none for a value, which would delete the record's key. */
+export function checkSerialized<T>(part: 'key' | 'value', result: T): T {
+  if (result !== undefined || part === 'key') return result
+  throw new Error('the serializer returned undefined. Return text or bytes, or null for a tombstone')
+}
+
 /** Converts an error that occurred before a record entered a batch into a `ClientError` that names the topic. */
 export function sendError(topic: string, error: Error): Error {
   if (error instanceof ClientError) return error.topic === undefined ? errorAt(error, { topic }) : error

@@ -14,14 +14,14 @@ export type HeadersInput =
   | Readonly<Record<string, Payload>>
   | Iterable<readonly [string, Payload] | { readonly key: string; readonly value: Payload }>
 
-/** A record to send. It is read and serialized during the call, but do not modify a `Uint8Array` in it until the send has settled. */
+/** A record to send. It is read and serialized during the call, so its objects and buffers may be changed at once. */
 export interface ProducerRecord<K = Payload, V = Payload> {
   readonly topic: string
   /** Default: chosen by the partitioner. */
   readonly partition?: number | undefined
   readonly key?: K | undefined
-  /** Null or absent is a tombstone. So is `undefined`, with a warning. */
-  readonly value?: V | undefined
+  /** Null is a tombstone. `undefined` is an error. */
+  readonly value: V | null
   readonly headers?: HeadersInput | undefined
   /** A `Date`, or ms since the Unix epoch. Default: now. */
   readonly timestamp?: number | Date | undefined

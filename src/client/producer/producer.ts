@@ -1,7 +1,8 @@
 /** The producer's public interface and lifecycle. Batching is in record-accumulator.ts, sending in produce-sender.ts. */
+import { optionsFault, SIGNAL_OPTION } from '../check-options.ts'
 import type { Cancel } from '../../env/index.ts'
 import { Activity } from '../activity.ts'
-import { recordFault, recordsFault, FieldChecker } from './record-checks.ts'
+import { NO_OPTIONS, recordFault, recordsFault, sendOptions, sendOptionsFault } from './record-checks.ts'
 import { abortedError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import {
@@ -33,7 +34,6 @@ export class Producer<K = Payload, V = Payload> {
   /** The buffer of unsent records. It is replaced when a transaction fails. */
   #accumulator: RecordAccumulator<K, V>
   readonly #transactions: TransactionManager<K, V> | null
-  readonly #fields: FieldChecker
   readonly #activity: Activity
   readonly #chains = new SendChains()
   readonly #hasOwnCloseTimeout: boolean
@@ -54,7 +54,6 @@ export class Producer<K = Payload, V = Payload> {
     const { transactions } = this.#config
     this.#transactions = transactions === null ? null : this.#createManager(transactions)
     this.#onClosed = onClosed
-    this.#fields = new FieldChecker(cluster.ports.logger)
     this.#activity = new Activity(cluster, this, {
       isBusy: () => !this.#accumulator.isIdle || this.#transactions?.isIdle === false,
       suspend: () => {
@@ -90,8 +89,7 @@ export class Producer<K = Payload, V = Payload> {
    * @internal
    */
   holdBack(record: ProducerRecord<K, V>): CapturedRecord<K, V> | null {
-    if (recordFault(record, null) !== null) return null
-    this.#fields.check(record)
+    if (recordFault(record, NO_OPTIONS) !== null) return null
     const captured = CapturedRecord.of(record)
     captured.holdBack(this.#config)
     return captured
@@ -105,17 +103,18 @@ export class Producer<K = Payload, V = Payload> {
    *   `CLIENT_DELIVERY_TIMED_OUT`, `CLIENT_DELIVERY_UNKNOWN`, `CLIENT_CANNOT_CONNECT`, `CLIENT_BAD_ARGUMENT`, `CLIENT_BAD_FORMAT`,
    *   `CLIENT_ABORTED`, `CLIENT_CLOSED`; or a Kafka error such as `MESSAGE_TOO_LARGE` or `UNKNOWN_TOPIC_OR_PARTITION`.
    */
-  send(record: ProducerRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
-    return this.#transactions === null ? this.#send(record, options) : Promise.reject(outsideTransaction())
+  send(record: ProducerRecord<K, V>, options?: WriteOptions): Promise<Delivery> {
+    return this.#transactions === null
+      ? this.#send(record, sendOptions(options, arguments.length))
+      : Promise.reject(outsideTransaction())
   }
 
-  #send(record: ProducerRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
-    this.#fields.checkOptions(options)
-    const conditions = conditionsOf(options, 1)
+  #send(record: ProducerRecord<K, V>, options: WriteOptions): Promise<Delivery> {
+    const conditions = sendOptionsFault(options) ?? conditionsOf(options, 1)
     if (conditions instanceof ClientError) return Promise.reject(conditions)
     return conditions === null
-      ? this.#add(record, options.signal, null)
-      : this.#addChained(record, options.signal, conditions)
+      ? this.#add(record, options, null)
+      : this.#addChained(record, options, conditions)
   }
 
   /**
@@ -124,20 +123,20 @@ export class Producer<K = Payload, V = Payload> {
    */
   #addChained(
     record: ProducerRecord<K, V>,
-    signal: AbortSignal | undefined,
+    options: WriteOptions,
     conditions: SendConditions,
   ): Promise<Delivery> {
-    return this.#chains.run(conditions, [record], () => this.#add(record, signal, conditions))
+    return this.#chains.run(conditions, [record], () => this.#add(record, options, conditions))
   }
 
   #add(
     record: ProducerRecord<K, V>,
-    signal: AbortSignal | undefined,
+    options: WriteOptions,
     conditions: SendConditions | null,
   ): Promise<Delivery> {
-    const error = recordFault(record, conditions) ?? this.#idError(conditions) ?? this.#stateError(signal)
+    const { signal } = options
+    const error = recordFault(record, options) ?? this.#idError(conditions) ?? this.#stateError(signal)
     if (error !== null) return refuse(conditions, error)
-    this.#fields.check(record)
     this.#activity.resume()
     return isSendTraced()
       ? this.#sendTraced(record, signal, conditions)
@@ -153,34 +152,34 @@ export class Producer<K = Payload, V = Payload> {
    */
   sendAll(
     records: readonly ProducerRecord<K, V>[],
-    options: WriteOptions = {},
+    options?: WriteOptions,
   ): Promise<readonly DeliveredRange[]> {
     return this.#transactions === null
-      ? this.#sendAll(records, options)
+      ? this.#sendAll(records, sendOptions(options, arguments.length))
       : Promise.reject(outsideTransaction())
   }
 
   #sendAll(
     records: readonly ProducerRecord<K, V>[],
-    options: WriteOptions = {},
+    options: WriteOptions,
   ): Promise<readonly DeliveredRange[]> {
-    this.#fields.checkOptions(options)
-    const conditions = Array.isArray(records) ? conditionsOf(options, records.length) : null
+    const conditions =
+      sendOptionsFault(options) ?? (Array.isArray(records) ? conditionsOf(options, records.length) : null)
     if (conditions instanceof ClientError) return Promise.reject(conditions)
-    if (conditions === null) return this.#addAll(records, options.signal, null)
-    return this.#chains.run(conditions, records, () => this.#addAll(records, options.signal, conditions))
+    if (conditions === null) return this.#addAll(records, options, null)
+    return this.#chains.run(conditions, records, () => this.#addAll(records, options, conditions))
   }
 
   #addAll(
     records: readonly ProducerRecord<K, V>[],
-    signal: AbortSignal | undefined,
+    options: WriteOptions,
     conditions: SendConditions | null,
   ): Promise<readonly DeliveredRange[]> {
-    const error = recordsFault(records, conditions) ?? this.#idError(conditions) ?? this.#stateError(signal)
+    const { signal } = options
+    const error = recordsFault(records, options) ?? this.#idError(conditions) ?? this.#stateError(signal)
     if (error !== null) return refuse(conditions, error)
     if (conditions?.isAtomic === true && records.some(({ topic }) => topic !== records[0]!.topic))
       return refuse(conditions, spreadError(conditions))
-    for (const record of records) this.#fields.check(record)
     this.#activity.resume()
     if (!isSendTraced() || records.length === 0) return this.#accumulator.addAll(records, signal, conditions)
     return traceSend(this.#cluster.config.clientId, records, (traced) =>
@@ -220,6 +219,8 @@ export class Producer<K = Payload, V = Payload> {
 
   /** Resolves when every record sent so far is acknowledged or has failed. Only `send` and `sendAll` report the failures. */
   flush(options: SendOptions = {}): Promise<void> {
+    const fault = optionsFault('the options of flush', options, SIGNAL_OPTION)
+    if (fault !== null) return Promise.reject(fault)
     return this.#accumulator.flush(options.signal)
   }
 
@@ -307,8 +308,8 @@ export class Producer<K = Payload, V = Payload> {
   #createManager(config: TransactionConfig): TransactionManager<K, V> {
     const session = new TransactionSession(this.#cluster, config, this.#config.deliveryTimeoutMs)
     return new TransactionManager(session, {
-      send: (record, options) => this.#send(record, options ?? {}),
-      sendAll: (records, options) => this.#sendAll(records, options ?? {}),
+      send: (record, options) => this.#send(record, options ?? NO_OPTIONS),
+      sendAll: (records, options) => this.#sendAll(records, options ?? NO_OPTIONS),
       attach: (writes) => this.#accumulator.attach(writes),
       wake: () => this.#accumulator.wake(),
       flush: () => this.flush(),

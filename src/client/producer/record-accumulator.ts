@@ -11,7 +11,6 @@
  * - A record is read and serialized during its call. One that waits in line is a `CapturedRecord`.
  * - Bytes in batches stay within `bufferBytesMax`, except for a single record that is larger than that by itself.
  */
-import { logGetterWarnings } from '../../base/stored-getters.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cancel } from '../../env/index.ts'
 import type { Codec } from '../../records/compression/codec.ts'
@@ -309,7 +308,10 @@ export class RecordAccumulator<K, V> {
   #serialize(records: readonly CapturedRecord<K, V>[]): void {
     const free = this.#encoder
     this.#encoder = null
-    for (const record of records) record.serialize(this.#config)
+    for (const record of records) {
+      record.serialize(this.#config)
+      record.copyBytes(this.#config)
+    }
     this.#encoder = free
   }
 
@@ -484,7 +486,6 @@ export class RecordAccumulator<K, V> {
       if (conditions?.failure) throw conditions.failure
       const encoder = free ?? new RecordEncoder(this.#config)
       let input = encoder.encode(record, nowMs)
-      logGetterWarnings(this.#cluster.ports.logger)
       const route = conditions && findRoute(this.#cluster, this.#config, record, input.key, conditions)
       if (route !== null && input.timestamp < route.timestampMin)
         input = { ...input, timestamp: route.timestampMin }

@@ -1,11 +1,8 @@
-/** Checks the shape of the records that an application sends. Hot path: runs for every record. */
-import { show } from '../check-options.ts'
+/** Checks the shape of the records that an application sends, and the names of a send's options. Hot path: runs for every record. */
+import { optionsFault, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
+import { isHarmless, nameFinder } from '../misplaced-fields.ts'
 import type { ProducerRecord, WriteOptions } from './producer-options.ts'
-import { editDistance } from '../../base/edit-distance.ts'
-import type { Logger } from '../../env/index.ts'
-import type { SendConditions } from './send-conditions.ts'
-import { NO_CONDITION } from '../../records/append-conditions.ts'
 
 const RECORD_PARTS: Readonly<Record<keyof ProducerRecord, true>> = {
   topic: true,
@@ -25,142 +22,80 @@ const WRITE_OPTIONS: Readonly<Record<keyof WriteOptions, true>> = {
   notBefore: true,
 }
 
-/** The error for a value that cannot be sent as a record, or null if its shape is valid. Called for every record. */
-export function recordFault(record: unknown, conditions: SendConditions | null): ClientError | null {
-  const { topic, value, expectedOffset, keyUnchangedSince } = (record ?? {}) as Partial<
-    ProducerRecord<unknown, unknown>
-  > &
-    WriteOptions
-  // These are options of a send, and have no effect as fields of a record. Reject them unless the options have a condition too.
-  if ((expectedOffset !== undefined || keyUnchangedSince !== undefined) && !hasOffsetCondition(conditions)) {
-    const name = expectedOffset === undefined ? 'keyUnchangedSince' : 'expectedOffset'
-    const message = `Cannot send a record with the field ${name}: it is an option. Use send(record, { ${name} })`
-    return new ClientError('CLIENT_BAD_ARGUMENT', message)
-  }
-  if (typeof topic === 'string' && topic !== '') {
-    if (value !== undefined) return null
-    // A record without a value is a tombstone, unless an unknown field, such as the `messages` of kafkajs, suggests a mistake.
-    const other = Object.keys(record as object).find((name) => !Object.hasOwn(RECORD_PARTS, name))
-    if (other === undefined) return null
-    const message = `Cannot send a record without value to '${topic}': it has '${other}', expected { topic: 'events', value: 'text' }, or value: null${suggestion(other)}`
-    return new ClientError('CLIENT_BAD_ARGUMENT', message)
-  }
-  const found = topic === undefined ? show(record) : `a record with topic ${show(topic)}`
-  const message = `Cannot send ${found}: expected a record such as { topic: 'events', value: 'text' }`
+export const NO_OPTIONS: WriteOptions = Object.freeze({})
+
+const findName = nameFinder(Object.keys({ ...RECORD_PARTS, ...WRITE_OPTIONS }))
+
+/** The options of a send. As a callback of `map`, a send gets three arguments, of which the second is an index. */
+export function sendOptions(given: WriteOptions | undefined, argumentCount: number): WriteOptions {
+  return argumentCount === 3 && typeof given === 'number' ? NO_OPTIONS : (given ?? NO_OPTIONS)
+}
+
+export function sendOptionsFault(options: WriteOptions): ClientError | null {
+  return options === NO_OPTIONS ? null : optionsFault('the options of a send', options, WRITE_OPTIONS)
+}
+
+/** The error for a value that cannot be sent as a record, or null if its shape is valid. */
+export function recordFault(record: unknown, options: WriteOptions): ClientError | null {
+  const fault = fieldsFault(record, options)
+  if (fault !== null) return fault
+  const { topic, value } = record as ProducerRecord<unknown, unknown>
+  if (value !== undefined) return null
+  const other = Object.keys(record as object).find((name) => !Object.hasOwn(RECORD_PARTS, name))
+  const cause = other === undefined || 'value' in (record as object) ? 'it is undefined' : `it has '${other}'`
+  const message = `Cannot send a record without value to '${topic}': ${cause}. Give a value, or value: null for a tombstone`
   return new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
+/** Like `recordFault`, for a job, which may have no value. */
+export function fieldsFault(record: unknown, options: WriteOptions): ClientError | null {
+  const { topic } = (record ?? {}) as Partial<ProducerRecord>
+  if (typeof topic !== 'string' || topic === '') {
+    const found = topic === undefined ? show(record) : `a record with topic ${show(topic)}`
+    const message = `Cannot send ${found}: expected a record such as { topic: 'events', value: 'text' }`
+    return new ClientError('CLIENT_BAD_ARGUMENT', message)
+  }
+  // Use `for … in` and a `switch` on constants, because they allocate nothing.
+  for (const field in record as object) {
+    switch (field) {
+      case 'topic':
+      case 'value':
+      case 'key':
+      case 'headers':
+      case 'partition':
+      case 'timestamp':
+      case 'offset': // a field of a consumed record that is being forwarded
+        break
+      default: {
+        const fault = otherFieldFault(record as ProducerRecord, field, options)
+        if (fault !== null) return fault
+      }
+    }
+  }
+  return null
+}
+
 /** Like `recordFault`, for an array of records. Returns the first error. */
-export function recordsFault(records: unknown, conditions: SendConditions | null): ClientError | null {
+export function recordsFault(records: unknown, options: WriteOptions): ClientError | null {
   if (!Array.isArray(records)) {
     const message = `Cannot send ${show(records)}: expected an array of records`
     return new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
   for (const record of records as readonly unknown[]) {
-    const fault = recordFault(record, conditions)
+    const fault = recordFault(record, options)
     if (fault !== null) return fault
   }
   return null
 }
 
-function hasOffsetCondition(conditions: SendConditions | null): boolean {
-  return (
-    conditions !== null && Math.max(conditions.expectedOffset, conditions.keyUnchangedSince) !== NO_CONDITION
-  )
-}
-
-/** The most warnings that one producer logs about distinct unknown fields, and about topics with an undefined value. */
-const WARNINGS_MAX = 20
-
-/** Warns once about each option and field that the producer ignores, such as `Key` or `header`, and once per topic about `value: undefined`. */
-export class FieldChecker {
-  readonly #logger: Logger
-  readonly #reported = new Set<string>()
-  readonly #undefinedTopics = new Set<string>()
-
-  constructor(logger: Logger) {
-    this.#logger = logger
-  }
-
-  check(record: ProducerRecord<unknown, unknown>): void {
-    if (record.value === undefined && 'value' in record) this.#reportUndefined(record.topic)
-    // Use `for … in` and a `switch` on constants, because they allocate nothing.
-    for (const field in record) {
-      switch (field) {
-        case 'topic':
-        case 'value':
-        case 'key':
-        case 'headers':
-        case 'partition':
-        case 'timestamp':
-        case 'offset': // a field of a consumed record that is being forwarded
-        case 'deliveryCount': // a field of a job or a failed record that is being forwarded
-          break
-        default:
-          this.#report(field)
-      }
-    }
-  }
-
-  checkOptions(options: WriteOptions): void {
-    if (typeof (options as unknown) !== 'object') {
-      this.#reportOptions(options)
-      return
-    }
-    for (const option in options) {
-      if (Object.hasOwn(WRITE_OPTIONS, option) || !this.#isFirstReport(`option ${option}`)) continue
-      this.#logger.warn(
-        `Cannot use an unknown option of a send; sending without it${suggestion(option, WRITE_OPTIONS)}`,
-        {
-          event: 'client.unknown_send_option',
-          option,
-        },
-      )
-    }
-  }
-
-  #reportOptions(options: unknown): void {
-    if (!this.#isFirstReport('options of a send')) return
-    this.#logger.warn(
-      'Cannot use the options of a send: expected an object such as { expectedOffset: 0 }; sending without them',
-      { event: 'client.unknown_send_option', option: show(options) },
-    )
-  }
-
-  #isFirstReport(name: string): boolean {
-    return this.#reported.size < WARNINGS_MAX && this.#reported.size < this.#reported.add(name).size
-  }
-
-  #reportUndefined(topic: string): void {
-    if (this.#undefinedTopics.has(topic) || this.#undefinedTopics.size >= WARNINGS_MAX) return
-    this.#undefinedTopics.add(topic)
-    this.#logger.warn(
-      'Cannot use value: undefined as data; sending a tombstone, which deletes the key in a compacted topic. Pass value: null if that is intended',
-      { event: 'client.undefined_value', topic },
-    )
-  }
-
-  #report(field: string): void {
-    if (!this.#isFirstReport(field)) return
-    this.#logger.warn(
-      `Cannot use an unknown record field; sending the record without it${suggestion(field)}`,
-      {
-        event: 'client.unknown_record_field',
-        field,
-        expected: nearestField(field) ?? Object.keys(RECORD_PARTS).join(', '),
-      },
-    )
-  }
-}
-
-function nearestField(field: string, names: object = RECORD_PARTS): string | undefined {
-  return Object.keys(names).find(
-    (known) => editDistance(field.toLowerCase(), known.toLowerCase()) <= Math.ceil(known.length / 4),
-  )
-}
-
-function suggestion(field: string, names: object = RECORD_PARTS): string {
-  if (field === 'id' || field === 'notBefore') return ` (it is an option: send(record, { ${field} }))`
-  const nearest = nearestField(field, names)
-  return nearest === undefined ? '' : ` (did you mean '${nearest}'?)`
+/** A field that resembles an option or a part of a record is a mistake, unless the send has the real one too. */
+function otherFieldFault(record: ProducerRecord, field: string, options: WriteOptions): ClientError | null {
+  const name = findName(field)
+  if (name === null || isHarmless(record, field)) return null
+  const isOption = Object.hasOwn(WRITE_OPTIONS, name)
+  if (Reflect.get(isOption ? options : record, name) !== undefined) return null
+  const cause = isOption
+    ? `${name === field ? 'it' : name} is an option. Use send(record, { ${name} }), or leave the field out`
+    : `did you mean '${name}'?`
+  return new ClientError('CLIENT_BAD_ARGUMENT', `Cannot send a record with the field ${field}: ${cause}`)
 }

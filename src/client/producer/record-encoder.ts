@@ -8,7 +8,7 @@ import type { RecordHeader, RecordInput } from '../../records/batch-builder.ts'
 import { isDate } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { CapturedRecord } from './captured-record.ts'
-import { serializerError } from './delivery-errors.ts'
+import { checkSerialized, serializerError } from './delivery-errors.ts'
 import { headerPairs } from './header-pairs.ts'
 import type { ProducerConfig, ProducerRecord } from './producer-options.ts'
 import type { Payload, Serializer } from '../serde.ts'
@@ -56,7 +56,7 @@ export class RecordEncoder<K, V> {
     const { topic, key, value, headers, timestamp } = record
     const keyBytes = key === undefined || key === null ? null : this.#keyBytes(topic, key)
     const valueBytes =
-      value === undefined || value === null
+      value === null
         ? null
         : payloadBytes(
             serialized('value', topic, this.#serializeValue, value),
@@ -139,7 +139,7 @@ class Scratch {
 
 function serialized<T>(part: 'key' | 'value', topic: string, serialize: Serializer<T>, value: T): Payload {
   try {
-    return serialize(value)
+    return checkSerialized(part, serialize(value))
   } catch (thrown) {
     throw serializerError(part, topic, thrown)
   }

@@ -1,4 +1,5 @@
 /** The public API of a work queue on a share group (KIP-932). The implementation is in queue-worker.ts. */
+import { checkOptions, SIGNAL_OPTION } from '../check-options.ts'
 import type { RecordBytes } from '../consumed-bytes.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { abortable } from '../abortable-waits.ts'
@@ -97,6 +98,7 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
    * @throws {ClientError} The error of `run`; `CLIENT_ABORTED`, `CLIENT_CLOSED`.
    */
   async ready(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    checkOptions('the options of ready', options, SIGNAL_OPTION)
     if (this.isClosed) throw closedError()
     if (this.#isReady) return
     const ready = new Promise<void>((resolve, reject) => this.#readyWaiters.push({ resolve, reject }))

@@ -1,7 +1,7 @@
 /** Copies a schedule's job and options at the call of `client.schedule()`, so that later changes by the application have no effect. */
 import { copyArgument } from '../copy-argument.ts'
 import { headerPairs } from '../producer/header-pairs.ts'
-import { recordFault } from '../producer/record-checks.ts'
+import { fieldsFault, NO_OPTIONS } from '../producer/record-checks.ts'
 import type { ScheduledRecord, ScheduleOptions } from './schedule-types.ts'
 
 export const SCHEDULE_OPTIONS = {
@@ -13,7 +13,7 @@ export const SCHEDULE_OPTIONS = {
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function copyJob(record: ScheduledRecord): ScheduledRecord {
-  const fault = recordFault(record, null)
+  const fault = fieldsFault(record, NO_OPTIONS)
   if (fault !== null) throw fault
   // Read these fields explicitly, because they may be getters of a class, which a spread would omit.
   const { topic, partition, key, value = null, headers } = record

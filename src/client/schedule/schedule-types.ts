@@ -15,7 +15,8 @@ export interface ScheduleOptions {
 }
 
 /** The job of each tick. Its key defaults to the schedule's name, and its ID is `NAME@TIME`, with the tick's time in ISO 8601. */
-export type ScheduledRecord = Omit<ProducerRecord, 'timestamp'>
+export type ScheduledRecord = Omit<ProducerRecord, 'timestamp' | 'value'> &
+  Partial<Pick<ProducerRecord, 'value'>>
 
 /** One instance of a schedule. */
 export interface Schedule extends AsyncDisposable {

@@ -20,7 +20,7 @@ import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { Keys } from '../keys/keys.ts'
 import { Producer } from '../producer/producer.ts'
-import { producerConfig } from '../producer/producer-options.ts'
+import { producerConfig, type ProducerRecord } from '../producer/producer-options.ts'
 import { RecordEncoder } from '../producer/record-encoder.ts'
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
@@ -60,7 +60,7 @@ export class Scheduler implements Schedule {
   readonly name: string
   readonly #parts: SchedulerParts
   readonly #options: ScheduleOptions
-  readonly #record: ScheduledRecord
+  readonly #record: ProducerRecord
   readonly #key: string
   readonly #ticks: CronTicks
   readonly #producer: Producer
@@ -99,11 +99,12 @@ export class Scheduler implements Schedule {
           `the job's ${part} is of type ${typeof payload}, expected text, a Uint8Array or null; convert it, for example with JSON.stringify`,
         )
     }
-    new RecordEncoder(producerConfig({})).encode(record, 0)
+    const job = { ...record, value: record.value ?? null }
+    new RecordEncoder(producerConfig({})).encode(job, 0)
     this.name = name
     this.#parts = parts
     this.#options = options
-    this.#record = { ...record, key: record.key === undefined ? name : record.key }
+    this.#record = { ...job, key: record.key === undefined ? name : record.key }
     this.#key = scheduleKey(record.topic, name)
     this.#ticks = new CronTicks(options.cron, options.timeZone ?? 'UTC')
     if (this.next() === null) throw this.#invalid(`${show(options.cron)} names no future time`)

@@ -1,10 +1,12 @@
 /** The public interface to a schema registry. Codecs, comparisons and their libraries are loaded by the calls that need them. */
+import { checkItems } from '../misplaced-fields.ts'
+import { WAIT_OPTIONS } from '../check-options.ts'
 import { loadModule } from '../../base/module-loads.ts'
 import { schemaIdAt } from '../../records/schema-id.ts'
 import { isObject } from '../../schemas/core/exact-json.ts'
 import { contextOf } from '../../schemas/core/subject-contexts.ts'
 import { copyOptions } from '../copy-argument.ts'
-import { isRequested, rejectDryRun } from '../validate-only.ts'
+import { checkCall, isRequested } from '../validate-only.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { RegistryRequests } from './registry-requests.ts'
 import { DESERIALIZER_OPTIONS, SERDE_OPTIONS } from './serde-options.ts'
@@ -46,6 +48,9 @@ import type {
   SubjectImport,
 } from './schema-types.ts'
 
+const READ_OPTIONS = { ...WAIT_OPTIONS, deleted: true } as const
+const IMPORT_OPTIONS = { ...WAIT_OPTIONS, validateOnly: true } as const
+
 /**
  * A schema registry, and serializers for its schemas. Get one from `client.schemas()`.
  *
@@ -78,6 +83,7 @@ export class SchemaRegistry {
    * @throws {ClientError} `CLIENT_BAD_FORMAT` if it does not match that schema.
    */
   async toJson(bytes: Uint8Array, options: SchemaCallOptions = {}): Promise<DecodedJson | null> {
+    checkCall('toJson', options, WAIT_OPTIONS)
     return schemaIdAt(bytes, 0, bytes.length) === 0 ? null : (await this.#loadSerdes()).toJson(bytes, options)
   }
 
@@ -93,7 +99,8 @@ export class SchemaRegistry {
     definition: SchemaDefinition,
     options: SchemaCallOptions = {},
   ): Promise<number> {
-    rejectDryRun('register', options)
+    checkCall('register', options, WAIT_OPTIONS)
+    checkItems('register', definition, WAIT_OPTIONS)
     const body = toBody(definition)
     const target = `/subjects/${subjectPath(subject)}/versions${query({ normalize: definition.normalize })}`
     return (await this.#requests.send('POST', target, body, options, hasId)).id
@@ -105,6 +112,8 @@ export class SchemaRegistry {
     definition: SchemaDefinition,
     options: SchemaReadOptions = {},
   ): Promise<SchemaVersion> {
+    checkCall('lookUp', options, READ_OPTIONS)
+    checkItems('lookUp', definition, READ_OPTIONS)
     const body = toBody(definition)
     const target = `/subjects/${subjectPath(subject)}${query({ normalize: definition.normalize, deleted: options.deleted })}`
     return toVersion(await this.#requests.send('POST', target, body, options, isVersionBody))
@@ -119,6 +128,8 @@ export class SchemaRegistry {
     definition: SchemaDefinition,
     options: SchemaCallOptions & { readonly version?: number | 'latest' | undefined } = {},
   ): Promise<string[]> {
+    checkCall('check', options, { ...WAIT_OPTIONS, version: true })
+    checkItems('check', definition, { ...WAIT_OPTIONS, version: true })
     const body = toBody(definition)
     const path =
       options.version === undefined
@@ -137,7 +148,8 @@ export class SchemaRegistry {
   }
 
   /** Lists the subjects that the client may read. */
-  listSubjects(options: SchemaReadOptions = {}): Promise<string[]> {
+  async listSubjects(options: SchemaReadOptions = {}): Promise<string[]> {
+    checkCall('listSubjects', options, READ_OPTIONS)
     return this.#requests.send(
       'GET',
       `/subjects${query({ deleted: options.deleted })}`,
@@ -149,6 +161,7 @@ export class SchemaRegistry {
 
   /** Lists the version numbers of a subject. */
   async listVersions(subject: string, options: SchemaReadOptions = {}): Promise<number[]> {
+    checkCall('listVersions', options, READ_OPTIONS)
     return this.#requests.send(
       'GET',
       `/subjects/${subjectPath(subject)}/versions${query({ deleted: options.deleted })}`,
@@ -164,6 +177,7 @@ export class SchemaRegistry {
     version: number | 'latest' = 'latest',
     options: SchemaReadOptions = {},
   ): Promise<SchemaVersion> {
+    checkCall('getVersion', options, READ_OPTIONS)
     return toVersion(
       await this.#requests.send(
         'GET',
@@ -180,6 +194,7 @@ export class SchemaRegistry {
     id: number,
     options: SchemaCallOptions & { readonly subject?: string | undefined } = {},
   ): Promise<RegisteredSchema> {
+    checkCall('getSchema', options, { ...WAIT_OPTIONS, subject: true })
     const { subject = '' } = options
     const scope = contextOf(subject) === '' ? '' : `?subject=${subjectPath(subject)}`
     return toSchema(
@@ -207,7 +222,7 @@ export class SchemaRegistry {
       readonly permanent?: boolean | undefined
     } = {},
   ): Promise<number[]> {
-    rejectDryRun('delete', options)
+    checkCall('delete', options, { ...WAIT_OPTIONS, version: true, permanent: true })
     const { version, permanent } = options
     if (version === undefined)
       return this.#requests.send(
@@ -230,6 +245,7 @@ export class SchemaRegistry {
 
   /** Returns the settings that a subject has itself or, for null, those of the registry. */
   async getSettings(subject: string | null, options: SchemaCallOptions = {}): Promise<SchemaSettings> {
+    checkCall('getSettings', options, WAIT_OPTIONS)
     const scope = subject === null ? '' : `/${subjectPath(subject)}`
     const config = await orNull(this.#requests.send('GET', `/config${scope}`, null, options, isObject))
     const mode = await orNull(this.#requests.send('GET', `/mode${scope}`, null, options, isObject))
@@ -242,7 +258,8 @@ export class SchemaRegistry {
     settings: SchemaSettings,
     options: SchemaCallOptions = {},
   ): Promise<void> {
-    rejectDryRun('setSettings', options)
+    checkCall('setSettings', options, WAIT_OPTIONS)
+    checkItems('setSettings', settings, WAIT_OPTIONS)
     const { mode, ...config } = settings
     const scope = subject === null ? '' : `/${subjectPath(subject)}`
     const setMode = (): Promise<unknown> =>
@@ -261,13 +278,14 @@ export class SchemaRegistry {
     part: 'config' | 'mode',
     options: SchemaCallOptions,
   ): Promise<void> {
-    rejectDryRun('removeSettings', options)
+    checkCall('removeSettings', options, WAIT_OPTIONS)
     const scope = subject === null ? '' : `/${subjectPath(subject)}`
     await orNull(this.#requests.send('DELETE', `/${part}${scope}`, null, options, isObject))
   }
 
   /** Reads the subjects that start with `prefix`, with soft-deleted versions, settings and the subjects that they reference. */
   async export(options: SchemaExportOptions = {}): Promise<SchemaExport> {
+    checkCall('export', options, { ...WAIT_OPTIONS, prefix: true, onError: true })
     return (await loadModule(() => import('./schema-export.ts'))).exportSchemas(this.#requests, options)
   }
 
@@ -282,11 +300,13 @@ export class SchemaRegistry {
     contents: SchemaExport,
     options: SchemaCallOptions & { readonly validateOnly?: boolean | undefined } = {},
   ): Promise<number> {
+    checkCall('import', options, IMPORT_OPTIONS)
     return (await this.#loadImport(contents, options)).all(isRequested(options))
   }
 
   /** As `import`, but a version that cannot be imported blocks only the versions that reference it. Returns a report on each subject. */
   async importSubjects(contents: SchemaExport, options: SchemaImportOptions = {}): Promise<SubjectImport[]> {
+    checkCall('importSubjects', options, { ...IMPORT_OPTIONS, skipConflicts: true })
     return (await this.#loadImport(contents, options)).bySubject({
       ...options,
       validateOnly: isRequested(options),

@@ -187,13 +187,18 @@ export class SchemaSerdes {
   }
 
   async #resolve(options: SchemaSerdeOptions): Promise<RegisteredSchema> {
-    const { subject, schema, version, register = true } = options
-    if (schema === undefined) return this.#registry.getVersion(subject, version, options)
+    const { subject, schema, version, register = true, timeoutMs, signal } = options
+    const call = { timeoutMs, signal }
+    if (schema === undefined) return this.#registry.getVersion(subject, version, call)
     if (version !== undefined)
       throw new ClientError('CLIENT_BAD_ARGUMENT', 'Cannot use both schema and version: give one of them')
-    const definition = { ...options, schema }
-    if (!register) return this.#registry.lookUp(subject, definition, options)
-    return this.#registry.getSchema(await this.#registry.register(subject, definition, options), options)
+    const { type, references, normalize, metadata, ruleSet } = options
+    const definition = { type, schema, references, normalize, metadata, ruleSet }
+    if (!register) return this.#registry.lookUp(subject, definition, call)
+    return this.#registry.getSchema(await this.#registry.register(subject, definition, call), {
+      ...call,
+      subject,
+    })
   }
 
   #deserializer<T>(

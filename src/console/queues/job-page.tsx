@@ -1,4 +1,5 @@
 /** One job in full: its worker, or what it waits for. */
+import { writeJson } from '../../base/json-text.ts'
 import { Badge } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
@@ -88,8 +89,8 @@ function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactN
         ? `${job.memberId!}, which has left the queue. The job returns when its lock expires`
         : `${worker.clientId} at ${worker.clientHost.replace(/^\//, '')} (${worker.memberId})`,
     'Running since': isRunning ? (timeOf(acquiredMs) ?? 'Unknown') : null,
-    Progress: JSON.stringify(details.progress),
-    Result: outcome?.state === 'completed' ? JSON.stringify(outcome.result) : null,
+    Progress: jsonOf(details.progress),
+    Result: outcome?.state === 'completed' ? jsonOf(outcome.result) : null,
     Attempts: job && `${job.deliveryCount}${deliveryLimit === null ? '' : ` of ${deliveryLimit}`}`,
     'Last error': outcome !== null && 'error' in outcome ? outcome.error : job?.error,
     Name: details.name,
@@ -104,4 +105,8 @@ function timeOf(ms: number | null): string | null {
   if (ms === null || ms < 0) return null
   const now = Date.now()
   return `${formatTime(ms).slice(0, 19)} (${ms > now ? `in ${formatDuration(ms - now)}` : `${formatDuration(now - ms)} ago`})`
+}
+
+function jsonOf(value: unknown): string | null {
+  return value === undefined ? null : writeJson(value)
 }

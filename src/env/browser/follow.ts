@@ -51,6 +51,8 @@ export interface FollowOptions {
   readonly signal?: AbortSignal | undefined
 }
 
+const OPTIONS = ['onRecord', 'onReset', 'onReady', 'onRetry', 'token', 'lastEventId', 'signal']
+
 /** How long a connection may be silent before it is reopened. This is more than two of the broker's keep-alive intervals. */
 const SILENCE_MS = 60_000
 const RETRY_MS_MIN = 250
@@ -73,6 +75,9 @@ export async function follow(url: string | URL, options: FollowOptions): Promise
   const { onRecord, onReset, onReady, onRetry, signal } = options
   if (typeof onRecord !== 'function')
     throw new TypeError('Cannot follow a stream: onRecord must be a function')
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined && !OPTIONS.includes(name))
+      throw new TypeError(`Cannot follow a stream: unknown option '${name}', expected ${OPTIONS.join(', ')}`)
   // Throws for an invalid URL, which fetch would report like an outage.
   const target = new Request(url).url
   let id = options.lastEventId ?? ''

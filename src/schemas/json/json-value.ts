@@ -1,15 +1,18 @@
-/** Turns a program's value into plain data as `JSON.stringify` does, but reads getters and refuses what would be lost. Data plane. */
+/** Turns a program's value into plain data as `JSON.stringify` does, but reads declared getters and refuses what would be lost. Data plane. */
 import type { Schema } from '@cfworker/json-schema'
 import {
+  classNameOf,
+  hasGetters,
   hidesContents,
+  inheritedEntries,
   isOpaque,
   isPlain,
   isPromise,
+  lossOf,
   readField,
   showsNothing,
   tagOf,
 } from '../../base/object-contents.ts'
-import { storedEntries } from '../../base/stored-getters.ts'
 import { isList } from '../core/exact-json.ts'
 import { ExactNumber } from '../core/exact-number.ts'
 import { quote, SchemaFault, within } from '../core/schema-fault.ts'
@@ -24,8 +27,10 @@ export function toJsonValue(schema: JsonSchema, given: unknown, path: Path = [])
   const hasOwnForm =
     typeof given === 'object' && given !== null && 'toJSON' in given && typeof given.toJSON === 'function'
   const value = hasOwnForm ? (given.toJSON as () => unknown).call(given) : given
-  // Reject infinities. NaN is allowed and becomes null, which also means "no number".
-  if (value === Infinity || value === -Infinity)
+  if (hasOwnForm && value === null && tagOf(given) === 'Date') refuseLoss(given)
+  if (path.length === 0 && value === undefined && hasOwnForm)
+    throw new SchemaFault('', 'its toJSON method returns nothing. Give data, or null for a tombstone')
+  if (typeof value === 'number' && !Number.isFinite(value))
     throw new SchemaFault('', `JSON has no number ${quote(value)}`)
   if (typeof value !== 'object' || value === null || value instanceof ExactNumber) return value
   deeper(path.length)
@@ -48,8 +53,8 @@ export function toJsonValue(schema: JsonSchema, given: unknown, path: Path = [])
 }
 
 /**
- * Lists the properties of a class instance. A getter is included if the schema declares it, or if the object has no other properties.
- * Other getters are skipped, because they usually return derived values.
+ * Lists the properties of a class instance. A getter is included if the schema declares it. Other getters are skipped, because
+ * they usually return derived values. An object that has nothing else is refused.
  */
 function entriesOfInstance(value: object, nodes: readonly Schema[]): [string, unknown][] {
   if (isPromise(value)) throw mismatch('a plain object or an array', value)
@@ -58,6 +63,7 @@ function entriesOfInstance(value: object, nodes: readonly Schema[]): [string, un
     if (value.size === 0) return [...entries]
     throw mismatch('a plain object or an array', value)
   }
+  refuseLoss(value)
   const ownCount = entries.size
   for (const { properties = {}, required = [] } of nodes)
     for (const name of [...Object.keys(properties), ...required]) {
@@ -66,11 +72,21 @@ function entriesOfInstance(value: object, nodes: readonly Schema[]): [string, un
     }
   if (entries.size > ownCount || !showsNothing(value)) return [...entries]
   if (!isOpaque(value)) {
-    const inherited = storedEntries(value, 'Give the class a toJSON method to choose what is stored')
+    if (hasGetters(value))
+      throw new SchemaFault(
+        '',
+        `an instance of ${classNameOf(value)} has only getters, which may expose private fields. Declare them in the schema, or give the class a toJSON method`,
+      )
+    const inherited = inheritedEntries(value)
     return inherited.length > 0 ? inherited : [...entries]
   }
   if (hidesContents(value)) throw mismatch('a plain object or an array', value)
   return [...entries]
+}
+
+function refuseLoss(value: unknown): void {
+  const loss = lossOf(value)
+  if (loss !== null) throw new SchemaFault('', `it is ${loss}`)
 }
 
 /** Returns the subschemas that may apply to the value at `path`. */

@@ -139,7 +139,8 @@ it.each(Object.keys(ALL))('%s changes nothing when a dry run is requested', asyn
   for (const options of SPELLINGS) {
     const misspelled = await call(method, options)
     expect(misspelled.changes).toEqual([])
-    if (!(method in READS)) expect(misspelled.error?.code).toBe('CLIENT_BAD_ARGUMENT')
+    if (!(method in READS) || options.validateOnly === undefined)
+      expect(misspelled.error?.code).toBe('CLIENT_BAD_ARGUMENT')
   }
 })
 
@@ -171,19 +172,20 @@ it.each([
   'claimBucket',
   'releaseBucketHistory',
 ])('%s sends its change if the dry run is false', async (method) => {
-  const options = method === 'createTopics' ? {} : { dryRun: false }
-  expect((await call(method, { validateOnly: false, ...options })).changes).not.toEqual([])
-  expect(world.said.filter(({ fields }) => fields.event === 'client.unknown_option')).toEqual([])
+  expect((await call(method, method in DRY_RUNS ? { validateOnly: false } : {})).changes).not.toEqual([])
 })
 
-it.each(Object.keys(ALL))('%s rejects an unknown option, or warns once without its value', async (method) => {
-  const before = world.said.length
-  await call(method, { passwrd: 'hunter2' })
-  const { error } = await call(method, { passwrd: 'hunter2' })
-  const warnings = world.said.slice(before).filter(({ fields }) => fields.event === 'client.unknown_option')
-  const isRejected = error?.message.includes("unknown option 'passwrd'") === true
-  expect(warnings.map(({ fields }) => [fields.method, fields.option])).toEqual(
-    isRejected ? [] : [[method, 'passwrd']],
-  )
-  expect(JSON.stringify([warnings, error?.message])).not.toContain('hunter2')
+it.each(Object.keys(ALL))('%s rejects an unknown option, without quoting its value', async (method) => {
+  const { error, changes } = await call(method, { passwrd: 'hunter2' })
+  expect([error?.code, changes]).toEqual(['CLIENT_BAD_ARGUMENT', []])
+  expect(error.message).toContain("unknown option 'passwrd'")
+  expect(error.message).not.toContain('hunter2')
+})
+
+it('rejects an option or a near miss in an item, and allows other fields', async () => {
+  const list = (fields) =>
+    call('listOffsets', {}, [[{ topic: 'open', partition: 0, at: 'latest', ...fields }]])
+  for (const field of ['isolation', 'Isolation', 'timeout_ms', 'timeout', 'dry_run'])
+    expect((await list({ [field]: 1 })).error?.message).toContain(`'${field}' in an item of listOffsets`)
+  expect((await list({ validTo: 1, id: 7, isolation: undefined })).error).toBeNull()
 })

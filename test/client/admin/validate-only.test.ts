@@ -82,17 +82,22 @@ it.each([
 
 it.each([
   { validTo: '2030-04-01' },
-  { validated: true, validate: true, dryRuns: 3 },
+  { validated: true, validate: true },
   { dryRun: false, validate_only: 0, 'dry-run': 'false' },
 ])("takes an item with the application's own fields %j", async (fields) => {
   const deletions = [{ ...keep, before: 0, ...fields }]
   expect(await call('deleteRecords', deletions)).toEqual([{ ...keep, logStartOffset: 0 }])
 })
 
-it.each([{ validateOnly: true }, { VALIDATE_ONLY: true }, { 'dry-run': 'true' }, { dryrun: 1 }])(
-  'refuses an item with %j',
-  async (fields) => {
-    const deletions = [{ ...keep, before: 0, ...fields }]
-    await expect(call('deleteRecords', deletions)).rejects.toThrow('an item of deleteRecords has no dry run')
-  },
-)
+it.each([
+  { validateOnly: true },
+  { VALIDATE_ONLY: true },
+  { 'dry-run': 'true' },
+  { dryrun: 1 },
+  { dryRuns: 3 },
+])('refuses an item with %j', async (fields) => {
+  const deletions = [{ ...keep, before: 0, ...fields }]
+  await expect(call('deleteRecords', deletions)).rejects.toThrow(
+    'in an item of deleteRecords: it has no effect there',
+  )
+})

@@ -7,6 +7,7 @@ import { metadata, produced, ScriptedBroker } from '../scripted-broker.ts'
 let cluster, stale, other
 const run = (promise) => cluster.run(promise, 20_000)
 const added = { topic: 't', partition: 2 }
+const record = { ...added, value: null }
 const first = async (consumer) => (await run(consumer.records().next())).value
 
 async function grow() {
@@ -53,10 +54,10 @@ describe('After a topic grows from 1 to 3 partitions', () => {
     const producer = stale.producer()
     const results = await run(
       Promise.allSettled([
-        producer.send(added),
-        producer.send({ topic: 't', partition: 3 }),
-        producer.sendAll([added, added]),
-        producer.send(added),
+        producer.send(record),
+        producer.send({ topic: 't', value: null, partition: 3 }),
+        producer.sendAll([record, record]),
+        producer.send(record),
       ]),
     )
     expect(results).toMatchObject([
@@ -82,7 +83,7 @@ describe('After a topic grows from 1 to 3 partitions', () => {
   it('the client that added the partitions uses them for keyed records at once', async () => {
     await run(stale.admin().createPartitions([{ name: 't', count: 3 }]))
     const producer = stale.producer({ partitioner: (_topic, _key, count) => count - 1 })
-    expect(await run(producer.send({ topic: 't', key: 'k' }))).toMatchObject(added)
+    expect(await run(producer.send({ topic: 't', value: null, key: 'k' }))).toMatchObject(added)
   })
 })
 
@@ -121,5 +122,5 @@ it('waits for a broker whose metadata lags behind a new partition', async () => 
     Produce: (request) => produced(request),
   })
   await broker.listen()
-  expect(await broker.settled(broker.client().producer().send(added))).toMatchObject(added)
+  expect(await broker.settled(broker.client().producer().send(record))).toMatchObject(added)
 })

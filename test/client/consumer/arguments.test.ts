@@ -18,7 +18,7 @@ beforeEach(async () => {
   await cluster.begun()
   client = cluster.client('app')
   producer = client.producer()
-  await run(producer.sendAll([1000, 2000, 3000].map((timestamp) => ({ ...place, timestamp }))))
+  await run(producer.sendAll([1000, 2000, 3000].map((timestamp) => ({ ...place, value: null, timestamp }))))
 })
 
 afterEach(() => run(client.close()))
@@ -32,7 +32,7 @@ it.each([{}, { group: 'g' }])('takes a Date as a position (%j)', async (options)
 })
 
 it('takes a Date as a record timestamp and in listOffsets', async () => {
-  await run(producer.send({ ...place, timestamp: new Date(5000) }))
+  await run(producer.send({ ...place, value: null, timestamp: new Date(5000) }))
   expect(await run(client.admin().listOffsets([{ ...place, at: new Date(4000) }]))).toMatchObject([
     { offset: 3, timestamp: 5000 },
   ])
@@ -41,7 +41,7 @@ it('takes a Date as a record timestamp and in listOffsets', async () => {
 it.each([{}, { group: 'g' }])(
   'follows the topics that match a RegExp as they come and go (%j)',
   async (options) => {
-    const send = (...topics) => run(producer.sendAll(topics.map((topic) => ({ topic }))))
+    const send = (...topics) => run(producer.sendAll(topics.map((topic) => ({ topic, value: null }))))
     await send('Orders-eu', 'Orders-us', 'old-orders-eu')
     const consumer = client.consumer({
       ...options,

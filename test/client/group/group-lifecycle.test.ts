@@ -297,19 +297,3 @@ it('transform stops calling its handler while the output is not accepted', async
   await world.clock.advance(5_000)
   expect(calls).toBeLessThan(15)
 })
-
-it('value: undefined is sent as a tombstone with one warning, and null or no value without', async () => {
-  await using scene = await start()
-  const { world } = scene
-  const producer = world.client('a').producer()
-  await world.run(
-    producer.sendAll([
-      { topic: 't', key: 'k', value: null },
-      { topic: 't', key: 'k' },
-    ]),
-  )
-  expect(scene.events('client.undefined_value')).toEqual([])
-  await world.run(producer.send({ topic: 't', key: 'k', value: undefined }))
-  await world.run(producer.sendAll(['t', 'out'].map((topic) => ({ topic, key: 'k', value: undefined }))))
-  expect(scene.events('client.undefined_value').map(({ fields }) => fields.topic)).toEqual(['t', 'out'])
-})

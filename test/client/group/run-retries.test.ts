@@ -179,13 +179,12 @@ it("without retry options, rejects with the handler's own error and names the re
   const error = Object.freeze(new Error('declined'))
   const consumer = scene.member()
   const running = consumer.run(failing(scene.world, () => error).handler, {
-    retryBackofMs: 5,
     onError: undefined,
   })
   await expect(scene.world.run(running)).rejects.toBe(error)
   expect(consumer.failedRecord).toMatchObject({ topic: 't', partition: 0, offset: 2, value: 'bad' })
-  expect(scene.events('client.unknown_option').map(({ fields }) => fields.option)).toEqual(['retryBackofMs'])
   for (const options of [
+    { retryBackofMs: 5 },
     { deliveryLimit: 0 },
     { retryBackoffMs: '1' },
     { onError: 1 },

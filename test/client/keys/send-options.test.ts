@@ -1,7 +1,7 @@
 /** No condition of a send is dropped, chained sends fail together, and a consumed record can be sent again. */
 import { describe, expect, it } from 'vitest'
 import { parseJsonRecord } from '../../../cli/records/input-json.ts'
-import { json, silentLogger } from '../../../src/index.ts'
+import { json } from '../../../src/index.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { withTopic } from './topic-support.ts'
 
@@ -29,19 +29,15 @@ describe('The options of a send', () => {
     expect(await values()).toEqual([])
   })
 
-  it('get one warning if they are unknown', async () => {
+  it('are rejected if they are unknown', async () => {
     await using broker = await startBroker({ listens: false })
-    const warnings = []
-    await using client = broker.client({
-      logger: { ...silentLogger, warn: (message) => warnings.push(message) },
-    })
+    await using client = broker.client()
     const producer = client.producer()
-    await producer.send(record('x'), { expectOffset: 0 })
-    await producer.sendAll([record('x')], { expectOffset: 0 })
-    expect(warnings).toEqual([expect.stringContaining("did you mean 'expectedOffset'?")])
-    for (const options of [0, 7n, '0', true]) await client.producer().send(record('x'), options)
-    await producer.sendAll([record('x')], 0)
-    expect(warnings.slice(1)).toEqual(Array(5).fill(expect.stringContaining('expected an object')))
+    for (const options of [{ expectOffset: 0 }, 0, 7n, '0', true]) {
+      const cause = typeof options === 'object' ? "unknown option 'expectOffset'" : 'expected an object'
+      await expect(producer.send(record('x'), options)).rejects.toThrow(cause)
+      await expect(producer.sendAll([record('x')], options)).rejects.toThrow(cause)
+    }
   })
 })
 

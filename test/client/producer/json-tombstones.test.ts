@@ -14,8 +14,8 @@ it.each([
 
 it('still follows toJSON, and leaves out the methods of an object', () => {
   const { serialize } = json()
-  expect(serialize(undefined)).toBeUndefined()
-  expect(serialize({ toJSON: () => undefined })).toBeUndefined()
+  expect(() => serialize(undefined)).toThrow('it is undefined')
+  expect(() => serialize({ toJSON: () => undefined })).toThrow('its toJSON method returns nothing')
   expect(serialize(Object.assign(() => 1, { toJSON: () => 'named' }))).toBe('"named"')
   expect(serialize({ total: 1, pay() {} })).toBe('{"total":1}')
 })

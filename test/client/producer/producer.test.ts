@@ -615,11 +615,15 @@ describe('Producer', () => {
     const good = producer.send({ topic: 't', value: 'a' })
     await expect(broker.settled(bad)).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
     await broker.settled(good)
-    await expect(broker.settled(producer.send({ topic: 't', headers: { n: 1 } }))).rejects.toThrow('String()')
-    await expect(broker.settled(producer.send({ topic: 't', timestamp: 0.5 }))).rejects.toMatchObject({
+    await expect(
+      broker.settled(producer.send({ topic: 't', value: null, headers: { n: 1 } })),
+    ).rejects.toThrow('String()')
+    await expect(
+      broker.settled(producer.send({ topic: 't', value: null, timestamp: 0.5 })),
+    ).rejects.toMatchObject({
       code: 'CLIENT_BAD_ARGUMENT',
     })
-    await expect(broker.settled(producer.send({ topic: 't', partition: 9 }))).rejects.toThrow(
+    await expect(broker.settled(producer.send({ topic: 't', value: null, partition: 9 }))).rejects.toThrow(
       'partitions 0 to 0',
     )
   })

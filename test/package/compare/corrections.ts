@@ -1,7 +1,24 @@
 /** The intended differences between the last release and this checkout. Each quotes its line in CHANGELOG.md. */
 import type { Correction } from './differences.ts'
 
-export const SERDE_CORRECTIONS: readonly Correction[] = []
+export const SERDE_CORRECTIONS: readonly Correction[] = [
+  {
+    covers: /^json \| absent \| refused/,
+    note: 'A value that is `undefined` or absent now fails the send',
+  },
+  {
+    covers: /^json \| (nested )?(64-bit integer|mixed numbers) \| read otherwise/,
+    note: 'Expect a bigint from `json()`',
+  },
+  {
+    covers: /^(json|JSON [^|]*) \| (nested )?(NaN|infinity|bytes|built-in) \| refused/,
+    note: 'Convert `NaN`, `Infinity`, invalid dates, errors and typed arrays',
+  },
+  {
+    covers: /^(json|JSON [^|]*) \| (nested )?getters \| refused \| value (\{ v: )?Getters/,
+    note: 'Give a class that has only getters a `toJSON` method',
+  },
+]
 
 export const TYPE_CORRECTIONS: readonly Correction[] = [
   {
@@ -23,6 +40,10 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
   {
     covers: /^implement Keys\.watch: Property 'ready' is missing/,
     note: 'A test double of `watch` needs `ready`',
+  },
+  {
+    covers: /^(construct ProducerRecord|read ProducerRecord\.value):/,
+    note: '`ProducerRecord` requires `value`',
   },
   { covers: /^construct BucketRestoreResult:/, note: 'Add `pointId` to a `BucketRestoreResult`' },
   { covers: /^read SchemaExport\.isForeign:/, note: 'drop `isForeign` from a `SchemaExport`' },

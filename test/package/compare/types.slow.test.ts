@@ -86,7 +86,7 @@ it('records, watches and SASL options take each form, and refuse mistakes', () =
     `const watch: KeyWatch<string> = keys.watch(''); for await (const { changes } of keys.watch('')) changes.map((one) => one.key)`,
     `(output: TransformOutput<string, string>): ProducerRecord<string, string>[] => (output ? [output].flat() : [])`,
     `const output: TransformOutput<Uint8Array | null, Uint8Array | null> = [consumed]`,
-    `producer.send(consumed); producer.send({ topic: '', headers: [['a', 'b']] }); tx.send({ topic: '', headers: [{ key: '', value: '' }] }, { token: 1 })`,
+    `producer.send(consumed); producer.send({ topic: '', value: null, headers: [['a', 'b']] }); tx.send({ topic: '', value: null, headers: [{ key: '', value: '' }] }, { token: 1 })`,
     `const double: Pick<Transaction, 'send'> = { send: (record, options) => (sent.push(record), producer.send(record, options)) }`,
     `(given: Arguments): NodeClientOptions => given`,
     `const serdes: Serde<number | null>[] = ['orders'].map(json<number>)`,
@@ -95,8 +95,8 @@ it('records, watches and SASL options take each form, and refuse mistakes', () =
   ]
   const wrong = [
     `keys.watch('').redy()`,
-    `producer.send({ topic: '', headers: [1] })`,
-    `producer.send({ topic: '', headers: [{ name: '', value: '' }] })`,
+    `producer.send({ topic: '', value: null, headers: [1] })`,
+    `producer.send({ topic: '', value: null, headers: [{ name: '', value: '' }] })`,
     `tx.send(consumed, 0)`,
     `tx.send(consumed, { token: 1, tokn: 1 })`,
     `const given: Arguments = { bootstrap: '', sasl: { mechanism: 'plian', username: '', password: '' } }`,

@@ -8,6 +8,7 @@
  * Invariants: the commit request is sent only after every write has succeeded. A commit that may have taken effect is never
  * followed by an abort.
  */
+import { sendOptions } from '../record-checks.ts'
 import { checkList, INT64_MAX, show } from '../../check-options.ts'
 import { ClientError, toError } from '../../client-error.ts'
 import { wholeNumber } from '../../client-options.ts'
@@ -55,7 +56,8 @@ export class Transaction<K = Payload, V = Payload> {
    * @throws {TransactionError} The transaction's first failure.
    */
   send(record: ProducerRecord<K, V>, options?: WriteOptions): Promise<Delivery> {
-    return this.#write(() => this.#sink.send(record, options))
+    const own = sendOptions(options, arguments.length)
+    return this.#write(() => this.#sink.send(record, own))
   }
 
   /** Sends many records with one promise, which is faster than calling `send` for each. */
@@ -63,7 +65,8 @@ export class Transaction<K = Payload, V = Payload> {
     records: readonly ProducerRecord<K, V>[],
     options?: WriteOptions,
   ): Promise<readonly DeliveredRange[]> {
-    return this.#write(() => this.#sink.sendAll(records, options))
+    const own = sendOptions(options, arguments.length)
+    return this.#write(() => this.#sink.sendAll(records, own))
   }
 
   /**
