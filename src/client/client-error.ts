@@ -94,6 +94,7 @@ export type ClientErrorCode =
    *
    * What to do: Decide what to do about the work that was based on those records. Then call `seek` to continue: at the
    * offset where the message says that the log was truncated, or at the beginning of a recreated topic.
+   * If a table fails with this code, it may have missed a deletion or other records: create a new table.
    */
   | 'CLIENT_LOG_TRUNCATED'
   /**

@@ -36,6 +36,7 @@ import {
   type TopicIdAssignment,
 } from './consumer-options.ts'
 import type { BadRecord, FetchedChunk } from './fetched-chunk.ts'
+import type { FetchGuard } from './fetch-responses.ts'
 import { Fetcher } from './fetcher.ts'
 import { InflationLimit, mustInflate, waitingInflatedBytes } from './inflation-limit.ts'
 import { batchLoop, recordLoop, TURN_MS, type LoopSource } from './consumer-loops.ts'
@@ -256,6 +257,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#activity.resume()
     this.#activity.checkAfter(member === null ? UNREAD_MS : Infinity)
     this.#resolver.start()
+  }
+
+  /** @internal */
+  setFetchGuard(guard: FetchGuard): void {
+    this.#fetcher.setGuard(guard)
   }
 
   get isClosed(): boolean {

@@ -36,7 +36,15 @@ const UNKNOWN_PARTITION_WAIT_MS = 10_000
  */
 const PARTIAL_BATCH_BYTES_MAX = 64 * 1024 * 1024
 
-type PartitionResponse = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
+export type PartitionResponse = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
+
+/** Examines the successful responses of a consumer's partitions. */
+export interface FetchGuard {
+  /** Whether the records may be buffered. If not, they are fetched again after a backoff, unless the guard has set the partition's `error`. */
+  admits(partition: AssignedPartition, one: PartitionResponse): boolean
+  /** Called after an admitted response was applied. `sentMs` is the wall time of its request. */
+  onFetched(partition: AssignedPartition, one: PartitionResponse, sentMs: number): void
+}
 
 /** A partition of a Fetch request, with its state at the time when the request was sent. */
 export interface RequestedPartition {
@@ -59,6 +67,7 @@ type ResponseConfig = Pick<
 >
 
 export class FetchResponses {
+  guard: FetchGuard | null = null
   readonly #cluster: Cluster
   readonly #config: ResponseConfig
 
@@ -72,6 +81,7 @@ export class FetchResponses {
     topics: readonly RequestedTopic[],
     fetch: SentFetch,
     link: BrokerLink,
+    sentMs: number,
   ): void {
     const nowMs = this.#cluster.ports.clock.monotonicMs()
     const requested = new Map(fetch.requested.map((each) => [each.partition, each]))
@@ -96,8 +106,12 @@ export class FetchResponses {
         }
         if (this.#handleRecreatedTopic(partition, found!.info, one)) continue
         if (fetch.sendsRack && this.#handleRedirect(sent, one, nowMs)) continue
-        if (one.errorCode === 0) this.#bufferRecords(partition, one)
-        else {
+        if (one.errorCode === 0 && this.guard?.admits(partition, one) === false)
+          this.backOff(partition, nowMs)
+        else if (one.errorCode === 0) {
+          this.#bufferRecords(partition, one)
+          this.guard?.onFetched(partition, one, sentMs)
+        } else {
           const { topicId } = found!.info
           const fetched = { topic: partition.topic, topicId, partition: partition.partition }
           const hasLearnedLeader = this.#cluster.learnLeader(

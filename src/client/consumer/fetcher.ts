@@ -41,7 +41,7 @@ import {
 import { CUT_OFF_CHECK_MS } from '../cluster/metadata-updater.ts'
 import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
-import { FetchResponses, type SentFetch } from './fetch-responses.ts'
+import { FetchResponses, type FetchGuard, type SentFetch } from './fetch-responses.ts'
 
 /**
  * The `maxWaitMs` of a fetch that leaves out one of the broker's partitions because that partition's buffer is full.
@@ -153,6 +153,10 @@ export class Fetcher {
     this.#responses = new FetchResponses(cluster, config)
     this.#purposes = Array.from({ length: LANE_COUNT }, (_, lane): Purpose => `fetches ${name}.${lane}`)
     this.#onProgress = onProgress
+  }
+
+  setGuard(guard: FetchGuard): void {
+    this.#responses.guard = guard
   }
 
   assign(partitions: readonly AssignedPartition[]): void {
@@ -472,6 +476,7 @@ export class Fetcher {
 
   #send(link: BrokerLink, fetch: InFlightFetch, maxWaitMs: number): void {
     const { topics } = fetch
+    const sentMs = this.#cluster.ports.clock.wallTimeMs()
     const failed = (error: Error): void => {
       if (fetch.guessedOffset === null) this.#responses.requestFailed(fetch.requested, error)
       // Ignore the failure of a pipelined fetch, whose offset was guessed. An ordinary fetch follows, and reports the error if it
@@ -487,7 +492,7 @@ export class Fetcher {
     responding.then(
       (response) => {
         if (!this.#removeInFlight(link, fetch)) return
-        if (response.errorCode === 0) this.#responses.apply(response, topics, fetch, link)
+        if (response.errorCode === 0) this.#responses.apply(response, topics, fetch, link, sentMs)
         else failed(brokerError('Cannot fetch', response.errorCode))
         if (response.throttleTimeMs > 0) this.#stopGuessing(link, fetch, response.throttleTimeMs)
         this.#progressed()

@@ -23,6 +23,7 @@ import { text, type Deserializer, type Serializer } from '../serde.ts'
 import { addKeyRouter, type KeyRoute } from '../producer/key-routes.ts'
 import { RecentMap } from './recent-map.ts'
 import { ReadOffsets } from './read-offsets.ts'
+import { TombstoneGuard } from './tombstone-guard.ts'
 import type { TableChange, TableOptions, TablePosition, TableRow, TableWaitOptions } from './table-types.ts'
 
 const OPTIONS: Readonly<Record<keyof TableOptions<never, never>, true>> = {
@@ -136,6 +137,7 @@ export class Table<K = string, V = ConsumedBytes> {
       },
       () => undefined,
     )
+    this.#consumer.setFetchGuard(new TombstoneGuard(cluster, topic, this.signal))
     this.#consumer.onPassed = ({ partition }, nextOffset) => this.#offsets.advance(partition, nextOffset)
     this.#removeRouter = addKeyRouter(cluster, {
       topic,
