@@ -217,7 +217,7 @@ describe('assessHealth()', () => {
     expect(findings.map(({ name }) => name)).toEqual(['voter-silent'])
     expect(findings[0]!.message).toContain('2 of 3 voters')
     expect(findings[0]!.advice).toBe(
-      'Broker 3 runs with a new data directory. From feature level 5, the controller renews its vote if its address is unchanged. Otherwise remove the old voter with `millrace cluster quorum remove 3`, then `millrace cluster quorum add 3`',
+      'Broker 3 runs with a new data directory. The controller renews its vote if its address is unchanged. Otherwise remove the old voter with `millrace cluster quorum remove 3`, then `millrace cluster quorum add 3`',
     )
   })
 })

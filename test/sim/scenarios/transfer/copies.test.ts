@@ -162,7 +162,7 @@ describe('a restore', () => {
     const world = await CopyWorld.filled()
     await world.run(world.client(world.west).schemas().setSettings(null, { compatibility: 'NONE' }))
     const reader = await world.run(save(world))
-    expect(reader.manifest.version).toBe(4)
+    expect(reader.manifest.version).toBe(6)
     const config = new Map([['retention.ms', '']])
     await world.run(load(world, reader, { config, dryRun: true }))
     const predicted = world.notes.splice(0).map((note) => note.replace('would have', 'has'))
