@@ -81,9 +81,9 @@ const LOOPS = {
 /** `begin` runs in the handler of one record. `isClean` says whether the loop may leave no handled record uncommitted. */
 const ENDINGS = {
   stop: { isClean: () => true, begin: ({ stop }) => stop.abort() },
-  // `close()` waits neither for the body of a `for await` loop nor for a transaction.
+  // `close()` does not wait for the body of a `for await` loop.
   close: {
-    isClean: (loop) => !['records', 'batches', 'transform'].includes(loop),
+    isClean: (loop) => !['records', 'batches'].includes(loop),
     begin: ({ member }) => void member.close(),
   },
   revocation: { isClean: () => true, begin: ({ member }) => member.subscribe(['idle']) },

@@ -55,7 +55,7 @@ export interface TransformOptions {
    * longer than the client's `closeTimeoutMs`, the producer is aborted.
    */
   readonly signal?: AbortSignal | undefined
-  /** How long `close()` waits for a running handler, in ms. Default as for `run`. */
+  /** How long `close()` waits for a running handler and its transaction, in ms. Default as for `run`. */
   readonly drainTimeoutMs?: number | undefined
 }
 
@@ -157,7 +157,8 @@ export class TransformLoop<K, V, OutK, OutV> {
     try {
       for (let failureCount = 0; !this.#handover.isStopping;) {
         try {
-          await this.#round()
+          // A shutdown waits for the whole round, so that its output is committed.
+          await this.#ports.handlers.run(() => this.#round())
           failureCount = 0
         } catch (error) {
           if (closeSignal.aborted && error instanceof ClientError) return
@@ -267,7 +268,7 @@ export class TransformLoop<K, V, OutK, OutV> {
         call = this.#handover.beginCall(owned)
         this.#isInHandler = true
         try {
-          await this.#ports.handlers.run<unknown>(() => handle(record, call.createContext()))
+          await handle(record, call.createContext())
         } catch (thrown) {
           isUnfinished = true
           if (
@@ -284,8 +285,8 @@ export class TransformLoop<K, V, OutK, OutV> {
           this.#limitShutdown()
         }
         if (isUnfinished) {
-          // The round still commits the earlier records, unless a partition was lost or the consumer is closing.
-          if (!owned.isRevoking && !this.#ports.closeSignal.aborted) engine.seek(owned, record.offset)
+          // The round still commits the earlier records, unless a partition was lost.
+          if (!owned.isRevoking && !engine.isClosed) engine.seek(owned, record.offset)
           break
         }
         range.nextOffset = record.offset + 1
@@ -333,14 +334,14 @@ export class TransformLoop<K, V, OutK, OutV> {
   }
 
   #offsets(): OwnedOffset[] {
-    const { engine, progress, closeSignal } = this.#ports
-    // Abort the transaction if the consumer is closing, or if the member has lost, or may have lost, an input
+    const { engine, progress } = this.#ports
+    // Abort the transaction if the consumer has closed, or if the member has lost, or may have lost, an input
     // partition. The broker cannot be relied on to reject the commit: a member that has rejoined meanwhile has a valid
     // epoch again.
     const hasLostInput = [...this.#inputs].some(
       ([{ isUnassigned }, { lost }]) => isUnassigned || lost.aborted,
     )
-    if (hasLostInput || closeSignal.aborted) throw new TransactionError('abortable', notAMember(ATTEMPTED))
+    if (hasLostInput || engine.isClosed) throw new TransactionError('abortable', notAMember(ATTEMPTED))
     // Commit each partition's position instead of the offset after its last handled record. Unlike that offset, the
     // position also advances over transaction markers and skipped records. It also exists for a partition that has
     // delivered no record, where it is the offset at which reading started.
@@ -379,8 +380,8 @@ export class TransformLoop<K, V, OutK, OutV> {
   }
 
   #rewind(): void {
-    const { engine, closeSignal } = this.#ports
-    if (closeSignal.aborted) return
+    const { engine } = this.#ports
+    if (engine.isClosed) return
     for (const [owned, { firstOffset }] of this.#inputs)
       if (!owned.isRevoking) engine.seek(owned, firstOffset)
     const failed = this.#failed
