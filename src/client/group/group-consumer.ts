@@ -92,7 +92,7 @@ import type { Producer } from '../producer/producer.ts'
 import { TransformLoop, type TransformHandler, type TransformOptions } from './loops/transform.ts'
 
 const PIPED =
-  "Cannot read a group's member through pipeline() or from(): it would commit records before they are written. Use consumer.pipeTo(writable), or commit: 'manual'"
+  "Cannot read a group's member through pipeline() or from(): it would commit records before they are written. Use consumer.pipeTo(writable) or commit: 'manual', or start the loop outside the stream"
 
 /**
  * A member's lag in one partition, in offsets. Compaction and transaction markers can make it exceed the number of

@@ -33,7 +33,9 @@ describe.each([
       await scene.send(['a'])
       const [member, stop, times] = [scene.member(), new AbortController(), []]
       const handler = async (_, context) => {
-        const aborted = untilAborted({ ...context }.signal).catch(() => undefined)
+        const aborted = untilAborted((by === 'close' ? Object.freeze(context) : { ...context }).signal).catch(
+          () => undefined,
+        )
         times.push(scene.world.clock.now())
         if (by !== 'close') stop.abort()
         if (by !== 'its signal') void scene.sleep(by === 'both' ? 1_000 : 0).then(() => member.close())

@@ -19,6 +19,11 @@ export interface HandlerContext {
 const CONTEXT: ProxyHandler<HandlerCall> = {
   get: (call, key): unknown =>
     key === 'signal' ? (call.signal ??= call.takeSignal()) : Reflect.get(call, key),
+  // A frozen context could not store its signal later.
+  preventExtensions(call): boolean {
+    call.signal ??= call.takeSignal()
+    return Reflect.preventExtensions(call)
+  },
 }
 
 export class HandlerCall {
