@@ -6,6 +6,8 @@
 import { Command, Option } from 'commander'
 import type { Client, GroupMember, TopicPartition } from '../../src/index.ts'
 import { parseCount, parseDuration, parseShift, parseTime, parseTopicPartitions } from '../arguments.ts'
+import { Admin } from '../../src/client/admin/admin.ts'
+import { forgetFinished } from '../../src/client/admin/admin-group-offsets.ts'
 import { addConnectOptions, withClient, withTopic, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -155,11 +157,17 @@ async function seek(
     }))
     await client.admin().alterGroupOffsets(groupId, offsets)
   }
+  // A seek to the committed offset must also repeat the later records that `orderByKey` has finished.
+  const kept = plan
+    .filter((one) => !isChange(one) && one.newOffset !== null)
+    .map(({ topic, partition }) => ({ topic, partition }))
+  const rewoundCount =
+    isDry || kept.length === 0 ? 0 : await forgetFinished(Admin.requestsOf(client.admin()), groupId, kept)
   const whenEmpty = `Group ${groupId} has no committed offsets; select partitions with --topic`
   await printRows(out, outputFormat(options.output, out), COLUMNS, plan, whenEmpty)
-  const size = `${counted(changes.length, 'partition')} of group ${groupId}`
+  const size = `${counted(changes.length + rewoundCount, 'partition')} of group ${groupId}`
   if (!isDry) {
-    await err.line(changes.length === 0 ? 'Nothing to change' : `Moved ${size}`)
+    await err.line(changes.length + rewoundCount === 0 ? 'Nothing to change' : `Moved ${size}`)
     return
   }
   await err.line(`Nothing was changed: without --dry-run, ${size} would move`)

@@ -21,6 +21,10 @@ export function finishedTextOf(metadata: string | null): string {
   return OWN_METADATA.exec(metadata ?? '')?.[2] ?? ''
 }
 
+export function withoutFinished(metadata: string): string {
+  return metadata.slice(0, metadata.length - finishedMetadata(finishedTextOf(metadata)).length)
+}
+
 /** Returns the commit metadata as the application gave it. The client's own text becomes ''. */
 export function applicationMetadata<T extends string | null>(metadata: T): T | '' {
   return metadata !== null && OWN_METADATA.test(metadata) ? '' : metadata

@@ -3,7 +3,7 @@
  *
  * Topics are identified by name instead of ID, because an administrator means the topics that have those names now.
  */
-import { applicationMetadata } from '../offset-metadata.ts'
+import { applicationMetadata, finishedTextOf, withoutFinished } from '../offset-metadata.ts'
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import type { RequestInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -38,6 +38,7 @@ export async function listGroupOffsets(
   groupIds: readonly string[],
   options: ListGroupOffsetsOptions,
   requireStable = true,
+  readMetadata: (stored: string | null) => string | null = applicationMetadata,
 ): Promise<GroupOffsets[]> {
   return forEachGroup(requests, 'Cannot list committed offsets', groupIds, options, async (coordinator) => {
     const { groupId } = coordinator
@@ -56,7 +57,7 @@ export async function listGroupOffsets(
           if (errorCode !== 0)
             throw brokerError(`${attempted} in ${topic}-${partition}`, errorCode, null, { topic, partition })
           const isNone = committedOffset < 0
-          const [offset, words] = isNone ? [null, null] : [committedOffset, applicationMetadata(metadata)]
+          const [offset, words] = isNone ? [null, null] : [committedOffset, readMetadata(metadata)]
           offsets.push({ topic, partition, offset, metadata: words })
         }
       }
@@ -81,6 +82,22 @@ function fetchBody(
         }))
   const isSeveral = ready.version('OffsetFetch', FETCH_BY_NAME_VERSION_MAX) >= FETCH_SEVERAL_SINCE_VERSION
   return isSeveral ? { groups: [{ groupId, topics }], requireStable } : { groupId, topics }
+}
+
+/** Removes the lists of finished records from these partitions' commits. Returns how many had one. */
+export async function forgetFinished(
+  requests: AdminRequests,
+  groupId: string,
+  partitions: readonly TopicPartition[],
+): Promise<number> {
+  const [group] = await listGroupOffsets(requests, [groupId], { partitions }, true, (stored) => stored)
+  const offsets = group!.offsets.flatMap(({ offset, metadata, ...place }) =>
+    finishedTextOf(metadata) === ''
+      ? []
+      : { ...place, offset: offset!, metadata: withoutFinished(metadata!) },
+  )
+  if (offsets.length > 0) await alterGroupOffsets(requests, groupId, offsets, {})
+  return offsets.length
 }
 
 export async function alterGroupOffsets(
