@@ -46,16 +46,11 @@ export function hasFinished(
   return epoch >= 0 && epoch === epochAt(finished.epochs, offset) ? !finished.unfinished.has(offset) : null
 }
 
-/** Returns the text for the finished records in `[offset, limitOffset)`, or '' if there are none, or the broker cannot identify them. */
-export function encodeFinished(
-  place: Place,
-  offset: number,
-  finished: FinishedRecords | null,
-  limitOffset = Infinity,
-): string {
+/** Returns the text for the finished records from `offset` on, or '' if there are none, or the broker cannot identify them. */
+export function encodeFinished(place: Place, offset: number, finished: FinishedRecords | null): string {
   if (finished === null || place.topicId === ZERO_UUID) return ''
   const known = epochsFrom(finished.epochs, offset)
-  let endOffset = Math.min(finished.endOffset, limitOffset, known[EPOCHS_MAX]?.offset ?? Infinity)
+  let endOffset = Math.min(finished.endOffset, known[EPOCHS_MAX]?.offset ?? Infinity)
   if (endOffset <= offset || known.length === 0 || known.some(({ epoch }) => epoch < 0)) return ''
   const digits = new Map<number, number>()
   for (const unfinished of finished.unfinished) {

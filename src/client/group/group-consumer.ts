@@ -51,7 +51,13 @@ import { HandlerDeadlines } from './handover/handler-deadlines.ts'
 import { IdleTimer } from './handover/idle-timer.ts'
 import { StaleHandlerCommits } from './commits/stale-handler-commits.ts'
 import { Membership } from './membership/membership.ts'
-import { GroupOffsets, notAMember, type CommittedOffset, type OffsetOptions } from './commits/offsets.ts'
+import {
+  GroupOffsets,
+  notAMember,
+  type CommittedOffset,
+  type OffsetOptions,
+  type OwnedOffset,
+} from './commits/offsets.ts'
 import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './commits/partition-baseline.ts'
@@ -525,7 +531,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /**
    * Commits offsets, after all earlier commits. An offset passes the transaction markers that follow it. In `runBatches` and with
-   * `orderByKey`, it waits at the oldest unfinished record of another call, and a later commit completes it.
+   * `orderByKey`, it waits at the oldest unfinished record, and a later commit completes it. A batch's handler may commit its own records.
    *
    * A handler of `run` may still be running after its partition was lost.
    * If that handler commits an offset below the group's offset, the offset is dropped with a warning.
@@ -550,7 +556,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const given = offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
     for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
     const isTimely = this.#staleCommits.filterFor(given)
-    const sent = new Map(given.map((one) => [noteRequest(one, this.#engine, !this.#looksAhead), one]))
+    const sent = new Map(given.map((one) => [noteRequest(one, this.#engine, this.#mayPass(one)), one]))
     await this.#offsets.commit([...sent.keys()], options, (one) => isTimely(sent.get(one)!))
   }
 
@@ -732,6 +738,13 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       closeSignal: this.#closing.signal,
       hasFailed: () => this.#failure !== null,
     }
+  }
+
+  /** Whether an explicit commit need not wait. After a run has failed, the application may skip the failed record if it is the oldest. */
+  #mayPass({ topic, partition, offset, owned }: OwnedOffset): boolean {
+    const failed = this.#failedRecord
+    const isFailed = failed?.topic === topic && failed.partition === partition && failed.offset === offset - 1
+    return !this.#looksAhead || (isFailed && owned.processedOffset === failed.offset)
   }
 
   /** Whether `#engine` still reads the partition: its revocation has not begun, and this group consumer is open. */

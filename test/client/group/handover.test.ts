@@ -329,6 +329,53 @@ describe('orderByKey', () => {
     expect(await scene.committed()).toBe(lastOffset)
   })
 
+  it('keeps what earlier owners have committed if each handler commits offset + 1', async () => {
+    await using scene = await startScene({ t: 1 })
+    await scene.sendKeys([...repeat('hot', 3), ...distinctKeys(20)])
+    const seen = []
+    for (const lastOffset of [-1, 0, 2, 2]) {
+      const member = scene.member({ commit: 'manual', key: text })
+      const handler = async ({ key, offset }, { signal }) => {
+        if (key === 'hot' && offset > lastOffset) await untilAborted(signal)
+        seen.push(offset)
+        await member.commit([{ ...PARTITION, offset: offset + 1 }])
+      }
+      void member.run(handler, { orderByKey: true })
+      await scene.world.clock.advance(3_000)
+      await scene.world.run(member.close())
+    }
+    expect([seen.length, await scene.committed()]).toEqual([23, 23])
+  })
+
+  it("does not complete a commit over a transaction's newer offset", async () => {
+    await using scene = await startScene({ t: 1 })
+    await scene.sendKeys(distinctKeys(3))
+    const member = scene.member({ commit: 'manual' })
+    void member.run(({ offset }) => offset === 0 && scene.sleep(4_000), { orderByKey: true })
+    await scene.world.clock.advance(2_000)
+    await scene.world.run(member.commit([{ ...PARTITION, offset: 2 }]))
+    const producer = scene.driver.producer({ transactionalId: 'tx' })
+    await scene.world.run(
+      producer.transaction((tx) => tx.sendOffsets(member.groupMetadata(), [{ ...PARTITION, offset: 3 }])),
+    )
+    await scene.world.clock.advance(6_000)
+    expect(await scene.committed()).toBe(3)
+  })
+
+  it('passes the only running record only once it has finished, or has failed the run', async () => {
+    await using scene = await startScene({ t: 1 })
+    await scene.sendKeys(['a'])
+    const member = scene.member({ commit: 'manual' })
+    const handler = () => scene.sleep(4_000).then(() => Promise.reject(new Error('declined')))
+    const running = member.run(handler, { orderByKey: true }).catch(() => undefined)
+    await scene.world.clock.advance(2_000)
+    await scene.world.run(member.commit([{ ...PARTITION, offset: member.position(PARTITION) }]))
+    await scene.world.run(running)
+    expect(await scene.committed()).toBe(0)
+    await scene.world.run(member.commit([{ ...PARTITION, offset: member.failedRecord.offset + 1 }]))
+    expect(await scene.committed()).toBe(1)
+  })
+
   it('lets the next owner skip only what a manual commit has covered', async () => {
     await using scene = await startScene({ t: 1 })
     await scene.sendKeys(distinctKeys(6))
@@ -353,7 +400,7 @@ describe.each([
       for await (const record of member) await handler(record)
     },
   ],
-])('a commit of offset + 1 in %s', (_, run) => {
+])('a commit of offset + 1 in %s', (loop, run) => {
   it.each(['read_committed', 'read_uncommitted'])(
     'passes the last marker, and keeps its metadata: %s',
     async (isolation) => {
@@ -371,7 +418,7 @@ describe.each([
       await scene.world.clock.advance(3_000)
       await scene.world.run(transaction.commit())
       await scene.world.clock.advance(3_000)
-      expect(stored).toEqual([isolation === 'read_committed' ? 2 : 1])
+      expect(stored).toEqual([loop === 'orderByKey' ? 0 : isolation === 'read_committed' ? 2 : 1])
       expect(await scene.world.run(member.committed()), 'G13').toEqual([
         { ...PARTITION, offset: 2, metadata: 'mine' },
       ])

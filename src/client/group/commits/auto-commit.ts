@@ -45,8 +45,9 @@ export class AutoCommit {
       const { config, engine } = this.#ports
       if (!config.isAuto) await this.#ports.offsets.settled()
       offsets = (config.isAuto ? offsetsToCommit : requestsToComplete)(partitions, engine)
-      if (config.isAuto || offsets.length > 0)
+      if (config.isAuto)
         await this.#ports.offsets.commit(offsets, { timeoutMs: config.handlerTimeoutMs }, isUncommitted)
+      else await this.#ports.offsets.complete(offsets)
       offsets = []
       await this.#ports.offsets.undoDelayed(partitions)
     } catch (thrown) {

@@ -24,6 +24,7 @@ import { UnansweredCommits, type SentOffset } from './unanswered-commits.ts'
 import { nameOf } from '../../cluster/leader-calls.ts'
 import type { Membership } from '../membership/membership.ts'
 import { finishedMetadata } from '../../offset-metadata.ts'
+import { isUncommitted, OBSOLETE } from './processed-offset.ts'
 import type { CommitRequest, TopicPartitionState } from './progress.ts'
 import type { OffsetToCommit } from '../../cluster/commit-types.ts'
 
@@ -85,7 +86,7 @@ const GROUPS_SINCE_VERSION = 8
 const STABLE_SINCE_VERSION = 7
 /** The maximum number of commits that may be queued behind each other. */
 const COMMITS_WAITING_MAX = 1000
-/** The timeout of `undoDelayed`, in ms. It is short because the application's commits wait behind that call. */
+/** The timeout of `undoDelayed` and `complete`, in ms. It is short because the application's commits wait behind those calls. */
 const UNDO_TIMEOUT_MS = 5_000
 
 /** A task in the queue of commits. It commits offsets by calling `send`, at most once. */
@@ -133,6 +134,30 @@ export class GroupOffsets {
   ): Promise<void> {
     const requested = offsets.map((one) => ({ ...one, rewindCount: one.owned.rewindCount }))
     return this.#run((send) => send(requested.filter((_, index) => isSent(offsets[index]!))), options)
+  }
+
+  /** Completes the application's commits, except where a transaction has committed another offset since. @throws {ClientError} As `commit`. */
+  async complete(offsets: readonly OwnedOffset[]): Promise<void> {
+    const requested = offsets
+      .filter(isUncommitted)
+      .map((one) => ({ ...one, rewindCount: one.owned.rewindCount }))
+    if (requested.length === 0) return
+    const task: CommitTask = async (send, { signal }) => {
+      const stored = await this.committed(
+        requested.map(({ owned }) => owned),
+        { signal, timeoutMs: UNDO_TIMEOUT_MS },
+      )
+      const current = new Map(stored.map((one) => [nameOf(one), one.offset]))
+      for (const { owned, request } of requested)
+        if (
+          owned.request === request &&
+          current.get(nameOf(owned)) !== owned.committed &&
+          !owned.hasUnconfirmedCommit
+        )
+          owned.request = null
+      await send(requested.filter(({ owned, request }) => owned.request === request))
+    }
+    await this.#run(task, { timeoutMs: UNDO_TIMEOUT_MS })
   }
 
   /**
@@ -376,10 +401,11 @@ export class GroupOffsets {
     this.#shortCloseUntilMs = -Infinity
     for (const one of offsets) this.#unanswered.noteCommitted(one)
     if (outcome !== 'all') throw brokerError(attempted, UNKNOWN_TOPIC_ID)
-    for (const { owned, offset, finished = '', request } of offsets) {
+    for (const { owned, offset, finished = '', request, rewindCount } of offsets) {
       owned.committed = offset
-      owned.committedFinished = finished
-      if (request !== undefined) request.isAccepted = true
+      owned.committedFinished = finished === '' || rewindCount === owned.rewindCount ? finished : OBSOLETE
+      if (request !== undefined)
+        Object.assign(request, { isAccepted: true, offset: Math.max(request.offset, offset) })
       owned.hasUnconfirmedCommit = false
     }
   }

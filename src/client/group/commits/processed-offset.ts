@@ -10,9 +10,12 @@
  */
 import type { Origin } from '../../consumer/assigned-partition.ts'
 import type { Consumer } from '../../consumer/consumer.ts'
-import { encodeFinished } from '../../finished-records.ts'
+import { decodeFinished, encodeFinished, type FinishedRecords } from '../../finished-records.ts'
 import type { OwnedOffset } from './offsets.ts'
 import type { TopicPartitionState } from './progress.ts'
+
+/** Stands for a committed list of finished records that no longer applies. */
+export const OBSOLETE = 'obsolete'
 
 /** The consumer that reads the member's partitions. */
 export type Reader = Pick<Consumer<unknown, unknown>, 'originOf' | 'skipEmpty'>
@@ -21,7 +24,9 @@ export type Reader = Pick<Consumer<unknown, unknown>, 'originOf' | 'skipEmpty'>
 export function offsetsToCommit(partitions: readonly TopicPartitionState[], reader: Reader): OwnedOffset[] {
   return partitions.flatMap((owned) => {
     if (!owned.isRevoking) followReader(owned, reader)
-    return owned.processedOffset === null ? [] : [withFinished(owned, owned.processedOffset, Infinity)]
+    return owned.processedOffset === null
+      ? []
+      : [withFinished(owned, owned.processedOffset, findFinished(owned))]
   })
 }
 
@@ -67,27 +72,47 @@ export function noteRequest(
   return requestedOffset(owned)!
 }
 
+/** A request covers the finished records below its offset, and those that the group's commit lists already. */
 function requestedOffset(owned: TopicPartitionState): OwnedOffset | null {
-  const { request, processedOffset } = owned
+  const { request, processedOffset, committed } = owned
   if (request === null || processedOffset === null) return null
+  const live = findFinished(owned)
+  const listed =
+    live !== null && request.offset >= (committed ?? Infinity)
+      ? decodeFinished(owned, committed!, owned.committedFinished)
+      : null
+  const endOffset = Math.max(request.offset, listed?.endOffset ?? 0)
+  const uncovered = [...(listed?.unfinished ?? [])].filter((offset) => offset >= request.offset)
+  const offset = Math.min(processedOffset, uncovered[0] ?? endOffset)
   const { metadata } = request
-  const offset = Math.min(request.offset, processedOffset)
-  return {
-    ...withFinished(owned, offset, typeof metadata === 'string' ? 0 : request.offset),
-    metadata,
-    request,
-  }
+  const covered =
+    live === null || typeof metadata === 'string'
+      ? null
+      : {
+          endOffset: Math.min(live.endOffset, endOffset),
+          unfinished: new Set([...live.unfinished, ...uncovered].sort((a, b) => a - b)),
+          epochs: live.epochs,
+        }
+  return { ...withFinished(owned, offset, covered), metadata, request }
 }
 
-function withFinished(owned: TopicPartitionState, offset: number, limitOffset: number): OwnedOffset {
-  const { topic, partition, window } = owned
-  const finished = encodeFinished(
-    owned,
-    offset,
-    window === null ? owned.finished : window.findFinished(),
-    limitOffset,
-  )
-  return { topic, partition, offset, owned, finished }
+function findFinished({ window, finished }: TopicPartitionState): FinishedRecords | null {
+  return window === null ? finished : window.findFinished()
+}
+
+function withFinished(
+  owned: TopicPartitionState,
+  offset: number,
+  finished: FinishedRecords | null,
+): OwnedOffset {
+  const { topic, partition } = owned
+  return { topic, partition, offset, owned, finished: encodeFinished(owned, offset, finished) }
+}
+
+/** Drops what had finished, because the position has moved or the log has changed. The next commit replaces the stored list. */
+export function forgetFinished(owned: TopicPartitionState): void {
+  owned.finished = owned.request = null
+  if (owned.committedFinished !== '') owned.committedFinished = OBSOLETE
 }
 
 /**
@@ -126,7 +151,7 @@ export function noteFinished(owned: TopicPartitionState, nextOffset: number): vo
 export function noteSeek(owned: TopicPartitionState, offset: number | null): void {
   if (offset === null || offset < (owned.processedOffset ?? Infinity)) owned.rewindCount++
   owned.manualCommitOffset = 0
-  owned.finished = owned.request = null
+  forgetFinished(owned)
   owned.processedOffset = offset
 }
 

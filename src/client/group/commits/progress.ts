@@ -100,7 +100,7 @@ export interface TopicPartitionState extends OwnedPartition {
 /** The progress of the records that `runBatches`, or `run` with `orderByKey`, has taken from a partition. */
 export interface WindowProgress {
   findFinished(): FinishedRecords | null
-  /** Counts the records of the running call that has committed `offset` as finished. Returns that offset, past any markers. */
+  /** Counts the records of a running batch below `offset` as finished. Returns that offset, past any markers. */
   noteCommit(offset: number): number
 }
 
@@ -210,6 +210,7 @@ export class Progress {
     const { topic, partition, topicId } = place
     const committed = stored?.offset ?? null
     const committedFinished = finishedTextOf(stored?.metadata ?? null)
+    const finished = committed === null ? null : decodeFinished(place, committed, committedFinished)
     const failure = this.#overdue.get(`${topic}-${partition}`)?.failure ?? null
     this.#overdue.delete(`${topic}-${partition}`)
     const owned = {
@@ -218,9 +219,10 @@ export class Progress {
       topicId,
       committed,
       committedFinished,
-      finished: committed === null ? null : decodeFinished(place, committed, committedFinished),
+      finished,
       window: null,
-      request: null,
+      // No handler will commit the records that it skips.
+      request: finished === null ? null : { offset: committed!, metadata: undefined, isAccepted: true },
       hasUnconfirmedCommit: false,
       rewindCount: 0,
       processedOffset: committed,

@@ -14,7 +14,7 @@ import type { WorkerSource } from '../../../consumer/consumer.ts'
 import { epochsFrom, type EpochStart } from '../../../consumer/leader-epochs.ts'
 import { hasFinished, type FinishedRecords } from '../../../finished-records.ts'
 import type { UnfinishedRecord } from '../../../monitor-types.ts'
-import { noteFinished, noteTaken } from '../../commits/processed-offset.ts'
+import { forgetFinished, noteFinished, noteTaken } from '../../commits/processed-offset.ts'
 import type { Progress, RecordFailure, TopicPartitionState, WindowProgress } from '../../commits/progress.ts'
 import type { RetryPolicy } from '../../failures/retry-policy.ts'
 
@@ -46,7 +46,7 @@ export interface Entry<K, V> {
   deliveryCount: number
   failure: RecordFailure | null
   isRunning: boolean
-  /** Whether the record's handler has committed it. */
+  /** Whether the handler of the record's batch has committed it. */
   isCommitted: boolean
   /** When a failed record may be delivered again, on the monotonic clock. */
   dueMs: number
@@ -180,7 +180,8 @@ export class PartitionWindow<K, V> implements TakenRecords, WindowProgress {
     while (decoded.index < records.length) {
       const { offset } = records[decoded.index]!
       const isFinished = hasFinished(owned.finished!, offset, decoded.chunk.epochs)
-      if (isFinished === null) owned.finished = null
+      if (isFinished === null && offset < owned.finished!.endOffset) forgetFinished(owned)
+      else if (isFinished === null) owned.finished = null
       if (isFinished !== true) return
       this.#takenCount++
       this.#finishedEndOffset = offset + 1
@@ -251,15 +252,14 @@ export class PartitionWindow<K, V> implements TakenRecords, WindowProgress {
   }
 
   noteCommit(offset: number): number {
-    // Among concurrent calls, the caller is unknown. Their records then count only once they have finished.
-    const isCaller = (entry: Entry<K, V>): boolean =>
-      !this.#ports.ordersByKey || (this.#runningCount === 1 && entry.offset === offset - 1)
     let nextOffset = offset
     for (let entry = this.#oldest; entry !== null && entry.offset < offset; entry = entry.newer) {
-      if (!entry.isRunning || this.isStale || !isCaller(entry)) continue
+      if (!entry.isRunning || this.isStale) continue
+      if (entry.offset === offset - 1) nextOffset = entry.nextOffset
+      // With `orderByKey`, the record may be that of another call than the caller's.
+      if (this.#ports.ordersByKey) continue
       entry.isCommitted = true
       this.#finishedEndOffset = Math.max(this.#finishedEndOffset, entry.offset + 1)
-      nextOffset = Math.max(offset, entry.nextOffset)
     }
     this.#advance()
     return nextOffset
