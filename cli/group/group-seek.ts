@@ -4,10 +4,9 @@
  * the new offsets.
  */
 import { Command, Option } from 'commander'
-import type { Client, GroupMember, TopicPartition } from '../../src/index.ts'
+import { Admin, type Client, type GroupMember, type TopicPartition } from '../../src/index.ts'
 import { parseCount, parseDuration, parseShift, parseTime, parseTopicPartitions } from '../arguments.ts'
-import { Admin } from '../../src/client/admin/admin.ts'
-import { forgetFinished } from '../../src/client/admin/admin-group-offsets.ts'
+import { forgetFinished } from '../../src/internal.ts'
 import { addConnectOptions, withClient, withTopic, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'

@@ -1,5 +1,4 @@
 /** `millrace group` and `tail --group` against a cluster in this process: what a person reads, and what scripts get. */
-import { setTimeout } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client, GroupConsumer } from '../../../src/index.ts'
 import { Cluster } from '../../../src/testing.ts'
@@ -121,17 +120,20 @@ describe('group describe', () => {
 describe('group seek', () => {
   it('repeats the records that orderByKey has finished, although the offset stays', async () => {
     const { topic, group } = await stage(1, [0])
-    const serve = async () => {
+    const serve = async (isSkipping) => {
       await using consumer = client.consumer({ group, topics: [topic] })
       const seen = []
+      let fail
+      const ended = new Promise((resolve) => (fail = resolve))
+      if (isSkipping) fail(new Error('declined'))
       const handler = async ({ offset }) => {
-        if (offset === 0) throw await setTimeout(300, new Error('declined'))
-        seen.push(offset)
+        if (offset === 0) throw await ended
+        if (seen.push(offset) === 9) fail(new Error('declined'))
       }
       await expect(consumer.run(handler, { orderByKey: true })).rejects.toThrow('declined')
       return seen.length
     }
-    expect([await serve(), await serve()]).toEqual([9, 0])
+    expect([await serve(), await serve(true)]).toEqual([9, 0])
     expect((await millrace('group', 'seek', group, '--to-earliest')).err).toContain('Moved 1 partition')
     expect(await serve()).toBe(9)
   })

@@ -298,6 +298,10 @@ async function play(mode, seed) {
     return passed.length
   }
 
+  const crash = (member) => {
+    history.counts.crashes++
+    return world.machine(member.name).kill()
+  }
   const acts = [
     (member, partition) => member.setPaused(partition, true),
     (member, partition) => member.setPaused(partition, false),
@@ -310,12 +314,15 @@ async function play(mode, seed) {
       if (members.length < 3 && (members.length === 1 || random.chance(0.5))) return members.push(join())
       members.splice(members.indexOf(member), 1)
       if (random.chance(0.6)) return leaving.push(member.client.close(), member.ended)
-      history.counts.crashes++
-      return world.machine(member.name).kill()
+      return crash(member)
     },
   ]
   for (let step = 0; step < STEP_COUNT; step++) {
     random.pick(acts)(random.pick(members), random.pick(PARTITIONS))
+    if (step === STEP_COUNT / 2) {
+      members.push(join())
+      crash(members.shift())
+    }
     await pass(random.between(5, 300))
   }
   history.isCalm = true
