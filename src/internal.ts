@@ -2,4 +2,3 @@
 export { isOffsetCondition } from './records/append-conditions.ts'
 export { FILE_BUSY_HINT } from './env/files.ts'
 export { BusyFiles } from './env/node/busy-files.ts'
-export { forgetFinished } from './client/admin/admin-group-offsets.ts'

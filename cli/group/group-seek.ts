@@ -4,9 +4,9 @@
  * the new offsets.
  */
 import { Command, Option } from 'commander'
-import { Admin, type Client, type GroupMember, type TopicPartition } from '../../src/index.ts'
+import type { Client, GroupMember, TopicPartition } from '../../src/index.ts'
 import { parseCount, parseDuration, parseShift, parseTime, parseTopicPartitions } from '../arguments.ts'
-import { forgetFinished } from '../../src/internal.ts'
+import { forgetFinished } from '../../src/transfer/forget-finished.ts'
 import { addConnectOptions, withClient, withTopic, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -160,8 +160,7 @@ async function seek(
   const kept = plan
     .filter((one) => !isChange(one) && one.newOffset !== null)
     .map(({ topic, partition }) => ({ topic, partition }))
-  const rewoundCount =
-    isDry || kept.length === 0 ? 0 : await forgetFinished(Admin.requestsOf(client.admin()), groupId, kept)
+  const rewoundCount = isDry || kept.length === 0 ? 0 : await forgetFinished(client.admin(), groupId, kept)
   const whenEmpty = `Group ${groupId} has no committed offsets; select partitions with --topic`
   await printRows(out, outputFormat(options.output, out), COLUMNS, plan, whenEmpty)
   const size = `${counted(changes.length + rewoundCount, 'partition')} of group ${groupId}`

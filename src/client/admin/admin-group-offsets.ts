@@ -3,7 +3,7 @@
  *
  * Topics are identified by name instead of ID, because an administrator means the topics that have those names now.
  */
-import { applicationMetadata, finishedTextOf, withoutFinished } from '../offset-metadata.ts'
+import { applicationMetadata } from '../offset-metadata.ts'
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import type { RequestInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -82,22 +82,6 @@ function fetchBody(
         }))
   const isSeveral = ready.version('OffsetFetch', FETCH_BY_NAME_VERSION_MAX) >= FETCH_SEVERAL_SINCE_VERSION
   return isSeveral ? { groups: [{ groupId, topics }], requireStable } : { groupId, topics }
-}
-
-/** Removes the lists of finished records from these partitions' commits. Returns how many had one. */
-export async function forgetFinished(
-  requests: AdminRequests,
-  groupId: string,
-  partitions: readonly TopicPartition[],
-): Promise<number> {
-  const [group] = await listGroupOffsets(requests, [groupId], { partitions }, true, (stored) => stored)
-  const offsets = group!.offsets.flatMap(({ offset, metadata, ...place }) =>
-    finishedTextOf(metadata) === ''
-      ? []
-      : { ...place, offset: offset!, metadata: withoutFinished(metadata!) },
-  )
-  if (offsets.length > 0) await alterGroupOffsets(requests, groupId, offsets, {})
-  return offsets.length
 }
 
 export async function alterGroupOffsets(
