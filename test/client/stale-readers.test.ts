@@ -77,37 +77,3 @@ describe('a table of a compacted topic', () => {
     expect([table.get('gone'), table.size]).toEqual(['1', 2])
   })
 })
-
-it("refuses to decode with a closed client's deserializer, and skips no record for that", async () => {
-  const cluster = await SimCluster.start()
-  await cluster.createTopic('t', { partitions: 1 })
-  const [owner, app] = [cluster.client('owner'), cluster.client('app')]
-  const serde = await cluster.run(owner.schemas().serde({ subject: 's', type: 'AVRO', schema: '"string"' }))
-  const value = serde.serialize('a')
-  expect(await cluster.run(serde.decode(value))).toBe('a')
-  await cluster.run(app.producer().send({ topic: 't', value }))
-  await cluster.run(owner.close())
-  await expect(serde.decode(value)).rejects.toMatchObject({ code: 'CLIENT_CLOSED' })
-  expect(serde.serialize('a')).toEqual(value)
-  const consumer = app.consumer({
-    topics: ['t'],
-    from: 'beginning',
-    value: serde,
-    onDeserializeError: 'skip',
-  })
-  await expect(cluster.run(consumer[Symbol.asyncIterator]().next())).rejects.toThrow('client is closed')
-})
-
-it('ends a watch with unread events without an error when its client closes', async () => {
-  const cluster = await SimCluster.start()
-  const app = cluster.client('app')
-  const serde = await cluster.run(app.schemas().serde({ subject: 's', type: 'AVRO', schema: '"string"' }))
-  const keys = app.keys({ value: serde })
-  const watch = keys.watch('k')
-  await cluster.run(watch.ready())
-  for (const value of ['a', 'b']) await cluster.run(keys.put('k', value))
-  await cluster.run(watch.next())
-  await cluster.pass(1000)
-  await cluster.run(app.close())
-  expect(await cluster.run(watch.next())).toMatchObject({ done: true })
-})

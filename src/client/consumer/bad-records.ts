@@ -42,16 +42,12 @@ export class BadRecords {
    * first call starts copying the record to that topic. The result is then false until the broker has acknowledged the
    * copy.
    *
-   * @throws {ClientError} `CLIENT_BAD_FORMAT` if the policy is 'throw', the record is from the dead-letter topic, or the
-   *   deserializer's client is closed.
+   * @throws {ClientError} `CLIENT_BAD_FORMAT` if the policy is 'throw', or the record is from the dead-letter topic.
    */
   maySkip(bad: BadRecord, policy: DeserializePolicy): boolean {
     const copy = this.#copies.get(bad)
     if (copy !== undefined) return copy === 'written'
     this.#cluster.monitor.emit('deserializeError', bad)
-    // The deserializer of a closed client refuses every record, so the policy would skip them all.
-    const { cause } = bad.error
-    if (cause instanceof ClientError && cause.code === 'CLIENT_CLOSED') throw bad.error
     if (policy === 'skip') {
       this.#cluster.monitor.counters.consumer.skippedRecords++
       this.#warnOnce(bad)

@@ -71,7 +71,6 @@ export class KeyValues<V, In> {
       result = deserialize(entry.value)
     } catch (cause) {
       if (cause instanceof DeserializerPending) throw cause
-      if (cause instanceof ClientError && cause.code === 'CLIENT_CLOSED') throw cause
       const error = badFormat('deserialize', key, cause)
       if (typeof policy !== 'function') throw error
       return { ...entry, value: policy(entry, error) }

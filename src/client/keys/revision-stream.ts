@@ -137,10 +137,7 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
       value = this.#convert(events)
     } catch (error) {
       if (error instanceof DeserializerPending) return error
-      // A deserializer refuses the buffered values once the client has closed. That is the normal end of a watch.
-      const isClosed = this.#end === 'done' && error instanceof ClientError && error.code === 'CLIENT_CLOSED'
       void this.return()
-      if (isClosed) return null
       throw error
     }
     const wasFull = this.isFull

@@ -23,7 +23,6 @@ type Entry = Decode | { readonly error: Error; readonly untilMs: number }
 
 export class SchemaDecoders {
   readonly #cluster: Cluster
-  readonly #isRemote: boolean
   readonly #load: (id: number, options: SchemaCallOptions) => Promise<Decode>
   #entries = new Map<number, Entry>()
   /** The `Cluster.schemaGeneration` at which the cached decoders were fetched. It changes when schema IDs may have changed their meaning. */
@@ -32,14 +31,8 @@ export class SchemaDecoders {
   #previous: ReadonlyMap<number, Entry> = new Map()
   readonly #loads = new Map<number, Promise<void>>()
 
-  /** @param isRemote - Whether the registry is outside the cluster. */
-  constructor(
-    cluster: Cluster,
-    isRemote: boolean,
-    load: (id: number, options: SchemaCallOptions) => Promise<Decode>,
-  ) {
+  constructor(cluster: Cluster, load: (id: number, options: SchemaCallOptions) => Promise<Decode>) {
     this.#cluster = cluster
-    this.#isRemote = isRemote
     this.#load = load
   }
 
@@ -63,11 +56,6 @@ export class SchemaDecoders {
   }
 
   #find(id: number): Decode | null {
-    if (this.#cluster.isClosed && !this.#isRemote)
-      throw new ClientError(
-        'CLIENT_CLOSED',
-        `Cannot decode the value with schema ${id}: the deserializer's client is closed, so it would not notice a reset of the registry. Create the deserializer with a client that stays open`,
-      )
     if (this.#generation !== this.#cluster.schemaGeneration) this.#changeCluster()
     const entry = this.#entries.get(id)
     if (typeof entry === 'function' || entry === undefined) return entry ?? null

@@ -214,7 +214,7 @@ export class SchemaSerdes {
   }
 
   #decoders(reader: SchemaSource | null, style: ValueStyle, subject: string | undefined): SchemaDecoders {
-    return new SchemaDecoders(this.#cluster, this.#url !== null, async (id, callOptions) => {
+    return new SchemaDecoders(this.#cluster, async (id, callOptions) => {
       const options = { ...callOptions, subject }
       const writer = await this.#sourceOf(await this.#registry.getSchema(id, options), options)
       const attempt = `decode the value with schema ${id}`
