@@ -172,7 +172,7 @@ export class PositionResolver {
       // Start fetching the partitions whose positions are known. They need not wait for the lookup of the others.
       this.#host.fetcher.assign(this.#host.partitions())
       const { untilEnd } = this.#config
-      const lookUp: LookUp = (queries) => this.lookUp(queries, signal)
+      const lookUp: LookUp = (queries, isReadCommitted) => this.lookUp(queries, signal, isReadCommitted)
       if (!(await lookUpStarts(this.#cluster, this.#host.partitions(), untilEnd, lookUp, signal))) {
         if (!isCached) return
         // All offsets are known, but the list of partitions came from cached metadata, which may lack new partitions.
@@ -204,9 +204,12 @@ export class PositionResolver {
       this.#host.add(new AssignedPartition(one, from, this.#config.partitionBytesMax))
   }
 
-  lookUp(queries: readonly OffsetQuery[], signal: AbortSignal | undefined): ReturnType<typeof lookUpOffsets> {
+  lookUp(
+    queries: readonly OffsetQuery[],
+    signal: AbortSignal | undefined,
+    isReadCommitted = this.#config.isReadCommitted,
+  ): ReturnType<typeof lookUpOffsets> {
     const deadlineMs = this.#cluster.ports.clock.monotonicMs() + this.#cluster.config.requestTimeoutMs
-    const { isReadCommitted } = this.#config
     return queries.length === 0
       ? Promise.resolve([])
       : lookUpOffsets(this.#cluster, queries, { isReadCommitted, deadlineMs, signal })

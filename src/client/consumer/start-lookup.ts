@@ -13,8 +13,11 @@ import { EARLIEST, LATEST, type OffsetAnswer, type OffsetQuery } from '../offset
 import { awaitPartitions, hasPartition } from '../cluster/stale-metadata.ts'
 import { millisecondsOf } from '../check-options.ts'
 
-/** Looks up offsets, and returns the results in the order of the queries. */
-export type LookUp = (queries: readonly OffsetQuery[]) => Promise<readonly OffsetAnswer[]>
+/** Looks up offsets, and returns the results in the order of the queries. By default it uses the consumer's isolation level. */
+export type LookUp = (
+  queries: readonly OffsetQuery[],
+  isReadCommitted?: boolean,
+) => Promise<readonly OffsetAnswer[]>
 
 /**
  * Looks up the unknown start and end offsets, and stores them in the partitions. Returns true if some are still unknown
@@ -48,23 +51,28 @@ export async function lookUpStarts(
   const withoutEnd = untilEnd
     ? valid.filter(({ endOffset, error }) => endOffset === UNKNOWN && error === null)
     : []
-  const generations = unknown.map(({ generation }) => generation)
-  const queries = unknown.map((partition) => queryFor(partition, partition.start))
-  const ends = [...new Set([...unknown, ...withoutEnd])].map((partition) => queryFor(partition, 'end'))
-  const needsEnds = untilEnd || unknown.some(({ start }) => typeof start === 'object')
-  const [startResults, endResults] = await Promise.all([lookUp(queries), lookUp(needsEnds ? ends : [])])
-  const endOf = new Map(
-    endResults.map((result) => [`${result.query.topic}-${result.query.partition}`, result]),
-  )
-  for (const partition of withoutEnd) {
-    const end = endOf.get(`${partition.topic}-${partition.partition}`)!
+  const generations = new Map(unknown.map((partition) => [partition, partition.generation]))
+  const timed = unknown.filter(({ start }) => typeof start === 'object')
+  const others = unknown.filter(({ start }) => typeof start !== 'object')
+  const startsOf = (some: AssignedPartition[]): OffsetQuery[] => some.map((one) => queryFor(one, one.start))
+  const endsOf = (some: AssignedPartition[]): OffsetQuery[] => some.map((one) => queryFor(one, 'end'))
+  // Look up a time in the whole log. An open transaction would otherwise move the start to older records.
+  const [timedStarts, timedEnds, otherStarts, ends] = await Promise.all([
+    lookUp(startsOf(timed), false),
+    lookUp(endsOf(timed), false),
+    lookUp(startsOf(others)),
+    lookUp(endsOf(withoutEnd)),
+  ])
+  const startResults = [...timedStarts, ...otherStarts]
+  for (const [index, partition] of withoutEnd.entries()) {
+    const end = ends[index]!
     if (end.error === null) partition.endOffset = end.offset
     else if (!end.error.retriable) partition.error = end.error
   }
-  for (const [index, partition] of unknown.entries()) {
-    if (partition.generation !== generations[index]) continue
+  for (const [index, partition] of [...timed, ...others].entries()) {
+    if (partition.generation !== generations.get(partition)) continue
     const { offset, error } = startResults[index]!
-    const end = endOf.get(`${partition.topic}-${partition.partition}`)
+    const end = timedEnds[index]
     if (error === null && offset >= 0) partition.jump(offset)
     else if (error === null && end?.error === null)
       // No record has this timestamp or a later one, so start at the end of the log.
