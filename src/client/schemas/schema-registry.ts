@@ -129,7 +129,9 @@ export class SchemaRegistry {
     options: SchemaCallOptions & { readonly version?: number | 'latest' | undefined } = {},
   ): Promise<string[]> {
     checkCall('check', options, { ...WAIT_OPTIONS, version: true })
-    checkItems('check', definition, { ...WAIT_OPTIONS, version: true })
+    // A version that the registry has returned has a `version` of its own.
+    const isStored = Object.hasOwn(Object(definition) as object, 'subject')
+    checkItems('check', definition, isStored ? WAIT_OPTIONS : { ...WAIT_OPTIONS, version: true })
     const body = toBody(definition)
     const path =
       options.version === undefined
