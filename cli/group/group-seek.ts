@@ -160,7 +160,8 @@ async function seek(
   const kept = plan
     .filter((one) => !isChange(one) && one.newOffset !== null)
     .map(({ topic, partition }) => ({ topic, partition }))
-  const rewoundCount = isDry || kept.length === 0 ? 0 : await forgetFinished(client.admin(), groupId, kept)
+  const rewoundCount =
+    group === null || kept.length === 0 ? 0 : await forgetFinished(client.admin(), groupId, kept, isDry)
   const whenEmpty = `Group ${groupId} has no committed offsets; select partitions with --topic`
   await printRows(out, outputFormat(options.output, out), COLUMNS, plan, whenEmpty)
   const size = `${counted(changes.length + rewoundCount, 'partition')} of group ${groupId}`

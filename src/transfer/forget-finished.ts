@@ -9,6 +9,7 @@ export async function forgetFinished(
   admin: Admin,
   groupId: string,
   partitions: readonly TopicPartition[],
+  isDryRun: boolean,
 ): Promise<number> {
   const [group] = await listGroupOffsets(
     Admin.requestsOf(admin),
@@ -22,6 +23,6 @@ export async function forgetFinished(
       ? []
       : { ...place, offset: offset!, metadata: withoutFinished(metadata!) },
   )
-  if (offsets.length > 0) await admin.alterGroupOffsets(groupId, offsets)
+  if (offsets.length > 0 && !isDryRun) await admin.alterGroupOffsets(groupId, offsets)
   return offsets.length
 }

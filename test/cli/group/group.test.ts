@@ -134,6 +134,9 @@ describe('group seek', () => {
       return seen.length
     }
     expect([await serve(), await serve(true)]).toEqual([9, 0])
+    expect((await millrace('group', 'seek', group, '--to-earliest', '--dry-run')).err).toContain(
+      '1 partition',
+    )
     expect((await millrace('group', 'seek', group, '--to-earliest')).err).toContain('Moved 1 partition')
     expect(await serve()).toBe(9)
   })
