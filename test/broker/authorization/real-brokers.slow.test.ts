@@ -26,7 +26,6 @@ const secret = PASSWORD.repeat(3)
 async function start(brokers, settings = AUTHORIZER) {
   const cluster = await Cluster.start({
     brokers,
-    logLevel: 'error',
     settings: {
       ...saslSettings(['alice']),
       'cluster.secret': secret,

@@ -7,7 +7,7 @@ import { produceBody, recordsOf } from './support.ts'
 const SOON = { timeout: 20_000 }
 
 async function start(scheme, producerByteRate) {
-  const cluster = await Cluster.start({ brokers: 1, logLevel: 'error', settings: { 'quota.window.num': 2 } })
+  const cluster = await Cluster.start({ brokers: 1, settings: { 'quota.window.num': 2 } })
   onTestFinished(() => cluster.close())
   const admin = cluster.client().admin()
   await admin.createTopics([{ name: 't', partitions: 1 }])
