@@ -17,8 +17,8 @@ export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'transform-commits-lost-partition',
     file: 'src/client/group/loops/transform.ts',
-    find: 'hasLostInput || closeSignal.aborted',
-    replace: 'closeSignal.aborted',
+    find: 'hasLostInput || engine.isClosed',
+    replace: 'engine.isClosed',
     what: 'a job commits output for a partition that it lost, using the epoch with which it rejoined',
     breaks: ['T1'],
     scenarios: ['TX-15'],
