@@ -153,6 +153,14 @@ it.each([
   expect(await read('t')).toEqual([])
 })
 
+it('checks a schema version that the registry has returned', async () => {
+  const schemas = client.schemas()
+  await world.run(schemas.register('returned', definition))
+  const stored = await world.run(schemas.getVersion('returned', 1))
+  expect(await world.run(schemas.check('returned', stored))).toEqual([])
+  await expect(schemas.check('returned', { ...definition, version: 1 })).rejects.toThrow('Pass version')
+})
+
 it('sends rows, forwarded records and jobs, also as a callback of map', async () => {
   const [topic, producer, jobs] = [await createTopic(), client.producer(), client.jobs('forwarded')]
   const row = { topic, value: 'v', _id: 1, valid: true, position: 2, leader: 3, name: 'n', token: null }
