@@ -77,7 +77,7 @@ export async function follow(url: string | URL, options: FollowOptions): Promise
     throw new TypeError('Cannot follow a stream: onRecord must be a function')
   for (const [name, value] of Object.entries(options))
     if (value !== undefined && !OPTIONS.includes(name))
-      throw new TypeError(`Cannot follow a stream: unknown option '${name}', expected ${OPTIONS.join(', ')}`)
+      throw new TypeError(`Cannot follow a stream: unknown option '${name}'`)
   // Throws for an invalid URL, which fetch would report like an outage.
   const target = new Request(url).url
   let id = options.lastEventId ?? ''
