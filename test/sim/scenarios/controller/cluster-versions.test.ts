@@ -6,6 +6,7 @@
 import { describe, expect, it } from 'vitest'
 import type { BrokerError } from '../../../../src/broker/broker-error.ts'
 import type { Connection, Env } from '../../../../src/env/index.ts'
+import { FEATURES, listFeatures } from '../../../../src/metadata/features.ts'
 import { encodeRequest } from '../../../../src/protocol/frame.ts'
 import { DiallerHandshake } from '../../../../src/rpc/peer-handshake.ts'
 import {
@@ -61,7 +62,7 @@ const hello = (changes: Partial<PeerHello>): Uint8Array =>
     ...{ kind: 'PeerHello', versionMin: 1, versionMax: 1, clusterId: CLUSTER_ID, fromNodeId: 4 },
     ...{ fromDirectoryId: id('disk4'), fromIncarnationId: id('life4'), toNodeId: 1, purpose: 1 },
     nonce: id('nonce'),
-    features: [],
+    features: listFeatures(FEATURES),
     ...changes,
   })
 
@@ -116,7 +117,12 @@ describe('F-UPG: a node of another version', () => {
     const self = { clusterId: CLUSTER_ID, nodeId: 4, directoryId: id('disk4'), incarnationId: id('life4') }
     const key = proofKey(String(cluster.settings['cluster.secret']))
     const context = { isLoopback: false, nonce: id('nonce'), admits: () => null }
-    const handshake = new DiallerHandshake({ ...self, key }, context, 1, 'control')
+    const handshake = new DiallerHandshake(
+      { ...self, key, features: listFeatures(FEATURES) },
+      context,
+      1,
+      'control',
+    )
     let step = handshake.start()
     while (step.kind === 'send') {
       const count = frames.length
