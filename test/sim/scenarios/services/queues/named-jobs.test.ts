@@ -505,7 +505,7 @@ describe('outcomes', () => {
   })
 
   it.each([
-    ['a BigInt', 1n],
+    ['NaN', NaN],
     ['too large', 'x'.repeat(2_000_000)],
   ])('do not run a job again whose result is %s', async (_, result) => {
     const { world, add, work, failureOf } = await start({ settings })

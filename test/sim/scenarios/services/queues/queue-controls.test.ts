@@ -39,7 +39,7 @@ describe('cancelling', () => {
       await world.moveByBackup()
       const { version, groups } = world.backup.manifest
       const { marks, ranges } = groups.find(({ groupId }) => groupId === 'q').offsets[0].delivery
-      expect([version, marks.length > 0]).toEqual([5, true])
+      expect([version, marks.length > 0]).toEqual([6, true])
       expect(ranges.filter(({ state }) => state === CANCELLED_STATE)).toEqual([])
       await world.leap(DAY_MS + 20_000)
       expect(sorted(await world.work(8000, { concurrency: 200 }))).toEqual(
