@@ -117,6 +117,8 @@ class Member {
       const options = {
         concurrency: CONCURRENCY,
         signal: this.#stop.signal,
+        // A grace of 26 ms, which some calls outlast.
+        drainTimeoutMs: 52,
         ...(round % 3 === 1 ? {} : retries),
       }
       await this.consumer
@@ -145,6 +147,8 @@ class Member {
       await (random.chance(0.5) && !signal.aborted ? Promise.race([work, untilAborted(signal)]) : work)
     } catch (error) {
       history.counts.aborts++
+      // Some handlers return when their signal aborts.
+      if (random.chance(0.5)) return
       throw error
     } finally {
       history.running[partition] = null

@@ -100,12 +100,16 @@ it.each([
   expect([...new Set(counts)]).toEqual([IDS.length])
 })
 
-it('lists the other groups while a partition of the coordinators has no leader', async () => {
+it('lists the other groups only on request while a partition of the coordinators has no leader', async () => {
   const { cluster, admin, victim } = await start(IDS, { 'offsets.topic.replication.factor': '1' })
   const isOnVictim = (id) => cluster.partition(TOPICS[0], partitionOfKey(id, 3)).leader === victim.id
   const expected = IDS.filter((id) => !isOnVictim(id))
   expect(expected).toHaveLength(6)
   cluster.kill(victim, 'crash')
   await cluster.pass(3 * SESSION_MS)
-  expect((await cluster.run(admin.listGroups(CALL))).map(({ groupId }) => groupId)).toEqual(expected)
+  await expect(cluster.run(admin.listGroups(CALL))).rejects.toMatchObject({
+    code: 'COORDINATOR_NOT_AVAILABLE',
+  })
+  const listed = await cluster.run(admin.listGroups({ ...CALL, onIncomplete() {} }))
+  expect(listed.map(({ groupId }) => groupId)).toEqual(expected)
 })
