@@ -162,7 +162,8 @@ class Member {
     }
     state.hasFailed = false
     history.handled[partition].add(offset)
-    if (!isSought) state.next = offset + 1
+    // A call that returns after its abort is unfinished, so its record comes again.
+    if (!isSought && !signal.aborted) state.next = offset + 1
     if (!history.isCalm && random.chance(0.005)) this.setPaused(partition, true)
   }
 }
