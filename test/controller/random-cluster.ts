@@ -74,7 +74,12 @@ export class RandomCluster {
       await cluster.#join(id)
       await cluster.#beat(id, {})
     }
-    const configs = { 'min.insync.replicas': '2', 'unclean.leader.election.enable': String(allowsUnclean) }
+    // The model reports no logs, so it needs the elections that compare none. log-elections.test.ts has the others.
+    const configs = {
+      durability: 'memory',
+      'min.insync.replicas': '2',
+      'unclean.leader.election.enable': String(allowsUnclean),
+    }
     await test.controller.createTopics({
       topics: [topicRequest(TOPIC, { numPartitions: PARTITIONS, replicationFactor: 3, configs })],
       timeoutMs: 1000,
