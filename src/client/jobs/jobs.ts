@@ -526,7 +526,7 @@ export class Jobs<V = unknown, R = unknown> {
   ): CapturedRecord<Payload, V> {
     const [own, attempts] = [ownHeaders(options.headers, this.name), attemptHeaders(options)]
     const headers = attempts.length === 0 ? own : [...(own ?? []), ...attempts]
-    return producer.holdBack({ topic: this.name, key, value: value ?? (null as V), headers })!
+    return producer.holdBack({ topic: this.name, key, value: value ?? null, headers })!
   }
 
   /** Runs a call on the whole queue, once that is set up. */

@@ -24,7 +24,7 @@ beforeAll(async () => {
   client = cluster.client('admin')
   admin = client.admin()
   await call('createTopics', [{ name: 'keep', assignments: [[1, 2]] }])
-  await cluster.run(client.producer().sendAll([keep, keep]))
+  await cluster.run(client.producer().sendAll([keep, keep].map((place) => ({ ...place, value: null }))))
   await call('alterGroupOffsets', 'idle', [{ ...keep, offset: 1 }])
   await cluster.run(client.consumer({ group: 'busy', topics: ['keep'] }).ready())
   // Broker 1 still leads, but is no longer the preferred leader.
