@@ -3,7 +3,13 @@
  * the group sizes, which Kafka does not bound.
  */
 import { DEFAULT_GROUP_CONFIG, MIGRATION_POLICIES, type GroupConfig } from '../../coordinator/group-config.ts'
-import { intConfig, listConfig, wordConfig, type ConfigOf } from '../../metadata/config-table.ts'
+import {
+  intConfig,
+  listConfig,
+  wordConfig,
+  type ConfigEntries,
+  type ConfigOf,
+} from '../../metadata/config-table.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../metadata/limits.ts'
 
 const MINUTE_MS = 60_000
@@ -59,7 +65,8 @@ export const groupSettingsShape = {
     max: MINUTES_MAX,
     fallback: String(DEFAULTS.offsetsRetentionMs / MINUTE_MS),
     update: 'read-only',
-    documentation: 'How long the offsets of an empty group are kept.',
+    documentation:
+      'How long the offsets of an empty group are kept. If it is not set, they also stay while their records do, for up to a year.',
   }),
   offsetsRetentionCheckMs: intConfig({
     name: 'offsets.retention.check.interval.ms',
@@ -200,7 +207,7 @@ export const groupSettingsShape = {
 export type GroupSettings = ConfigOf<typeof groupSettingsShape>
 
 /** Extracts the settings that the group state machines use. */
-export function toGroupConfig(settings: GroupSettings): GroupConfig {
+export function toGroupConfig(settings: GroupSettings & { readonly given: ConfigEntries }): GroupConfig {
   return {
     sessionTimeoutMsMin: Math.max(1, settings.sessionTimeoutMsMin),
     sessionTimeoutMsMax: settings.sessionTimeoutMsMax,
@@ -217,6 +224,7 @@ export function toGroupConfig(settings: GroupSettings): GroupConfig {
     shareGroupSizeMax: settings.shareGroupSizeMax,
     offsetMetadataBytesMax: settings.offsetMetadataBytesMax,
     offsetsRetentionMs: settings.offsetsRetentionMinutes * MINUTE_MS,
+    keepsOffsetsWithRecords: !settings.given.has(groupSettingsShape.offsetsRetentionMinutes.name),
     offsetsRetentionCheckMs: settings.offsetsRetentionCheckMs,
   }
 }

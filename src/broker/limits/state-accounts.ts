@@ -15,6 +15,8 @@ import type { Owner, SharedBudget } from './shared-budget.ts'
  */
 const NEW_ITEMS_FRACTION = 0.8
 export const NEW_PARTS_FRACTION = 0.9
+/** From this fraction of a share or of a count limit on, the state that is kept only while there is space is removed. */
+const SHED_FRACTION = 0.7
 /**
  * A user that is over its memory share may keep writing its existing items, such as groups, until they have grown by this
  * fraction. A user can be over its share because a share shrinks when other users take more.
@@ -41,6 +43,8 @@ export interface ChargedStateKind<Key> {
   readonly countLimit?: { readonly count: number; readonly setting: string }
   /** Whether the item's shard is close to a limit of its own. Clients can fill one shard through their choice of IDs. */
   isCrowded?(key: Key): boolean
+  /** Begins to remove the items that are kept only while there is space. */
+  shed?(): void
   /**
    * True if the charged items are partition logs. A user may then never exceed its memory share, because writes only ever grow a
    * log. Also, no user is charged for the size that a log had when it was loaded from disk, because a log has many writers.
@@ -167,6 +171,14 @@ export class StateAccounts {
     }
     for (const owner of this.#overdrafts.keys())
       if (this.#budget.usedBy(owner) === 0) this.#overdrafts.delete(owner)
+    const isShort = [null, this.#budget.findLargestUser()].some(
+      (owner) => this.#budget.usedBy(owner) >= this.#budget.shareOf(owner) * SHED_FRACTION,
+    )
+    for (const [kind, { totals }] of this.#books) {
+      const countMax = (kind.countLimit?.count ?? Infinity) * SHED_FRACTION
+      if (isShort || [...totals].some(([owner, { count }]) => owner !== null && count >= countMax))
+        kind.shed?.()
+    }
   }
 
   /** Starts to track an item that no request has created here, such as a group loaded from a log. Returns whether the item exists. */

@@ -5,6 +5,7 @@
 import type { NodeParts } from '../../broker/service.ts'
 import { GROUP_CODEC } from './state/group-codec.ts'
 import { GroupShard } from './state/group-shard.ts'
+import { EARLIEST, LIST_OFFSETS, listOffsets } from '../../broker/calls/leader-offsets.ts'
 import type { CommittedPosition } from './state/offset-store.ts'
 import type { CoordinatorRecord } from './state/records/coordinator-record.ts'
 import type { NoShard } from '../../coordinator/runtime.ts'
@@ -28,7 +29,7 @@ export interface GroupCoordinationPorts {
 }
 
 export type GroupCoordinationParts = RetentionParts &
-  Pick<NodeParts, 'config' | 'image' | 'partitions' | 'controller'>
+  Pick<NodeParts, 'config' | 'image' | 'partitions' | 'controller' | 'calls'>
 
 export class GroupCoordination {
   /** Called once a share group's deletion is committed. DeleteGroups waits for the returned promise. */
@@ -39,7 +40,7 @@ export class GroupCoordination {
 
   constructor(
     ports: GroupCoordinationPorts,
-    { config, image, partitions, controller, retention }: GroupCoordinationParts,
+    { config, image, partitions, controller, retention, calls }: GroupCoordinationParts,
   ) {
     this.#image = image
     const groupConfig = toGroupConfig(config)
@@ -64,6 +65,7 @@ export class GroupCoordination {
           read,
           clock: retention.clock,
           confirmExpiry: () => retention.confirmExpiry('committed offsets'),
+          findLogStarts: (places) => listOffsets(calls, LIST_OFFSETS, places, { timestamp: EARLIEST }),
         }),
     })
   }

@@ -28,6 +28,9 @@ export const groupService: ServiceDefinition<
     const { userGroupsMax } = node.config
     const groupKind = {
       ...coordinatedBy(groups),
+      shed() {
+        for (const shard of groups.shards()) shard.shed()
+      },
       countLimit: {
         count: userGroupsMax === DERIVED ? Infinity : userGroupsMax,
         setting: 'max.groups.per.user',

@@ -146,9 +146,13 @@ export class GroupShard {
     return this.#sizes.groupIds()
   }
 
-  /** Whether the offsets use more than three quarters of the shard's memory limit. */
   get isCrowded(): boolean {
-    return this.#offsets.bytes > OFFSETS_BYTES_MAX * 0.75
+    return this.#offsets.isCrowded
+  }
+
+  /** Removes the offsets that are kept only because their records are. */
+  shed(): void {
+    this.#housekeeping.shed()
   }
 
   loaded(): void {
@@ -176,9 +180,11 @@ export class GroupShard {
     for (const groupId of this.#groups.groupIds()) yield this.#groups.find(groupId)!
   }
 
-  /** The offsets of all groups, for metrics. They include writes that are not committed to the log yet. */
+  /** The offsets that are not dormant, for metrics. They include writes that are not committed to the log yet. */
   committedOffsets(): IterableIterator<CommittedPosition> {
-    return this.#offsets.places(this.#context.image())
+    const { image, config } = this.#context
+    const expiry = { image: image(), nowMs: this.#time.judgeMs(), retentionMs: config.offsetsRetentionMs }
+    return this.#offsets.places((groupId) => this.#groups.find(groupId), expiry)
   }
 
   // Members of the classic protocol

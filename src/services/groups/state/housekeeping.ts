@@ -5,6 +5,7 @@
  * Invariants (docs/development/faults.md):
  * - G7: offsets expire only after no member has subscribed to their topic for the retention period (offset-store.ts). The period
  *   is measured by a clock that ignores forward jumps of the wall clock (retention-clock.ts, CG-5).
+ * - By default an offset also outlives its record, unless memory is short or a year has passed.
  * - A group is removed no earlier than its last offset, and never while it has members.
  *
  * A round is done in slices, so that a shard with a great many offsets does not stop the rest of the broker.
@@ -14,6 +15,7 @@ import type { Cancel } from '../../../env/index.ts'
 import type { CoordinatorRecord } from './records/coordinator-record.ts'
 import type { GroupContext } from './group-context.ts'
 import type { GroupRegistry } from './group-registry.ts'
+import { LogStarts } from './log-starts.ts'
 import type { OffsetStore } from './offset-store.ts'
 import type { RetentionClock } from '../../../coordinator/retention-clock.ts'
 import type { ConfirmExpiry } from '../../../base/expiry.ts'
@@ -30,21 +32,38 @@ export class Housekeeping {
   readonly #groups: GroupRegistry
   readonly #offsets: OffsetStore
   readonly #time: RetentionClock
+
+  readonly #starts: LogStarts
   #cancel: Cancel | null = null
+  /** Whether the next round removes all dormant offsets. */
+  #isShedding = false
+  #shedAtMs = -Infinity
 
   constructor(context: GroupContext, groups: GroupRegistry, offsets: OffsetStore, time: RetentionClock) {
+    this.#starts = new LogStarts(context)
     this.#context = context
     this.#groups = groups
     this.#offsets = offsets
     this.#time = time
   }
 
-  /** Schedules the next cleanup round, one interval from now. */
-  start(): void {
-    const { config } = this.#context
-    this.#cancel = scheduleExpiryCheck(this.#context, config.offsetsRetentionCheckMs, (confirm) =>
-      this.#cleanSlice(this.#groupIds(), confirm),
-    )
+  /** Schedules the next cleanup round. */
+  start(delayMs = this.#context.config.offsetsRetentionCheckMs): void {
+    this.#cancel = scheduleExpiryCheck(this.#context, delayMs, (confirm) => {
+      this.#isShedding ||= this.#offsets.isCrowded
+      this.#cleanSlice(this.#groupIds(), confirm)
+    })
+  }
+
+  /** Removes the dormant offsets now, because memory is short. It does so at most once in each check interval. */
+  shed(): void {
+    const { clock, config } = this.#context
+    const isRecent = clock.monotonicMs() - this.#shedAtMs < config.offsetsRetentionCheckMs
+    if (isRecent || this.#cancel === null || !config.keepsOffsetsWithRecords) return
+    this.#shedAtMs = clock.monotonicMs()
+    this.#isShedding = true
+    this.#cancel()
+    this.start(0)
   }
 
   stop(): void {
@@ -56,6 +75,8 @@ export class Housekeeping {
     for (let count = 0; count < GROUPS_PER_TURN; count++) {
       const next = groupIds.next()
       if (next.done === true) {
+        this.#isShedding = false
+        void this.#starts.refresh()
         this.start()
         return
       }
@@ -71,10 +92,15 @@ export class Housekeeping {
     })
     const groups = this.#groups
     const group = groups.find(groupId)
+    const { keepsOffsetsWithRecords } = this.#context.config
+    const mustShed = keepsOffsetsWithRecords && this.#isShedding
     const records: CoordinatorRecord[] = this.#offsets.expire(groupId, group, {
       image: this.#context.image(),
       ...expiry,
-      isSpared: (expiryMs) => this.#time.spares(expiryMs, expiry.retentionMs),
+      // Dormant offsets are normal at a load, so sparing them would leave a restarted broker without memory for new groups.
+      isSpared: (expiryMs) => !mustShed && this.#time.spares(expiryMs, expiry.retentionMs),
+      isDeleted:
+        keepsOffsetsWithRecords && !mustShed ? (...place) => this.#starts.isDeleted(...place) : undefined,
     })
     const keepsOffsets = this.#offsets.count(groupId) > records.length
     if (!keepsOffsets && (group === null || group.findDeleteFault() === null)) {

@@ -7,6 +7,8 @@
  * - G4: the offset returned for a partition is that of its last record. Only a record can lower or remove an
  *   offset.
  * - G7: an offset never expires while a member subscribes to its topic.
+ * - An offset is dormant once no member has subscribed to its topic for the retention period. Only a dormant offset expires. By
+ *   default it stays until its record is deleted, a year has passed, or memory is short (housekeeping.ts).
  * - CG-9: an offset is valid only for the topic that it was committed for. A topic that was deleted, and one
  *   that was recreated under the name, have no offsets, before their records are removed as well as after.
  *   The metadata image used for this check is never older than the image in which the offset was committed, because it includes
@@ -16,6 +18,7 @@
  * (before v5) is ignored, because the record version that stores it has no topic ID.
  */
 import { REDRIVE_GROUP_SUFFIX } from '../../../records/dead-letter-marks.ts'
+import type { Expiry } from '../../../base/expiry.ts'
 import { utf8Size } from '../../../bytes/utf8.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
@@ -52,6 +55,18 @@ export const OFFSETS_BYTES_MAX = 67_108_864
 const OFFSET_BYTES = 160
 const STORED_STRING_BYTES_MAX = 32_767
 
+const DORMANT_MS_MAX = 365 * 86_400_000
+
+type Subscriptions = Pick<Group, 'isEmpty' | 'emptySinceMs' | 'isSubscribedTo'>
+
+export interface ExpiryOptions extends Expiry {
+  readonly image: ClusterImage
+  /** Whether an offset stays although it seems to have expired at this time, because the clock may be wrong. */
+  readonly isSpared?: (expiryMs: number) => boolean
+  /** Whether the record at an offset is deleted. If given, a dormant offset stays until then, for up to a year. */
+  readonly isDeleted?: ((topic: TopicImage, partition: number, offset: number) => boolean) | undefined
+}
+
 export interface CommitOptions {
   readonly image: ClusterImage
   /** Whether topics are named by id, as from v10 on. */
@@ -83,6 +98,11 @@ export class OffsetStore {
   /** The estimated memory of all offsets, including pending ones. */
   get bytes(): number {
     return this.#bytes + this.#pending.bytes
+  }
+
+  /** Whether the offsets use more than three quarters of their memory limit. */
+  get isCrowded(): boolean {
+    return this.bytes > this.#bytesMax * 0.75
   }
 
   has(groupId: string): boolean {
@@ -200,13 +220,25 @@ export class OffsetStore {
     })
   }
 
-  /** All committed offsets in existing topics. Negative offsets, which kafkajs commits to reset a position, are skipped. */
-  *places(image: ClusterImage): IterableIterator<CommittedPosition> {
+  /**
+   * The committed offsets in existing topics that are not dormant. Negative offsets, which kafkajs commits to reset a position, are
+   * skipped.
+   */
+  *places(
+    findGroup: (groupId: string) => Subscriptions | null,
+    { image, nowMs, retentionMs }: ExpiryOptions,
+  ): IterableIterator<CommittedPosition> {
     for (const [groupId, topics] of this.#groups) {
+      const group = findGroup(groupId)
       for (const [topic, partitions] of topics) {
         const current = image.topicsByName.get(topic)
+        const isRead = isInUse(groupId, group, topic)
         for (const [partition, committed] of partitions)
-          if (isOf(current, committed) && committed.offset >= 0)
+          if (
+            isOf(current, committed) &&
+            committed.offset >= 0 &&
+            (isRead || nowMs < expiryOf(committed, group, retentionMs))
+          )
             yield { groupId, topic, partition, offset: committed.offset }
       }
     }
@@ -234,44 +266,33 @@ export class OffsetStore {
    * Returns the tombstones for a group's offsets that have expired or whose topic was deleted.
    *
    * @param group - Null if the group ID has only offsets, committed by clients that are not members.
-   * @param nowMs - Wall-clock time.
    */
   expire(
     groupId: string,
-    group: Pick<Group, 'isEmpty' | 'emptySinceMs' | 'isSubscribedTo'> | null,
-    {
-      image,
-      nowMs,
-      retentionMs,
-      isSpared,
-    }: { image: ClusterImage; nowMs: number; retentionMs: number; isSpared?: (expiryMs: number) => boolean },
+    group: Subscriptions | null,
+    { image, nowMs, retentionMs, isSpared, isDeleted }: ExpiryOptions,
   ): OffsetRecord[] {
-    const emptySinceMs = group?.emptySinceMs ?? 0
-    const hasMembers = group !== null && !group.isEmpty
-    // The offsets of a redrive group (which tracks the dead letters that were sent back to their queue) never expire, or dead
-    // letters that were already handled would be redriven again. They are removed with the dead-letter topic.
-    const isPermanent = isRedriveGroup(groupId)
+    const hasExpired = (offset: CommittedOffset, periodMs: number): boolean => {
+      const expiryMs = expiryOf(offset, group, periodMs)
+      return nowMs >= expiryMs && isSpared?.(expiryMs) !== true
+    }
     const records: OffsetRecord[] = []
     for (const [topic, partitions] of this.#groups.get(groupId) ?? []) {
       const current = image.topicsByName.get(topic)
       // Checked once per topic, because the check may visit every member.
-      const isRead = hasMembers && group.isSubscribedTo(topic)
+      const isRead = isInUse(groupId, group, topic)
       for (const [index, offset] of partitions) {
         // Skip a partition with a pending transactional offset, because a tombstone would remove that too.
         if (this.#pending.has({ group: groupId, topic, partition: index })) continue
-        if (!isOf(current, offset) || (!isRead && !isPermanent && isOld(offset)))
-          records.push(tombstone(groupId, topic, index))
+        const isRemoved =
+          !isOf(current, offset) ||
+          (!isRead &&
+            hasExpired(offset, retentionMs) &&
+            (isDeleted?.(current!, index, offset.offset) !== false || hasExpired(offset, DORMANT_MS_MAX)))
+        if (isRemoved) records.push(tombstone(groupId, topic, index))
       }
     }
     return records
-
-    function isOld({ expireTimestamp, commitTimestamp }: CommittedOffset): boolean {
-      const expiryMs =
-        expireTimestamp >= 0
-          ? Math.max(expireTimestamp, emptySinceMs)
-          : Math.max(commitTimestamp, emptySinceMs) + retentionMs
-      return nowMs >= expiryMs && isSpared?.(expiryMs) !== true
-    }
   }
 
   #findCommitFault(
@@ -336,6 +357,25 @@ export function rejectCommit(
     })
     return { name: requested.name, topicId: requested.topicId, partitions }
   })
+}
+
+/**
+ * Whether the group's offsets in the topic cannot expire. Those of a redrive group (which tracks the dead letters that were sent back
+ * to their queue) never do, or handled dead letters would be redriven again. They are removed with the dead-letter topic.
+ */
+function isInUse(groupId: string, group: Subscriptions | null, topic: string): boolean {
+  return isRedriveGroup(groupId) || (group !== null && !group.isEmpty && group.isSubscribedTo(topic))
+}
+
+function expiryOf(
+  { expireTimestamp, commitTimestamp }: CommittedOffset,
+  group: Subscriptions | null,
+  retentionMs: number,
+): number {
+  const emptySinceMs = group?.emptySinceMs ?? 0
+  return expireTimestamp >= 0
+    ? Math.max(expireTimestamp, emptySinceMs)
+    : Math.max(commitTimestamp, emptySinceMs) + retentionMs
 }
 
 function isRedriveGroup(groupId: string): boolean {

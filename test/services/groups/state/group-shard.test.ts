@@ -429,6 +429,53 @@ describe('a group of one protocol', () => {
   })
 })
 
+describe('dormant offsets, by default', () => {
+  const start = async () => {
+    const world = new TestShard(undefined, {
+      keepsOffsetsWithRecords: true,
+      offsetsRetentionCheckMs: DAY_MS / 4,
+    })
+    await world.commitOffset('g', 5)
+    return world
+  }
+  const reported = (world) => Array.from(world.shard.committedOffsets(), ({ groupId }) => groupId)
+
+  test.each([
+    [undefined, 365],
+    [0, 365],
+    [5, 365],
+    [6, 7],
+  ])('G7: stay with a log start of %s for %i days', async (logStart, days) => {
+    const world = await start()
+    world.logStarts = { 'orders-0': logStart }
+    await world.runFor(days * DAY_MS - 1)
+    expect(await world.offsets('g')).toEqual({ 'orders-0': 5 })
+    await world.runFor(DAY_MS)
+    expect(await world.offsets('g')).toEqual({})
+  })
+
+  test('leave the metrics, until the group commits again', async () => {
+    const world = await start()
+    await world.runFor(RETENTION_MS - 1)
+    expect(reported(world)).toEqual(['g'])
+    await world.runFor(1)
+    expect(reported(world)).toEqual([])
+    await world.commitOffset('g', 6)
+    expect(reported(world)).toEqual(['g'])
+  })
+
+  test('G7: are the only ones to go when memory is short, also just after a load', async () => {
+    const world = await start()
+    await world.runFor(2 * DAY_MS)
+    await world.commitOffset('recent', 1)
+    await world.runFor(6 * DAY_MS)
+    world.failOver()
+    world.shard.shed()
+    await world.runFor(10)
+    expect([await world.offsets('g'), await world.offsets('recent')]).toEqual([{}, { 'orders-0': 1 }])
+  })
+})
+
 describe('housekeeping', () => {
   test('G7: offsets of a simple group go after the retention, and not before', async () => {
     const world = new TestShard()

@@ -142,7 +142,7 @@ describe('OffsetStore.commit() and query()', () => {
     const { errors } = commit(store, 'g', [topicOf('orders', partitionOf(0, -2), partitionOf(1, -1))])
     expect(errors).toEqual(codes('NONE', 'NONE'))
     expect(offsets(store, 'g')).toEqual({ 'orders-0': -2, 'orders-1': -1 })
-    expect([...store.places(IMAGE)]).toEqual([])
+    expect([...store.places(() => null, { image: IMAGE, nowMs: 0, retentionMs: Infinity })]).toEqual([])
   })
 
   test('metadata may take as many bytes as allowed', () => {

@@ -31,6 +31,8 @@ export class TestShard {
   wallOffMs = 0
   /** Largest write that the log takes. */
   batchBytesMax = 1_048_588
+  /** The log start offsets that leaders report, by `topic-partition`. */
+  logStarts = {}
   /** Whether batches are committed at once. */
   commitsAtOnce = true
   readonly #batches: { key: Uint8Array; value: Uint8Array | null }[][] = []
@@ -47,7 +49,12 @@ export class TestShard {
     topics: Parameters<typeof imageWith>[0] = { orders: 3, visits: 1 },
     config: Partial<GroupConfig> = {},
   ) {
-    this.config = { ...DEFAULT_GROUP_CONFIG, initialRebalanceDelayMs: 0, ...config }
+    this.config = {
+      ...DEFAULT_GROUP_CONFIG,
+      initialRebalanceDelayMs: 0,
+      keepsOffsetsWithRecords: false,
+      ...config,
+    }
     this.image = imageWith(topics)
     this.shard = this.#open()
   }
@@ -203,6 +210,12 @@ export class TestShard {
       ...{ clock, random: env.random, logger: this.logger, config: this.config },
       image: () => this.image,
       batchBytesMax: () => this.batchBytesMax,
+      findLogStarts: (places) =>
+        Promise.resolve(
+          places
+            .map((place) => ({ ...place, offset: this.logStarts[`${place.topic}-${place.partition}`] }))
+            .filter(({ offset }) => offset !== undefined),
+        ),
       write: (records) => this.#write(shard, life, records),
       read: () => this.#write(shard, life, []),
     })

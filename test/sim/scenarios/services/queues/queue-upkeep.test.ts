@@ -7,7 +7,9 @@ const numbered = (count) => Array.from({ length: count }, (_, at) => `job ${at}`
 
 describe('a redrive', () => {
   it('J4: repeats no handled dead letter after other offsets have expired', async () => {
-    const world = await QueueWorld.start({ settings: { 'offsets.retention.check.interval.ms': '500' } })
+    const world = await QueueWorld.start({
+      settings: { 'offsets.retention.minutes': '10080', 'offsets.retention.check.interval.ms': '500' },
+    })
     const { admin } = world
     await world.send(['paid', 'fraud'])
     await world.work(2000, { isBad: () => true })

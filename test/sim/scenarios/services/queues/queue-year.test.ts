@@ -23,7 +23,9 @@ const NAME_COUNT = 20
 
 it('J7: runs every job and tick once in 400 days, with restarts and a restore, and its state levels off', async () => {
   const random = new Prng(seedFromEnv('queue year'), 'year')
-  const world = await QueueWorld.start({ settings: { 'offsets.retention.check.interval.ms': '2000' } })
+  const world = await QueueWorld.start({
+    settings: { 'offsets.retention.minutes': '10080', 'offsets.retention.check.interval.ms': '2000' },
+  })
   const firstTickMs = Math.ceil((world.nowMs() + DAY_MS) / WEEK_MS) * WEEK_MS
   /** The earliest start of each job that must succeed. */
   const expected = new Map()
