@@ -94,7 +94,7 @@ function grow(
       `Number of partitions is ${requested}, at most ${PARTITIONS_PER_TOPIC_MAX} are allowed in a topic`,
     )
   }
-  checkDeduplication(topic, context)
+  checkKeyedState(topic, context)
   checkedGrowth(image, addedCount, requested - currentCount)
   const assignments =
     request.assignments === null
@@ -107,15 +107,21 @@ function grow(
 }
 
 /**
- * Rejects adding partitions to a topic that deduplicates. A mirrored copy is exempt: it must follow its source, and receives no
- * record IDs from clients.
+ * Rejects adding partitions to a topic that checks IDs or key conditions, because each partition knows only its own. A mirrored
+ * copy is exempt: it must follow its source, and receives no records from clients.
  */
-function checkDeduplication({ id, name }: TopicImage, { image }: DecisionContext): void {
+function checkKeyedState({ id, name }: TopicImage, { image }: DecisionContext): void {
   const config = resolveTopicConfig([{ source: 'dynamic topic', entries: topicEntries(image, name) }])
-  if (config.deduplicationWindowMs === 0 || isCopy(image.mirrors.get(id))) return
+  const causes = [
+    config.deduplicationWindowMs > 0 &&
+      'IDs would move to partitions that do not know their duplicates. Set deduplication.window.ms=0, add the partitions, and set it again',
+    config.keyConditionEnable &&
+      'keys would move to partitions whose conditions do not know their records. Copy it to a larger topic; or, if every writer names the partition that has its key, set key.condition.enable=false, add the partitions, and set it again',
+  ].filter((cause) => cause !== false)
+  if (causes.length === 0 || isCopy(image.mirrors.get(id))) return
   throw new Rejection(
     'POLICY_VIOLATION',
-    `Cannot add partitions to topic ${quote(name)}: IDs would move to partitions that do not know their duplicates. Set deduplication.window.ms=0, add the partitions, and set it again`,
+    `Cannot add partitions to topic ${quote(name)}: ${causes.join('. Also, ')}`,
   )
 }
 

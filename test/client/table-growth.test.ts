@@ -43,12 +43,15 @@ async function start(partitions = 2) {
     run,
     open,
     grow: async (count) => {
-      await run(
-        cluster
-          .client('admin')
-          .admin()
-          .createPartitions([{ name: 't', count }]),
+      const admin = cluster.client('admin').admin()
+      const check = (isOn) =>
+        run(admin.alterConfigs([{ type: 'topic', name: 't', set: { 'key.condition.enable': isOn } }]))
+      await expect(run(admin.createPartitions([{ name: 't', count }]))).rejects.toThrow(
+        /set key.condition.enable=false/,
       )
+      await check(false)
+      await run(admin.createPartitions([{ name: 't', count }]))
+      await check(true)
       await cluster.pass(200)
     },
     balances: async () => Object.fromEntries((await run(open())).table),

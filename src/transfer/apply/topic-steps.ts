@@ -41,6 +41,8 @@ const REQUESTS_AT_ONCE = 8
 const RETAINING_GROUPS = 'retention.share.groups'
 const POLICY = 'cleanup.policy'
 const WINDOW = 'deduplication.window.ms'
+/** The configs that must be off while partitions are added. */
+const KEYED_CHECKS = [WINDOW, 'key.condition.enable']
 
 /** How the declared queues use a topic. */
 interface Role {
@@ -340,11 +342,10 @@ async function planChanges(
     changed.length === 0
       ? []
       : [{ differences, run: () => admin.alterConfigs([{ type: 'topic', name, set }]) }]
-  // Partitions can be added only while deduplication is off. So add them after the config change if that change turns
-  // deduplication off, and otherwise before it.
-  const endsWindow = WINDOW in set && Number(set[WINDOW]) === 0
-  const growth = await planPartitions(client, declared, found, endsWindow)
-  if (endsWindow) pushAll(steps, growth)
+  // Add partitions after the config change if that change turns off a check that forbids them, and otherwise before it.
+  const ended = KEYED_CHECKS.filter((key) => key in set && /^(null|false|0+)$/i.test(String(set[key]).trim()))
+  const growth = await planPartitions(client, declared, found, ended)
+  if (ended.length > 0) pushAll(steps, growth)
   else replaceRange(steps, 0, 0, growth)
   // If the file declares `retention.share.groups`, the list is final: no queue is added to it.
   return {
@@ -402,7 +403,7 @@ async function planPartitions(
   client: Client,
   declared: DeclaredTopic,
   found: TopicListing,
-  endsWindow: boolean,
+  ended: readonly string[],
 ): Promise<Step[]> {
   const { name, partitions: count = found.partitions } = declared
   const path = [...declared.path, 'partitions']
@@ -416,7 +417,8 @@ async function planPartitions(
   await located(
     { path },
     validation.catch((error: unknown) => {
-      if (!endsWindow || !String(error).includes(WINDOW)) throw error
+      const named = KEYED_CHECKS.filter((key) => String(error).includes(key))
+      if (named.length === 0 || named.some((key) => !ended.includes(key))) throw error
     }),
   )
   const detail = describeChange('partitions', found.partitions, count)
