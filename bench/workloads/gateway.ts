@@ -18,6 +18,8 @@ const TOY_DIVISOR = 200
 const NAMES = { ws: 'bare ws', topic: 'event stream', 'own key': 'one key' } as const
 const SETTINGS = {
   'http.gateway.enable': 'true',
+  'http.gateway.post.topics': '*',
+  'http.gateway.stream.topics': '*',
   'max.connections': '12000',
   'max.connections.per.ip': '12000',
   'max.connection.creation.rate': '100000',

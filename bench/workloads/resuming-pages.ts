@@ -47,7 +47,11 @@ function pagesCase(
       const broker = await BrokerProcess.start(context, {
         directory,
         main,
-        settings: { 'http.gateway.enable': 'true' },
+        settings: {
+          'http.gateway.enable': 'true',
+          'http.gateway.post.topics': '*',
+          'http.gateway.stream.topics': '*',
+        },
       })
       const client = new Client({ bootstrap: broker.bootstrap })
       const pages = Array.from(

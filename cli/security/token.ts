@@ -50,7 +50,7 @@ export function tokenCommand(context: Context): Command {
         secret: await findSecret(context, flags),
         user,
         topics: flags.topic,
-        keys: flags.key,
+        ...(flags.key !== undefined && { keys: flags.key }),
         groups: flags.group,
         transactionalIds: flags.transactionalId,
         operations: operations as TokenOperation[] | undefined,

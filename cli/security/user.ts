@@ -65,7 +65,7 @@ export function userCommand(context: Context): Command {
   const remove = user
     .command('delete')
     .summary('delete a user')
-    .description("Delete a user's credentials and revoke its tokens. Its ACLs and password sessions remain.")
+    .description("Delete a user's credentials, revoke its tokens and end its sessions. Its ACLs remain.")
     .argument('<user>', 'user name')
     .addOption(mechanismOption())
   addConnectOptions(remove).action((name: string, flags: UserFlags) =>

@@ -3,8 +3,8 @@
 /** The value of a record in a job's `outcomeStream`, after `JSON.parse`. `R` is the job's result, and `P` its progress. */
 export type JobOutcome<R = unknown, P = unknown> = {
   /**
-   * The offset of the job. The jobs of one name share a stream, and a replaced job that was running still reports its own result. An
-   * offset below that of the job that a page follows belongs to an older job, and a higher one to a newer job.
+   * The offset of the job. A higher one than that of the job that a page follows belongs to a replacement or a redrive. A replaced
+   * job that was running still reports its own result.
    */
   readonly offset?: number
 } & (
@@ -15,6 +15,10 @@ export type JobOutcome<R = unknown, P = unknown> = {
       /** Why the result could not be stored. */
       readonly error?: string
     }
-  | { readonly state: 'failed'; readonly error: string }
+  | {
+      readonly state: 'failed'
+      /** With a token for keys: the message of a `RejectError`, or a fixed text. */
+      readonly error: string
+    }
   | { readonly state: 'cancelled' }
 )

@@ -1,12 +1,14 @@
 /**
  * AlterUserScramCredentials (KIP-554). The metadata log stores the salt and two derived keys. It never stores the salted
- * password, which would be sufficient to log in. Deleting a user's last credential also revokes its tokens.
+ * password, which would be sufficient to log in. Deleting a user's last credential also revokes its tokens, and
+ * retires the passwords that the settings have for it.
  */
 import { HASH_BYTES, type Cryptography } from '../env/crypto.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
+import { ANY_PASSWORD, fingerprintOf } from '../security/password-fingerprint.ts'
 import {
   deriveKeys,
   findScramVariant,
@@ -25,20 +27,35 @@ type StoredKeys = Omit<ScramKeys, 'clientKey'>
 const CHANGES_PER_REQUEST_MAX = 1000
 const NAME_LENGTH_MAX = 255
 const SALT_BYTES_MAX = 128
+/** How many retired passwords are remembered for one user. */
+const RETIRED_PASSWORDS_MAX = 16
 
 export interface CredentialChanges extends Request {
   /** The derived keys of each upsertion. There is no entry if its mechanism or salted password is invalid. */
   readonly keys: ReadonlyMap<Change, StoredKeys>
+  /** The fingerprints of the passwords that the settings have for each user of a deletion. */
+  readonly configured: ReadonlyMap<string, readonly string[]>
   /** The time of the request, on the wall clock. */
   readonly nowMs: number
 }
 
-/** Derives the keys in advance, because a decision is synchronous. */
+/**
+ * Derives the keys in advance, because a decision is synchronous.
+ *
+ * @param findConfigured - Returns a user's passwords in the settings, or null if this node cannot know them.
+ */
 export async function withDerivedKeys(
   cryptography: Cryptography,
   request: Request,
   nowMs: number,
+  findConfigured: (user: string) => readonly string[] | null = () => [],
 ): Promise<CredentialChanges> {
+  const configured = new Map<string, readonly string[]>()
+  for (const { name } of request.deletions.slice(0, CHANGES_PER_REQUEST_MAX)) {
+    if (configured.has(name)) continue
+    const fingerprints = findConfigured(name)?.map((password) => fingerprintOf(cryptography, name, password))
+    configured.set(name, fingerprints === undefined ? [ANY_PASSWORD] : await Promise.all(fingerprints))
+  }
   const keys = new Map<Change, StoredKeys>()
   for (const upsertion of request.upsertions.slice(0, CHANGES_PER_REQUEST_MAX)) {
     const hash = findScramVariant(upsertion.mechanism)?.hash
@@ -52,7 +69,7 @@ export async function withDerivedKeys(
     else if (saltedPassword.length > 0)
       keys.set(upsertion, await deriveKeys(cryptography, hash, saltedPassword))
   }
-  return { ...request, keys, nowMs }
+  return { ...request, keys, configured, nowMs }
 }
 
 export function rejectCredentialChanges(
@@ -89,7 +106,14 @@ export const alterScramCredentials: Operation<CredentialChanges, Response> = {
       records.push(record)
       const isDeleted =
         record.kind === 'removeUserScramCredential' && image.scramCredentials.get(user)?.size === 1
-      if (isDeleted) records.push({ kind: 'tokenRevocation', name: user, revokedAtMs: request.nowMs })
+      if (isDeleted) {
+        const retired = new Set([
+          ...(request.configured.get(user) ?? []),
+          ...(image.retiredPasswords.get(user) ?? []),
+        ])
+        const retiredPasswords = [...retired].slice(0, RETIRED_PASSWORDS_MAX)
+        records.push({ kind: 'tokenRevocation', name: user, revokedAtMs: request.nowMs, retiredPasswords })
+      }
       return { user, ...SUCCESS }
     })
     return { records, response: { throttleTimeMs: 0, results } }

@@ -179,6 +179,8 @@ export interface ListenOptions {
    * request without `Origin` does not come from a page.
    */
   readonly origins: readonly string[]
+  /** As `origins`, but only for a request that addresses this machine by loopback. */
+  readonly loopbackOrigins?: readonly string[]
   /** Allows additional origins. Called only if the `Host` header names this port; see `hosts`. */
   readonly isOwnOrigin?: (origin: string, host: string) => boolean
   /**
@@ -290,7 +292,7 @@ export interface HttpRequest {
   readonly tls?: TlsPeer | undefined
   /** Whether a browser sent the request to a host name that is not this listener's, as after DNS rebinding. */
   readonly isFromForeignPage?: boolean | undefined
-  /** Whether the request's `Origin` is one of `ListenOptions.origins`. */
+  /** Whether the request's `Origin` is allowed by `ListenOptions.origins` or `loopbackOrigins`. */
   readonly hasAllowedOrigin?: boolean | undefined
 }
 

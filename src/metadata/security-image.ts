@@ -35,6 +35,8 @@ export interface SecurityImage {
   readonly scramCredentials: ShardedMap<ReadonlyMap<number, ScramCredentialImage>>
   /** By user name: tokens issued up to this time, on the wall clock, are invalid. */
   readonly tokenRevocations: ShardedMap<number>
+  /** By user name: the fingerprints of the settings' passwords that are invalid, because the user was deleted. */
+  readonly retiredPasswords: ShardedMap<readonly string[]>
 }
 
 export const EMPTY_SECURITY: SecurityImage = {
@@ -42,6 +44,7 @@ export const EMPTY_SECURITY: SecurityImage = {
   quotas: ShardedMap.empty(),
   scramCredentials: ShardedMap.empty(),
   tokenRevocations: ShardedMap.empty(),
+  retiredPasswords: ShardedMap.empty(),
 }
 
 type ScramRecord = RecordOfKind<'userScramCredential' | 'removeUserScramCredential'>
@@ -52,6 +55,7 @@ export class SecurityBuilder {
   #quotas: ShardedMapDraft<EntityQuotas> | undefined
   #credentials: ShardedMapDraft<ReadonlyMap<number, ScramCredentialImage>> | undefined
   #revocations: ShardedMapDraft<number> | undefined
+  #retired: ShardedMapDraft<readonly string[]> | undefined
 
   constructor(base: SecurityImage) {
     this.#base = base
@@ -93,9 +97,12 @@ export class SecurityBuilder {
   }
 
   /** Applies a revocation. The time never decreases, so a controller whose clock is behind cannot make a revoked token valid again. */
-  revokeTokens({ name, revokedAtMs }: RecordOfKind<'tokenRevocation'>): void {
+  revokeTokens({ name, revokedAtMs, retiredPasswords }: RecordOfKind<'tokenRevocation'>): void {
     this.#revocations ??= this.#base.tokenRevocations.edit()
     this.#revocations.set(name, Math.max(revokedAtMs, this.#revocations.get(name) ?? -Infinity))
+    if (retiredPasswords.length === 0) return
+    this.#retired ??= this.#base.retiredPasswords.edit()
+    this.#retired.set(name, retiredPasswords)
   }
 
   finish(): SecurityImage {
@@ -104,8 +111,19 @@ export class SecurityBuilder {
       quotas: this.#quotas?.freeze() ?? this.#base.quotas,
       scramCredentials: this.#credentials?.freeze() ?? this.#base.scramCredentials,
       tokenRevocations: this.#revocations?.freeze() ?? this.#base.tokenRevocations,
+      retiredPasswords: this.#retired?.freeze() ?? this.#base.retiredPasswords,
     }
   }
+}
+
+/** The users that were deleted between two images, even if they have been created again. */
+export function findDeletedUsers(before: SecurityImage, after: SecurityImage): string[] {
+  return [...before.scramCredentials.keysChangedIn(after.scramCredentials)].filter(
+    (name) =>
+      before.scramCredentials.has(name) &&
+      (!after.scramCredentials.has(name) ||
+        before.tokenRevocations.get(name) !== after.tokenRevocations.get(name)),
+  )
 }
 
 class AclBuilder {

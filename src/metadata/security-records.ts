@@ -1,4 +1,5 @@
 /** Metadata records for ACLs, client quotas and SCRAM credentials, in Kafka's layouts.  */
+import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import {
   array,
   bool,
@@ -50,6 +51,8 @@ export const UserScramCredentialRecord = message('UserScramCredentialRecord', VE
 export const TokenRevocationRecord = message('TokenRevocationRecord', VERSIONS, {
   name: string(),
   revokedAtMs: int64(),
+  // The fingerprints of the settings' passwords that ended with the user's deletion. 0.8.0 skips the field.
+  retiredPasswords: array(string(), { tag: OWN_TAG_FIRST }),
 })
 
 export const RemoveUserScramCredentialRecord = message('RemoveUserScramCredentialRecord', VERSIONS, {

@@ -74,7 +74,12 @@ function* securityRecords(image: ClusterImage): IterableIterator<MetadataRecordI
       yield { kind: 'userScramCredential', name, mechanism, ...credential }
   }
   for (const [name, revokedAtMs] of sorted(image.tokenRevocations))
-    yield { kind: 'tokenRevocation', name, revokedAtMs }
+    yield {
+      kind: 'tokenRevocation',
+      name,
+      revokedAtMs,
+      retiredPasswords: image.retiredPasswords.get(name) ?? [],
+    }
 }
 
 /** The encoded records of `image`. */

@@ -18,8 +18,11 @@ export interface TokenOptions {
   /** The user whose ACLs and quotas apply. The token can only narrow that user's permissions. */
   readonly user: string
   readonly topics: readonly string[]
-  /** Limits the token to records with exactly these keys, 1 to 100. Only event streams accept such a token. Default: every key. */
-  readonly keys?: readonly string[] | undefined
+  /**
+   * Limits the token to records with exactly these keys, 1 to 100. Only event streams accept such a token. Leave it out for every key;
+   * `undefined` is an error.
+   */
+  readonly keys?: readonly string[]
   /** Default: none. */
   readonly groups?: readonly string[] | undefined
   /** Default: none. */
@@ -56,6 +59,10 @@ export async function createToken(options: TokenOptions): Promise<string> {
   const secret = options.secret.trim()
   if (secret.length < TOKEN_SECRET_LENGTH_MIN || secret.includes(','))
     throw invalid(`the secret must have at least ${TOKEN_SECRET_LENGTH_MIN} characters and no comma`)
+  if ('keys' in options && (options.keys as unknown) === undefined)
+    throw invalid(
+      'keys is undefined, and the token would read every record. Pass the keys, or leave the option out',
+    )
   const scope = {
     topics,
     groups,

@@ -6,6 +6,8 @@ import { idText } from './record-ids.ts'
 export const JOB_NAME_HEADER = 'millrace-job-name'
 /** The header that makes a named record replace an unfinished job of the same name, instead of being rejected. */
 export const JOB_REPLACES_HEADER = 'millrace-job-replaces'
+/** The header of a redriven job with a name: the offset of the job that first failed. */
+export const JOB_REDRIVES_HEADER = 'millrace-job-redrives'
 export const NAME_BYTES_MAX = 256
 
 /** A record with a name, in a batch that is being appended. */

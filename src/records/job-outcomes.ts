@@ -6,7 +6,7 @@ import { readJson, writeJson } from '../base/json-text.ts'
 import type { JobOutcome } from '../base/job-outcome.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from './batch-builder.ts'
-import { isReplacement } from './job-names.ts'
+import { isReplacement, JOB_REDRIVES_HEADER } from './job-names.ts'
 
 /** The header that marks a record of progress, so that a broker can index the topic without parsing values. */
 export const PROGRESS_HEADER = 'millrace-job-progress'
@@ -34,6 +34,10 @@ export type StoredOutcome = JobOutcome &
   Pick<JobIdentity, 'partition' | 'offset' | 'timestamp'> & {
     readonly deliveryCount: number
     readonly isReplacement?: true
+    /** For a redriven job: the offset of the job that first failed. */
+    readonly redrives?: number
+    /** For a job that its handler rejected: the part of `error` that its user may read. */
+    readonly userError?: string
   }
 
 const encoder = new TextEncoder()
@@ -55,10 +59,11 @@ export function outcomeKey({ topic, partition, offset, timestamp, name }: JobIde
 export function outcomeRecord(
   job: JobIdentity,
   deliveryCount: number,
-  report: JobOutcome,
+  report: JobOutcome & Pick<StoredOutcome, 'userError'>,
   nowMs: number,
 ): RecordInput & { readonly headers: readonly RecordHeader[] } {
   const { partition, offset, timestamp } = job
+  const redrives = job.headers?.find(({ key }) => key === JOB_REDRIVES_HEADER)?.value
   const stored: StoredOutcome = {
     ...report,
     partition,
@@ -66,6 +71,7 @@ export function outcomeRecord(
     timestamp,
     deliveryCount,
     ...(isReplacement(job.headers ?? []) && { isReplacement: true }),
+    ...(redrives && { redrives: Number(decodeUtf8Anew(redrives, 0, redrives.length)) || 0 }),
   }
   return {
     key: encoder.encode(outcomeKey(job)),
@@ -99,4 +105,14 @@ export function parseOutcome(value: Uint8Array | null): StoredOutcome | null {
     // Not JSON, or not an object.
     return null
   }
+}
+
+/** Whether the outcome belongs to the job, to a redrive of it, or to a later job that was added to replace its namesake. */
+export function isOutcomeOf(
+  job: Pick<JobIdentity, 'partition' | 'offset' | 'timestamp'>,
+  outcome: StoredOutcome,
+): boolean {
+  if (outcome.partition !== job.partition) return false
+  if (outcome.offset === job.offset) return outcome.timestamp === job.timestamp
+  return isOlderJob(job, outcome) && (outcome.isReplacement === true || outcome.redrives === job.offset)
 }

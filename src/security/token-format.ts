@@ -17,6 +17,12 @@ export const TOKENS_MECHANISM = 120
 /** The most record keys in a token's scope, and in one event stream. */
 export const STREAM_KEYS_MAX = 100
 
+/**
+ * An entry of a token's keys that limits the key `TOPIC/NAME` of a queue's outcomes to one job:
+ * `TOPIC@PARTITION:OFFSET:TIMESTAMP/NAME`. It does not count towards `STREAM_KEYS_MAX`.
+ */
+export const JOB_SCOPE_KEY = /^([\w.-]+)@(\d+):(-?\d+):(-?\d+)(\/.+)$/s
+
 /** An operation that a scoped token can allow. */
 export type TokenOperation =
   'READ' | 'WRITE' | 'CREATE' | 'DELETE' | 'ALTER' | 'DESCRIBE' | 'DESCRIBE_CONFIGS' | 'ALTER_CONFIGS'
@@ -54,7 +60,11 @@ export function findScopeProblem(scope: unknown): string | null {
   )
     return `operations must list one or more of ${OPERATIONS.join(', ')}`
   if (keys === undefined) return null
-  if (!isNames(keys) || keys.length === 0 || keys.length > STREAM_KEYS_MAX)
+  if (
+    !isNames(keys) ||
+    keys.length === 0 ||
+    keys.filter((key) => !JOB_SCOPE_KEY.test(key)).length > STREAM_KEYS_MAX
+  )
     return `keys must be an array of 1 to ${STREAM_KEYS_MAX} non-empty strings`
   return operations.every((name) => name === 'READ') ? null : 'a token with keys can only allow READ'
 }

@@ -5,6 +5,7 @@ import { BufferPool } from '../base/buffer-pool.ts'
 import { Calls } from '../broker/calls/calls.ts'
 import { LATEST, listOffsets, PROBE, SAMPLE_OFFSETS } from '../broker/calls/leader-offsets.ts'
 import { AppendChecks } from '../broker/produce/append-checks.ts'
+import { configuredPasswords } from '../broker/authentication/configured-users.ts'
 import { cryptographyOf } from '../env/crypto.ts'
 import { Controller } from '../controller/controller.ts'
 import { NOT_PROBED, type Reach } from '../controller/unreachable-leaders.ts'
@@ -133,6 +134,7 @@ export class BrokerComponents {
       leaderId: () => this.controller.leaderId,
       local: localController({
         cryptography: cryptographyOf(env),
+        findPasswords: (user) => configuredPasswords(config, user),
         clock: env.clock,
         clusterId: logs.clusterId,
         sessionTimeoutMs: config.brokerSessionTimeoutMs,
@@ -299,7 +301,7 @@ export class BrokerComponents {
     listeners.connectionLimits = connectionLimitsOf(after, nodeId, given)
     listeners.addressQuotas.update(after.quotas)
     listeners.certificates?.apply(after)
-    listeners.revokeTokens(after.tokenRevocations)
+    listeners.applySecurity(after)
     counters.isr.record(delta, nodeId)
     for (const service of this.services) service.apply?.(delta)
     // Report failed replicas and log ends again when the controller changes, because the new controller has none of the earlier reports.

@@ -184,7 +184,13 @@ skipUnless(program)('in Chromium', () => {
   })
 
   it("another site's page can neither read nor write, also after DNS rebinding", async () => {
-    const broker = await startBroker({ settings: { 'http.gateway.enable': true } })
+    const broker = await startBroker({
+      settings: {
+        'http.gateway.enable': true,
+        'http.gateway.stream.topics': '*',
+        'http.gateway.post.topics': '*',
+      },
+    })
     onTestFinished(() => broker.close())
     const client = new Client({ bootstrap: broker.bootstrap })
     onTestFinished(() => client.close())

@@ -12,63 +12,17 @@ import { Client, createToken, startBroker } from '../../src/index.ts'
 import { startBroker as startDefaultBroker } from '../../src/testing.ts'
 import { until } from '../support/cluster-processes.ts'
 import { EventLog } from '../support/event-log.ts'
-
-const secret = 's'.repeat(40)
-const ADMIN = { mechanism: 'PLAIN', username: 'admin', password: 'a long enough password' }
-const BASIC = { authorization: `Basic ${btoa(`admin:${ADMIN.password}`)}` }
-const SECURE = {
-  'listener.security.protocol.map': 'any:SASL_PLAINTEXT',
-  'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER',
-  'sasl.bootstrap.users': `admin="${ADMIN.password}"`,
-  'sasl.token.secrets': secret,
-}
-const V2 = { 'content-type': 'application/vnd.kafka.json.v2+json' }
-const BINARY = { 'content-type': 'application/vnd.kafka.binary.v2+json' }
-const tokenOf = (options = {}) => createToken({ secret, user: 'web', topics: ['t'], ...options })
-const bearer = (token) => ({ authorization: `Bearer ${token}` })
-
-async function start(settings = {}, topic = {}) {
-  const logs = []
-  const broker = await startBroker({
-    ephemeral: true,
-    logLevel: 'debug',
-    logTo: (line) => logs.push(line),
-    flags: flagsOf({ listeners: 'any://127.0.0.1:0', 'http.gateway.enable': true, ...settings }),
-  })
-  onTestFinished(() => broker.close())
-  const bootstrap = `127.0.0.1:${broker.listeners[0].port}`
-  const connect = (sasl) => {
-    const client = new Client({ bootstrap, sasl })
-    onTestFinished(() => client.close())
-    return client
-  }
-  const client = connect('sasl.token.secrets' in settings ? ADMIN : undefined)
-  const admin = client.admin()
-  await admin.createTopics([{ name: 't', partitions: 1, ...topic }])
-  const url = `http://${bootstrap}`
-  const call = async (path, method, headers, body) =>
-    (await once(request(url + path, { method, headers, agent: false }).end(body), 'response'))[0]
-  return {
-    ...{ url, client, admin, connect, logs, call },
-    async post(path, body, headers = {}) {
-      const response = await call(
-        path,
-        'POST',
-        { 'content-type': 'application/json', ...headers },
-        typeof body === 'string' ? body : JSON.stringify(body),
-      )
-      return { status: response.statusCode, ...JSON.parse(await text(response)) }
-    },
-    async open(path, headers = {}) {
-      const response = await call(path, 'GET', { accept: 'text/event-stream', ...headers })
-      const page = new EventLog()
-      response.setEncoding('utf8').on('data', (chunk) => page.push(chunk))
-      const take = (count, type = 'message') =>
-        until(type, () => page.of(type).length >= count).then(() => page.of(type))
-      return Object.assign(page, { status: response.statusCode, response, take })
-    },
-  }
-}
+import {
+  ADMIN,
+  BASIC,
+  bearer,
+  BINARY,
+  secret,
+  SECURE,
+  start,
+  tokenOf,
+  V2,
+} from '../support/gateway-broker.ts'
 
 describe('produce', () => {
   it('is off by default', async () => {
@@ -166,7 +120,7 @@ describe('produce', () => {
       { origin: 'http://localhost' },
       { 'sec-fetch-site': 'none' },
     ])
-      expect(await statusesWith(page)).toEqual([401, 403])
+      expect(await statusesWith(page)).toEqual([page.origin ? 403 : 401, 403])
     // PowerShell sends its password only after this challenge.
     const challenged = await call('/topics/t', 'POST', { ...script, 'content-type': 'application/json' }, '1')
     expect(challenged.headers['www-authenticate']).toMatch(/^Basic /)

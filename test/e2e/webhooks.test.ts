@@ -17,7 +17,12 @@ let broker, client, bootstrap
 let topicCount = 0
 
 beforeAll(async () => {
-  const flags = flagsOf({ listeners: 'any://127.0.0.1:0', 'http.gateway.enable': true })
+  const flags = flagsOf({
+    listeners: 'any://127.0.0.1:0',
+    'http.gateway.enable': true,
+    'http.gateway.post.topics': '*',
+    'http.gateway.stream.topics': '*',
+  })
   broker = await startBroker({ ephemeral: true, logTo: () => undefined, flags })
   bootstrap = `127.0.0.1:${broker.listeners[0].port}`
   client = new Client({ bootstrap })
@@ -387,7 +392,7 @@ describe('with handshake=cloudevents', () => {
       ]),
       [403, '', { origin: SENDER }],
       [403, 'handshake=slack', { origin: SENDER }],
-      [421, QUERY, { origin: 'http://localhost:3000', host: 'rebound.example' }],
+      [403, QUERY, { origin: 'http://localhost:3000', host: 'rebound.example' }],
       [200, QUERY, { origin: SENDER, host: 'hooks.example' }],
     ])
       expect
@@ -439,12 +444,12 @@ describe('with handshake=cloudevents', () => {
     expect(await stored()).toEqual([])
   })
 
-  it('a batch that is written in part gets no status of success', async () => {
-    const { post } = await start(3, { 'max.message.bytes': 2000 })
+  it('a request for several partitions stores nothing if one of them would reject its part', async () => {
+    const { post, stored } = await start(3, { 'max.message.bytes': 2000 })
     const events = [...Array.from('abcdef', (id) => eventOf(id)), eventOf('large', `"${'x'.repeat(3000)}"`)]
-    const { status, offsets } = await post(QUERY, `[${events}]`, BATCH)
-    expect([status, new Set(offsets.map((each) => each.status))]).toEqual([504, new Set([undefined, 413])])
-    expect(await post('idField=id', events.join('\n'), NDJSON)).toMatchObject({ status: 207 })
+    expect(await post(QUERY, `[${events}]`, BATCH)).toMatchObject({ status: 413 })
+    expect(await post('idField=id', events.join('\n'), NDJSON)).toMatchObject({ status: 413 })
+    expect(await stored()).toEqual([])
   })
 })
 

@@ -54,7 +54,11 @@ export class GuideReader {
     symlinkSync(REPOSITORY, join(project, 'node_modules/millrace'))
     for (const name of ['pino', 'zod'])
       symlinkSync(join(REPOSITORY, 'node_modules', name), join(project, 'node_modules', name))
-    const settings = { 'http.gateway.enable': 'true' }
+    const settings = {
+      'http.gateway.enable': 'true',
+      'http.gateway.post.topics': 'inbox,hooks,deliveries',
+      'http.gateway.stream.topics': 'inbox',
+    }
     return new GuideReader(await BrokerProcess.start({ directory: join(project, 'data'), settings }), project)
   }
 

@@ -17,6 +17,7 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import { listenerSettings } from '../config/listener-settings.ts'
 import { findSaslProblem, saslSettingsShape, type SaslSettings } from '../config/sasl-settings.ts'
 import { CredentialStore, type CredentialStoreOptions, type LoginClient } from './credential-store.ts'
+import type { Revocations } from './revocations.ts'
 import { scramServer } from './scram-server.ts'
 import { EMPTY_REPLY, type SaslStep } from './server-mechanism.ts'
 import { TokenVerifier } from './token-verifier.ts'
@@ -29,8 +30,13 @@ export interface SharedAuthentication extends Pick<
   'queue' | 'findStored' | 'allowsBootstrapUsers'
 > {
   readonly audit: AuditLog
-  /** Returns a user's revocation time, on the wall clock. Tokens issued to the user up to that time are invalid. */
-  readonly findRevocation: (user: string) => number | undefined
+  readonly revocations: Revocations
+}
+
+/** A successful login. For a password, `issuedAtMs` and `expiresAtMs` are Infinity. */
+export interface Login extends VerifiedToken {
+  /** When the check of the credentials began, on the monotonic clock. */
+  readonly startedAtMs: number
 }
 
 export class Authenticator {
@@ -41,7 +47,7 @@ export class Authenticator {
   readonly mechanisms: ReadonlyMap<SaslMechanism, SaslSettings>
   readonly #credentials: CredentialStore
   readonly #tokens: TokenVerifier | null
-  readonly #findRevocation: SharedAuthentication['findRevocation']
+  readonly #revocations: Revocations
 
   /** @throws {ConfigError} If the listener's settings are incomplete. */
   static async create(
@@ -71,8 +77,11 @@ export class Authenticator {
       ...shared,
       cryptography: cryptographyOf(ports),
       bootstrapUsers: settings.saslBootstrapUsers,
+      listedUsers: mechanisms.get('PLAIN')?.saslPlainUsers,
+      isRetired: (user, fingerprint) => shared.revocations.isRetired(user, fingerprint),
       saltSecret: config.clusterSecret ?? ports.random.uuid(),
     })
+
     return new Authenticator(ports, settings, mechanisms, credentials, shared)
   }
 
@@ -84,7 +93,8 @@ export class Authenticator {
     shared: SharedAuthentication,
   ) {
     this.audit = shared.audit
-    this.#findRevocation = shared.findRevocation
+    this.#revocations = shared.revocations
+
     this.ports = ports
     this.settings = settings
     this.mechanisms = mechanisms
@@ -124,8 +134,7 @@ export class Authenticator {
     const plainUsers = this.mechanisms.get('PLAIN')?.saslPlainUsers
     // If the listener has a JAAS user list, a stored credential counts only when its SCRAM mechanism is enabled too.
     const variants = SCRAM_VARIANTS.filter(({ name }) => plainUsers?.size === 0 || this.mechanisms.has(name))
-    if (await this.#credentials.isPasswordValid(user, password, variants, client, plainUsers?.get(user)))
-      return { name: user }
+    if (await this.#credentials.isPasswordValid(user, password, variants, client)) return { name: user }
     throw invalidCredentials(user)
   }
 
@@ -136,16 +145,18 @@ export class Authenticator {
   async verifyToken(token: string, enforcesKeys = false): Promise<VerifiedToken> {
     if (this.#tokens === null) throw new SaslError('OAUTHBEARER is not enabled')
     const verified = await this.#tokens.verify(token)
-    const { principal, issuedAtMs } = verified
-    if (this.isRevoked(principal, issuedAtMs))
-      throw new SaslError('the token has been revoked', principal.name)
+    const { principal } = verified
+    const revocation = this.findRevocation({ ...verified, startedAtMs: Infinity })
+    if (revocation !== null) throw new SaslError(revocation, principal.name)
+
     if (principal.scope?.keys !== undefined && !enforcesKeys)
       throw new SaslError('the token is limited to keys, so it can only open event streams', principal.name)
     return verified
   }
 
-  isRevoked({ name }: Principal, issuedAtMs: number): boolean {
-    return issuedAtMs <= (this.#findRevocation(name) ?? -Infinity)
+  /** Why the login is no longer valid, or null. */
+  findRevocation(login: Omit<Login, 'expiresAtMs'>): string | null {
+    return this.#revocations.find(login)
   }
 
   /** @param user - The name that the client claimed, if known. */

@@ -13,3 +13,14 @@ export function configuredUsers(config: BrokerConfig): string[] {
   ])
   return [...new Set([...superUsers, ...logins])]
 }
+
+/** A user's passwords in the settings. Null on a dedicated controller that has none, because the brokers may have some. */
+export function configuredPasswords(config: BrokerConfig, user: string): string[] | null {
+  const passwords = config.listeners
+    .flatMap(({ name }) => [
+      listenerSettings(config, name, saslSettingsShape).saslBootstrapUsers.get(user) ?? [],
+      listenerSettings(config, name, saslSettingsShape, 'plain').saslPlainUsers.get(user) ?? [],
+    ])
+    .flat()
+  return passwords.length === 0 && config.isDedicatedController === true ? null : [...new Set(passwords)]
+}

@@ -7,6 +7,7 @@
 import { toBase64 } from '../../base/base64.ts'
 import { HASH_BYTES, type Cryptography } from '../../env/crypto.ts'
 import type { ScramCredentialImage } from '../../metadata/security-image.ts'
+import { fingerprintOf } from '../../security/password-fingerprint.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'
 import {
   deriveKeys,
@@ -38,6 +39,10 @@ export interface CredentialStoreOptions {
   readonly queue: PasswordQueue
   readonly findStored: (user: string) => UserCredentials | undefined
   readonly bootstrapUsers: ReadonlyMap<string, string>
+  /** The users of `sasl.jaas.config`, with their passwords. */
+  readonly listedUsers?: ReadonlyMap<string, string> | undefined
+  /** Whether a password of the settings ended with its user's deletion. */
+  readonly isRetired?: (user: string, fingerprint: string | undefined) => boolean
   /** Whether bootstrap users may currently log in. If omitted, they always may. */
   readonly allowsBootstrapUsers?: (() => boolean) | undefined
   /** The secret from which the salts of bootstrap users and of decoys (fake credentials for unknown users) are derived. */
@@ -48,6 +53,8 @@ export class CredentialStore {
   readonly #options: CredentialStoreOptions
   readonly #saltKey: Uint8Array
   readonly #bootstrap = new Map<string, UserCredentials>()
+  /** The fingerprints of the settings' passwords, by user. */
+  readonly #fingerprints = { bootstrap: new Map<string, string>(), listed: new Map<string, string>() }
   /**
    * Caches an HMAC of the last valid password, by client address and user. Repeated logins, such as metrics scrapes and
    * re-authentications, then skip the slow hash.
@@ -74,7 +81,10 @@ export class CredentialStore {
           await store.#derive(variant, password, await store.#decoy(user, variant)),
         )
       store.#bootstrap.set(user, credentials)
+      store.#fingerprints.bootstrap.set(user, await fingerprintOf(options.cryptography, user, password))
     }
+    for (const [user, password] of options.listedUsers ?? [])
+      store.#fingerprints.listed.set(user, await fingerprintOf(options.cryptography, user, password))
     return store
   }
 
@@ -96,8 +106,8 @@ export class CredentialStore {
    * login. Every failure then passes through the address's own lane, so that under load, too, an unknown user takes as long as a
    * wrong password.
    * Re-authentications have a lane of their own, which only a client that has logged in can enter.
+   * The user's password in `listedUsers` is valid too.
    *
-   * @param listedPassword - The user's password in `sasl.jaas.config`, which is valid too.
    * @throws {SaslUnavailableError}
    */
   async isPasswordValid(
@@ -105,9 +115,9 @@ export class CredentialStore {
     password: string,
     variants: readonly ScramVariant[],
     { host, isAbandoned, sessionUser }: LoginClient,
-    listedPassword = '',
   ): Promise<boolean> {
-    const { cryptography, queue } = this.#options
+    const { cryptography, queue, listedUsers } = this.#options
+    const listedPassword = this.#isRetired(user, 'listed') ? '' : (listedUsers?.get(user) ?? '')
     const findVariant = (): ScramVariant | undefined =>
       variants.find(({ code }) => this.#credentialsOf(user)?.has(code))
     const lane = `${host} ${user}`
@@ -141,10 +151,13 @@ export class CredentialStore {
   }
 
   #credentialsOf(user: string): UserCredentials | undefined {
-    return (
-      this.#options.findStored(user) ??
-      (this.#options.allowsBootstrapUsers?.() === false ? undefined : this.#bootstrap.get(user))
-    )
+    const { findStored, allowsBootstrapUsers } = this.#options
+    const isOff = allowsBootstrapUsers?.() === false || this.#isRetired(user, 'bootstrap')
+    return findStored(user) ?? (isOff ? undefined : this.#bootstrap.get(user))
+  }
+
+  #isRetired(user: string, source: 'bootstrap' | 'listed'): boolean {
+    return this.#options.isRetired?.(user, this.#fingerprints[source].get(user)) === true
   }
 
   async #decoy(user: string, { name, hash }: ScramVariant): Promise<ScramCredentialImage> {

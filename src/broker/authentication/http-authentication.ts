@@ -2,24 +2,24 @@
 import { sleep } from '../../base/wait.ts'
 import type { VerifiedToken } from '../../security/jwt.ts'
 import { fromBase64, SaslError, SaslUnavailableError, toText } from '../../security/sasl/mechanism.ts'
-import type { Authenticator } from './authenticator.ts'
+import type { Authenticator, Login } from './authenticator.ts'
 
 /**
  * @param authorization - The Authorization header.
  * @param enforcesKeys - As for `Authenticator.verifyToken`.
- * @returns Null if the credentials are missing or invalid. For a password, `issuedAtMs` and `expiresAtMs` are Infinity.
+ * @returns Null if the credentials are missing or invalid.
  */
 export async function authenticateHttp(
   authenticator: Authenticator,
   authorization: string | undefined,
   host: string,
   enforcesKeys = false,
-): Promise<VerifiedToken | null | 'unavailable'> {
+): Promise<Login | null | 'unavailable'> {
   if (authorization === undefined) return null
   const { clock } = authenticator.ports
   const startedAtMs = clock.monotonicMs()
   try {
-    return await verify(authenticator, authorization, host, enforcesKeys)
+    return { ...(await verify(authenticator, authorization, host, enforcesKeys)), startedAtMs }
   } catch (error) {
     if (error instanceof SaslUnavailableError) return 'unavailable'
     if (!(error instanceof SaslError)) throw error

@@ -16,7 +16,7 @@ import { decodeRequest, encodeResponse, type RequestFrame, type RequestHeader } 
 import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'
 import { ANONYMOUS, principalText, type Principal } from '../../security/principal.ts'
 import { SaslError, SaslUnavailableError, type SaslMechanism } from '../../security/sasl/mechanism.ts'
-import type { Authenticator } from './authenticator.ts'
+import type { Authenticator, Login } from './authenticator.ts'
 import { EMPTY_REPLY, type SaslStep, type SaslSuccess } from './server-mechanism.ts'
 
 /** The maximum number of ApiVersions requests before authentication: enough to negotiate the version of ApiVersions itself. */
@@ -65,8 +65,7 @@ export class SaslGate {
   /** When the session expires, on the monotonic clock. */
   #expiresAtMs = Infinity
   #loggedInAtMs = -Infinity
-  /** When the session's token was issued, on the wall clock. */
-  #issuedAtMs = Infinity
+  #login: Omit<Login, 'expiresAtMs'> | null = null
   #apiVersionsCount = 0
   #cancelTimer: Cancel = () => undefined
 
@@ -93,10 +92,10 @@ export class SaslGate {
     } else if (state.kind !== 'closed') this.#negotiate(exchange, apiKey)
   }
 
-  /** Closes the connection if the token of its session has been revoked. */
+  /** Closes the connection if its token has been revoked, or its user deleted. */
   endIfRevoked(): void {
-    if (this.#principal !== null && this.#authenticator.isRevoked(this.#principal, this.#issuedAtMs))
-      this.#abort('the token has been revoked')
+    const revocation = this.#login && this.#authenticator.findRevocation(this.#login)
+    if (revocation !== null) this.#abort(revocation)
   }
 
   /** Call it when the connection has closed. */
@@ -173,7 +172,7 @@ export class SaslGate {
       if (this.#isClosed()) return
       let lifetimeMs = 0
       if ('next' in result) this.#state = { kind: 'challenged', step: result.next, isBare: header === null }
-      else lifetimeMs = this.#startSession(result)
+      else lifetimeMs = this.#startSession(result, startedAtMs)
       exchange.respond(successResponse(header, result.reply, lifetimeMs))
     } catch (error) {
       if (error instanceof SaslError) {
@@ -197,11 +196,18 @@ export class SaslGate {
   }
 
   /** Returns the session's lifetime in ms, or 0 if it is unlimited. */
-  #startSession({ principal, expiresAtMs = Infinity, issuedAtMs = Infinity }: SaslSuccess): number {
+  #startSession(
+    { principal, expiresAtMs = Infinity, issuedAtMs = Infinity }: SaslSuccess,
+    startedAtMs: number,
+  ): number {
     const { clock } = this.#authenticator.ports
     const mechanism = this.#mechanism!
     if (this.#principal !== null && this.#principal.name !== principal.name)
       throw new SaslError('the user cannot change during re-authentication', principal.name)
+    // The user may have been deleted during the check. A disconnect makes the client try again.
+    const login = { principal, issuedAtMs, startedAtMs }
+    const revocation = this.#authenticator.findRevocation(login)
+    if (revocation !== null) throw new SaslUnavailableError(revocation)
     if (this.#principal === null && principal.scope !== undefined) {
       const limit = this.#options.admitVisitor?.() ?? null
       if (limit !== null) throw new SaslUnavailableError(`${limit} is reached`)
@@ -219,7 +225,7 @@ export class SaslGate {
     })
     this.#state = { kind: 'authenticated' }
     this.#principal = principal
-    this.#issuedAtMs = issuedAtMs
+    this.#login = login
     this.#loggedInAtMs = clock.monotonicMs()
     this.#expiresAtMs = lifetimeMs === 0 ? Infinity : clock.monotonicMs() + lifetimeMs
     this.#cancelTimer()

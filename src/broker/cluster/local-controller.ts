@@ -41,6 +41,8 @@ export interface LocalControllerParts {
   readonly controller: Controller
   readonly quorum: RaftQuorum
   readonly cryptography: Cryptography
+  /** As `configuredPasswords`. */
+  readonly findPasswords: (user: string) => readonly string[] | null
   readonly remote: () => BucketService
   /** Resolves when this broker has applied all committed metadata and, if asked, created and removed its logs. */
   readonly metadataInEffect: (withLogs: boolean) => Promise<void>
@@ -128,10 +130,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     ...refusal(alterPartitionReassignments),
   },
   AlterUserScramCredentials: {
-    decide: async ({ clock, controller, cryptography }, request) =>
+    decide: async ({ clock, controller, cryptography, findPasswords }, request) =>
       controller.decide(
         alterScramCredentials,
-        await withDerivedKeys(cryptography, request, Math.floor(clock.wallTimeMs())),
+        await withDerivedKeys(cryptography, request, Math.floor(clock.wallTimeMs()), findPasswords),
       ),
     reject: rejectCredentialChanges,
   },

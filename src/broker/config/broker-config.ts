@@ -33,6 +33,7 @@ import { resolveTopology, type Topology } from './kafka-topology.ts'
 import { baseKey, type ListenerEntries } from './listener-settings.ts'
 import { readProperties } from './properties-source.ts'
 import { checkRemoteSettings } from './remote-settings.ts'
+import { checkGateway } from './gateway-settings.ts'
 import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
@@ -168,6 +169,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
       'Ignoring group.coordinator.rebalance.protocols: set group.coordinator.rebalance.protocols.enforce=true to disable the consumer protocol',
     )
   checkSecurity(config, report)
+  checkGateway(config, report)
   checkRemoteSettings(config, given, report)
   if (sources.localFiles !== undefined && (report.hasErrors || sources.isStarting === true)) {
     const problems = findStartProblems(config, sources.localFiles)

@@ -159,7 +159,7 @@ export const staticConfigShape = {
     allowed:
       'a comma-separated list of origins such as https://app.example.com, http://localhost:* for any port, or * for any origin',
     documentation:
-      'Origins of web pages that may open a WebSocket. Clients that send no Origin header are not affected.',
+      'Origins of web pages that may open a WebSocket or use the HTTP gateway. The default applies only to requests that address the broker by loopback. Clients that send no Origin header are not affected.',
     parse: (text) => {
       const parts = text.split(',').map((part) => part.trim()).filter((part) => part !== '') // prettier-ignore
       return parts.every((part) => /^(\*|https?:\/\/[^/\s]+)$/.test(part)) ? parts : undefined

@@ -17,7 +17,10 @@ export interface ConsoleAddresses {
 }
 
 export function isConsoleOrigin(origin: string, { usesTls, host, advertised }: ConsoleAddresses): boolean {
-  const authorities = [host, ...advertised.flatMap(authoritiesOf)]
+  // For a browser on another machine, a loopback address belongs to some other server.
+  const isLocal = isLoopbackHost(host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1'))
+  const reachable = advertised.filter((address) => isLocal || !isLoopbackHost(address.host))
+  const authorities = [host, ...reachable.flatMap(authoritiesOf)]
   // A proxy may terminate TLS in front of a plaintext listener.
   const schemes = usesTls ? ['https'] : ['http', 'https']
   return schemes

@@ -1,7 +1,7 @@
 /** Gives an HTTP service a listener's authentication and connection limits for one request, so that the service can apply them itself. */
-import type { VerifiedToken } from '../../security/jwt.ts'
-import { principalText, type Principal } from '../../security/principal.ts'
-import type { Authenticator } from '../authentication/authenticator.ts'
+
+import { ANONYMOUS, principalText, type Principal } from '../../security/principal.ts'
+import type { Authenticator, Login } from '../authentication/authenticator.ts'
 import { authenticateHttp } from '../authentication/http-authentication.ts'
 import { restrictedUser } from '../authorization/restricted-user.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
@@ -37,14 +37,24 @@ export class HttpGate {
     return this.#listener.authenticator !== undefined
   }
 
+  /** Whether the client has neither a SASL login nor a certificate. */
+  get isAnonymous(): boolean {
+    return !this.usesSasl && this.#principal.name === ANONYMOUS.name
+  }
+
   /** As `authenticateHttp`. The login also expires after `connections.max.reauth.ms`. */
   async logIn(
     authorization: string | undefined,
     enforcesKeys: boolean,
-  ): Promise<VerifiedToken | null | 'unavailable'> {
+  ): Promise<Login | null | 'unavailable'> {
     const { authenticator } = this.#listener
     if (authenticator === undefined)
-      return { principal: this.#principal, expiresAtMs: Infinity, issuedAtMs: Infinity }
+      return {
+        principal: this.#principal,
+        expiresAtMs: Infinity,
+        issuedAtMs: Infinity,
+        startedAtMs: Infinity,
+      }
     const login = await authenticateHttp(authenticator, authorization, this.address, enforcesKeys)
     if (login === null || login === 'unavailable') return login
     const { audit, ports, settings } = authenticator
@@ -53,8 +63,9 @@ export class HttpGate {
     return { ...login, expiresAtMs: Math.min(login.expiresAtMs, sessionEndMs) }
   }
 
-  isRevoked({ principal, issuedAtMs }: VerifiedToken): boolean {
-    return this.#listener.authenticator?.isRevoked(principal, issuedAtMs) === true
+  /** Why the login is no longer valid, or null. */
+  findRevocation(login: Login): string | null {
+    return this.#listener.authenticator?.findRevocation(login) ?? null
   }
 
   /**

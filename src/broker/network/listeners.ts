@@ -19,7 +19,7 @@ import {
 } from '../../env/index.ts'
 import type { BrokerImage } from '../../metadata/cluster-image.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
-import { EMPTY_SECURITY, type SecurityImage } from '../../metadata/security-image.ts'
+import type { SecurityImage } from '../../metadata/security-image.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 import { HELD_BYTES_MAX, ServerChannel, type Exchange, type OverlapKind } from '../../rpc/server-channel.ts'
 import { AuditLog } from '../../security/audit.ts'
@@ -28,6 +28,7 @@ import { Authenticator, type AuthenticatorPorts } from '../authentication/authen
 import type { UserCredentials } from '../authentication/credential-store.ts'
 import { authenticateHttp } from '../authentication/http-authentication.ts'
 import { PasswordQueue } from '../authentication/password-queue.ts'
+import { Revocations } from '../authentication/revocations.ts'
 import { SaslGate } from '../authentication/sasl-gate.ts'
 import { isAdvertisedHost, isConsoleOrigin } from './console-origin.ts'
 import { respondWithConsole } from './console-page.ts'
@@ -109,7 +110,7 @@ export class Listeners {
   readonly #audit: AuditLog
   readonly #turns: Turns
   readonly #heldBudget = new ByteBudget(HELD_BYTES_MAX)
-  #revocations = EMPTY_SECURITY.tokenRevocations
+  readonly #revocations: Revocations
   /** The authenticator of each SASL listener, by listener name. */
   readonly #authenticators = new Map<string, Authenticator>()
   readonly requestBudget: ByteBudget
@@ -142,7 +143,7 @@ export class Listeners {
         queue: new PasswordQueue(ports.clock, options.config.failedLoginsPerSecondMax),
         findStored: options.findCredentials,
         allowsBootstrapUsers: options.allowsBootstrapUsers,
-        findRevocation: (user: string) => listeners.#revocations.get(user),
+        revocations: listeners.#revocations,
       }
       for (const { name } of options.config.listeners.filter(usesSasl))
         listeners.#authenticators.set(name, await Authenticator.create(ports, options.config, name, shared))
@@ -158,6 +159,7 @@ export class Listeners {
     this.#logger = ports.logger
     this.#audit = new AuditLog(ports)
     this.#turns = Turns.of(ports.clock)
+    this.#revocations = new Revocations(ports.clock)
     this.#options = options
     this.addressQuotas = new AddressQuotas(ports.clock, options.config)
     this.requestBudget = new ByteBudget(options.config.requestBytesMax)
@@ -184,11 +186,9 @@ export class Listeners {
     return this.#channels.size
   }
 
-  /** Rejects the revoked tokens from now on, and ends the sessions that they have opened. */
-  revokeTokens(revocations: SecurityImage['tokenRevocations']): void {
-    if (revocations === this.#revocations) return
-    this.#revocations = revocations
-    for (const gate of [...this.#gates]) gate.endIfRevoked()
+  /** Rejects revoked tokens and deleted users from now on, and ends their sessions. */
+  applySecurity(image: SecurityImage): void {
+    if (this.#revocations.apply(image)) for (const gate of [...this.#gates]) gate.endIfRevoked()
   }
 
   /** Starts to pass requests to `sink`, including those of connections that were accepted earlier. */
@@ -249,7 +249,8 @@ export class Listeners {
           requestMemory: this.writeBudget,
           tls,
           http: (request) => this.#respondToHttp(spec, quota, request),
-          origins: config.origins,
+          origins: config.given.has('websocket.origins') ? config.origins : [],
+          loopbackOrigins: config.origins,
           isOwnOrigin: (origin, host) => this.#isConsoleOrigin(spec, origin, host),
           takesPeers,
           hosts: [

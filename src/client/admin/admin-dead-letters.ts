@@ -14,7 +14,7 @@ import {
   DEAD_LETTER_HEADER_PREFIX as HEADER_PREFIX,
   NO_CHECKSUM,
 } from '../../records/dead-letter-marks.ts'
-import { jobNameOf } from '../../records/job-names.ts'
+import { JOB_REDRIVES_HEADER, jobNameOf } from '../../records/job-names.ts'
 import { checkList, checkOptions, checkTopics, show } from '../check-options.ts'
 import { ClientError, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -133,12 +133,18 @@ export async function redriveDeadLetters(
     const { key, value, headers } = original ?? letter
     const destination = topic === undefined ? { topic: origin.topic, partition: origin.partition } : { topic }
     const name = letter.name === undefined ? jobNameOf(headers) : new TextEncoder().encode(letter.name)
+    // The page that follows a named job may also read its redrive.
+    const needsMark =
+      topic === undefined && name !== null && !headers.some((header) => header.key === JOB_REDRIVES_HEADER)
+    const mark = needsMark
+      ? [{ key: JOB_REDRIVES_HEADER, value: new TextEncoder().encode(String(origin.offset)) }]
+      : []
     return {
       name: topic === undefined ? name : null,
       ...destination,
       key,
       value,
-      headers: headers
+      headers: [...headers, ...mark]
         .filter((header) => !isOffsetCondition(header.key))
         .map((header) => [header.key, header.value] as const),
     }

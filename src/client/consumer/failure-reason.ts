@@ -1,6 +1,6 @@
 /** Converts any value that a handler has thrown into text or into an `Error`. */
 import { withoutFrames } from '../../base/stack-text.ts'
-import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
+import { CAUSE_SEPARATOR, REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
 
 /** How many levels of causes and aggregated errors are followed. The limit is needed because they may form a cycle. */
 const DEPTH_MAX = 4
@@ -33,7 +33,9 @@ function textOf(thrown: unknown, depth: number): string {
   // Node reports a failed connection to a host with several addresses as an AggregateError without a message.
   const aggregated = message === '' && Array.isArray(errors) ? errors.slice(0, AGGREGATED_MAX) : [message]
   const text = aggregated.map((each) => textOf(each, depth - 1)).join('; ')
-  return cause === undefined || cause === null ? text : `${text} (cause: ${textOf(cause, depth - 1)})`
+  return cause === undefined || cause === null
+    ? text
+    : `${text}${CAUSE_SEPARATOR}${textOf(cause, depth - 1)})`
 }
 
 /**

@@ -73,9 +73,9 @@ export interface AddedJob<R = unknown> extends Delivery {
   readonly result: (options?: { readonly signal?: AbortSignal | undefined }) => Promise<R>
 }
 
-/** The progress and the outcome of one job, as an event stream of the HTTP gateway. The jobs of one name share a stream. */
+/** The progress and the outcome of one job, as an event stream of the HTTP gateway. */
 export interface OutcomeStream {
-  /** The stream's topics. Together with `keys`, they are the scope for a `createToken` token that allows only this stream. */
+  /** The stream's topics. Together with all `keys`, they limit a token of `createToken` to this job and its replacements. */
   readonly topics: readonly string[]
   readonly keys: readonly string[]
   /** The path and query at the gateway. The stream begins when the job was added. */

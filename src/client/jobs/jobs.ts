@@ -3,7 +3,7 @@ import { loadModule } from '../../base/module-loads.ts'
 import { DEFAULT_PRIORITY } from '../../base/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { isConditionHeader } from '../../records/append-conditions.ts'
-import { JOB_NAME_HEADER, JOB_REPLACES_HEADER } from '../../records/job-names.ts'
+import { JOB_NAME_HEADER, JOB_REDRIVES_HEADER, JOB_REPLACES_HEADER } from '../../records/job-names.ts'
 import type {
   DeadLetterOptions,
   ListJobsOptions,
@@ -673,7 +673,8 @@ function ownHeaders(
 ): ReturnType<typeof headerPairs> | undefined {
   if (headers === undefined) return undefined
   return headerPairs(headers, topic).filter(([key, value]) => {
-    if (key === JOB_NAME_HEADER || key === JOB_REPLACES_HEADER || isAttemptHeader(key)) return false
+    if ([JOB_NAME_HEADER, JOB_REPLACES_HEADER, JOB_REDRIVES_HEADER].includes(key) || isAttemptHeader(key))
+      return false
     return !(
       isConditionHeader(key) &&
       typeof value === 'object' &&

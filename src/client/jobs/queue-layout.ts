@@ -27,5 +27,8 @@ export function isUnfinished({ state }: Pick<JobStatus, 'state'>): boolean {
 export function outcomeStreamOf(groupId: string, job: JobIdentity): OutcomeStream {
   const [topic, key] = [outcomeTopic(groupId), outcomeKey(job)]
   const path = `/topics/${topic}/events?key=${encodeURIComponent(key)}&from=${job.timestamp}`
-  return { topics: [topic], keys: [key], path }
+  // The jobs of one name share a key, so a second entry limits a token to this job (`JOB_SCOPE_KEY`).
+  const scope =
+    job.name === null ? [] : [`${job.topic}@${job.partition}:${job.offset}:${job.timestamp}/${job.name}`]
+  return { topics: [topic], keys: [key, ...scope], path }
 }

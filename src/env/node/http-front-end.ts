@@ -24,6 +24,7 @@ import { receiverOptions } from './websocket-connection.ts'
 const HEAD_BYTES_MAX = 16 * 1024
 const HEADERS_MAX = 100
 const FORWARDING_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip']
+const LOOPBACK_HOST = /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/i
 /** The default path of the WebSocket endpoint. */
 const ROOT = '/'
 const TOO_MANY_HEADERS = '431 Request Header Fields Too Large'
@@ -118,8 +119,7 @@ function refusalOf(request: IncomingMessage, options: ListenOptions): string | n
   if (origin !== undefined) {
     const isOurs = isOurHost(host, options)
     const isOwnPage = isOurs && options.isOwnOrigin?.(origin, host) === true
-    if (!isOwnPage && !options.origins.some((welcome) => matchesOrigin(origin, welcome)))
-      return '403 Forbidden'
+    if (!isOwnPage && !isListedOrigin(origin, request, options)) return '403 Forbidden'
     if (!isOurs) return '421 Misdirected Request'
   }
   return chosenProtocol(request, options) === null ? '400 Subprotocol kafka Required' : null
@@ -143,6 +143,17 @@ function chosenProtocol(request: IncomingMessage, options: ListenOptions): Subpr
  */
 function isProxied(request: IncomingMessage): boolean {
   return FORWARDING_HEADERS.some((name) => request.headers[name] !== undefined)
+}
+
+function isListedOrigin(
+  origin: string,
+  { headers }: IncomingMessage,
+  { origins, loopbackOrigins = [] }: ListenOptions,
+): boolean {
+  const isLocal = [headers.host ?? '', headers['x-forwarded-host'] ?? []]
+    .flat()
+    .every((host) => LOOPBACK_HOST.test(host))
+  return [...origins, ...(isLocal ? loopbackOrigins : [])].some((welcome) => matchesOrigin(origin, welcome))
 }
 
 /** Whether `origin` matches one entry of `ListenOptions.origins`. */
@@ -213,8 +224,7 @@ function toRequest(request: IncomingMessage, options: ListenOptions): HttpReques
     headers,
     remote: remoteOf(request.socket),
     tls: tlsPeerOf(request.socket),
-    ...(origin !== undefined &&
-      options.origins.some((welcome) => matchesOrigin(origin, welcome)) && { hasAllowedOrigin: true }),
+    ...(origin !== undefined && isListedOrigin(origin, request, options) && { hasAllowedOrigin: true }),
     ...(isFromBrowser(request) &&
       !isOurHost(request.headers.host ?? '', options) && { isFromForeignPage: true }),
   }

@@ -31,6 +31,8 @@ export const ATTEMPT_USES = { counted: 0, last: 1, unused: 2 } as const
 
 /** The maximum number of characters of a failure reason that the broker keeps. */
 export const REASON_LENGTH_MAX = 1024
+/** In a reason, the text between the message of an error and its causes. */
+export const CAUSE_SEPARATOR = ' (cause: '
 
 /** The longest delay that a worker can choose for a retry: 365 days. */
 export const RETRY_AFTER_MS_MAX = 31_536_000_000

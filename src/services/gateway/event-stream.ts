@@ -12,11 +12,12 @@
  * - A stream that cannot accept more data (`isFull`) gets no records. It falls behind instead, and catches up
  *   later.
  */
+import type { Login } from '../../broker/authentication/authenticator.ts'
 import type { HttpGate } from '../../broker/network/http-gate.ts'
 import type { ClientQuotas } from '../../broker/quotas/client-quotas.ts'
 import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpSink, HttpSource } from '../../env/network.ts'
-import type { VerifiedToken } from '../../security/jwt.ts'
+
 import type { Caller } from './broker-access.ts'
 import type { CatchUp } from './catch-up.ts'
 import { formatPosition, idPrefix, type Position } from './event-id.ts'
@@ -26,6 +27,7 @@ import type { FeedPorts, PartitionFeed } from './partition-feed.ts'
 import { formatNotice, type NoticeType, type RecordEvent } from './record-event.ts'
 import type { RecordChunk } from './record-chunks.ts'
 import type { TopicFeed } from './topic-feed.ts'
+import { TokenView } from './token-view.ts'
 import { Signal } from './waits.ts'
 
 /**
@@ -46,7 +48,7 @@ export interface StreamPorts extends FeedPorts {
 }
 
 export interface Subscriber extends Caller {
-  readonly login: VerifiedToken
+  readonly login: Login
   readonly gate: HttpGate
 }
 
@@ -86,9 +88,11 @@ export class EventStream implements HttpSource {
   readonly #ports: StreamPorts
   readonly #sink: HttpSink
   readonly #idPrefix: string
+  /** Null unless the client's token is limited to keys. */
+  readonly #view: TokenView | null
   /**
-   * The key under which live streams share a `Delivery`. Streams with the same topics and record keys send identical
-   * bytes for a chunk of records, so the key is those topics and record keys as JSON.
+   * The key under which live streams share a `Delivery`. Streams with the same topics, record keys and `TokenView` send
+   * identical bytes for a chunk of records, so the key is those as JSON.
    *
    * A stream of all records of one topic has the key ''. It needs no topic name, because deliveries are shared only
    * among the streams of one topic.
@@ -125,7 +129,10 @@ export class EventStream implements HttpSource {
     this.topics = topics
     this.keys = keys
     this.#idPrefix = idPrefix(names)
-    this.#sharingKey = keys === null && names.length === 1 ? '' : JSON.stringify([names, keys])
+    const tokenKeys = subscriber.principal.scope?.keys
+    this.#view = tokenKeys === undefined ? null : new TokenView(tokenKeys)
+    this.#sharingKey =
+      keys === null && names.length === 1 ? '' : JSON.stringify([names, keys, this.#view?.id])
     this.openedAtMs = this.#sentAtMs = clock.monotonicMs()
     this.#expiresAtMs = this.openedAtMs + subscriber.login.expiresAtMs - clock.wallTimeMs()
     this.#chargeQuota(0)
@@ -166,17 +173,19 @@ export class EventStream implements HttpSource {
    * Queues the stream's events from a chunk of new records. A stream that is full falls behind instead. A
    * stream that is already behind in this partition ignores the chunk.
    *
-   * @param events - The chunk's records that match the stream's keys.
+   * @param matching - The chunk's records that match the stream's keys.
    * @param shared - The deliveries that other streams have built from this chunk, by `#sharingKey`.
    */
   offer(
     feed: PartitionFeed,
     chunk: RecordChunk,
-    events: readonly RecordEvent[],
+    matching: readonly RecordEvent[],
     shared: Map<string, Delivery>,
     nowMs: number,
   ): void {
     if (this.#behind?.has(feed) === true) return
+    const events = this.#visible(feed, matching)
+    if (events.length === 0) return
     if (this.isFull(nowMs)) {
       this.fallBehind(feed, chunk.start)
       return
@@ -207,13 +216,14 @@ export class EventStream implements HttpSource {
    */
   replay(feed: PartitionFeed, chunk: RecordChunk, share: number): number {
     const { offset } = this.positionIn(feed)
-    const events: RecordEvent[] = []
+    const matching: RecordEvent[] = []
     let scannedBytes = 0
     for (const event of chunk.events) {
       if (event.offset < offset) continue
-      if (this.keys === null || (event.key !== null && this.keys.includes(event.key))) events.push(event)
+      if (this.keys === null || (event.key !== null && this.keys.includes(event.key))) matching.push(event)
       else scannedBytes += share * event.size
     }
+    const events = this.#visible(feed, matching)
     if (events.length > 0) this.#deliver(this.#deliveryOf(feed, chunk, events), events)
     this.#behind!.set(feed, chunk.end)
     this.scannedBytes += scannedBytes
@@ -318,6 +328,10 @@ export class EventStream implements HttpSource {
     this.#queue = null
     this.#writable?.notify()
     this.#ports.onEnded(this)
+  }
+
+  #visible({ topicPartition }: PartitionFeed, events: readonly RecordEvent[]): readonly RecordEvent[] {
+    return this.#view?.filter(topicPartition.topic, events) ?? events
   }
 
   #deliveryOf(

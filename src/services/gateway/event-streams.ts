@@ -289,7 +289,8 @@ export class EventStreams {
   }
 
   #findDenial(subscriber: Subscriber, topics: readonly string[]): string | null {
-    if (subscriber.gate.isRevoked(subscriber.login)) return 'the token has been revoked'
+    const revocation = subscriber.gate.findRevocation(subscriber.login)
+    if (revocation !== null) return revocation
     const access = this.#broker.services.authorizer.accessOf(subscriber, 'GET /events')
     const denied = topics.find((name) => access?.check('READ', 'TOPIC', name) === false)
     return denied === undefined ? null : `READ on topic ${denied} is required`

@@ -21,6 +21,7 @@ import {
   isFromBrowser,
   isFromCloudEventsSender,
 } from './handshake.ts'
+import { checkListed } from './listed-topics.ts'
 import { parseUrl } from './produce-options.ts'
 import { checkRecordParameters } from './produce-body.ts'
 import type { Reply } from './produce-outcome.ts'
@@ -72,7 +73,7 @@ export async function respondAsGateway(
         'Cannot serve the request: the HTTP gateway is off. Start the broker with --http-gateway',
       )
     if (!isFromCloudEventsSender(request)) checkOrigin(request, gate)
-    response = await route(gateway, request, gate)
+    response = await route(gateway, config, request, gate)
     gateway?.countResponse(response.status)
   } catch (error) {
     if (!(error instanceof GatewayError)) throw error
@@ -95,12 +96,19 @@ function checkOrigin({ headers, hasAllowedOrigin, isFromForeignPage }: HttpReque
     throw new GatewayError(42101, 'Cannot serve a browser under this host name: add it to websocket.hosts')
 }
 
-async function route(gateway: Gateway | null, request: HttpRequest, gate: HttpGate): Promise<HttpResponse> {
+async function route(
+  gateway: Gateway | null,
+  config: BrokerConfig,
+  request: HttpRequest,
+  gate: HttpGate,
+): Promise<HttpResponse> {
   const { method, path } = request
   if (method === 'OPTIONS' && methodOf(path) === 'POST' && isValidationRequest(request)) {
     // Validate the URL's parameters now. A mistake then fails the registration of the webhook, instead of
     // every later delivery.
-    checkRecordParameters(parseUrl(request).query, PRODUCE_PATH.exec(path)![2])
+    const [, topic, partition] = PRODUCE_PATH.exec(path)!
+    if (gate.isAnonymous) checkListed(config, gate, 'post', topic!)
+    checkRecordParameters(parseUrl(request).query, partition)
     return validationResponse(request)
   }
   if (method === 'OPTIONS') return { status: 200, headers: PREFLIGHT_HEADERS, body: '' }

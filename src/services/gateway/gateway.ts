@@ -24,6 +24,7 @@ import { EventStreams, type Selection } from './event-streams.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { isFromBrowser } from './handshake.ts'
 import { HttpProducer } from './http-producer.ts'
+import { checkListed } from './listed-topics.ts'
 import type { Reply } from './produce-outcome.ts'
 import { parseQuery, parseTime } from './request-input.ts'
 
@@ -62,6 +63,7 @@ export class Gateway {
     void whenSent.then(() => this.#writes.delete(whenSent))
     checkTopic(topic)
     const caller = await this.#logIn(request, gate, request.headers.get('authorization'), false)
+    checkListed(this.#broker.services.config, gate, 'post', topic)
     const isVisitor = caller.principal.scope !== undefined || isFromBrowser(request)
     if (isVisitor) admitVisitor(request, caller)
     const reply = await this.#producer.produce(request, caller, topic, partition)
@@ -90,6 +92,7 @@ export class Gateway {
         'this listener has no SASL, so it cannot check or apply a token. Use a SASL listener, as with --secure, or send no token',
       )
     const subscriber = await this.#logIn(request, gate, authorization, true)
+    for (const name of selection.topics) checkListed(this.#broker.services.config, gate, 'stream', name)
     const { scope } = subscriber.principal
     // A token in the URL must be read-only, because proxies write URLs to their logs.
     if (token !== null && scope?.operations.every((name) => name === 'READ' || name === 'DESCRIBE') !== true)

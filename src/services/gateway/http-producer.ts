@@ -28,6 +28,7 @@ import { loadCodec } from '../../records/compression/codec-set.ts'
 import type { Codec } from '../../records/compression/codec.ts'
 import { RecordError } from '../../records/record-error.ts'
 import { DEDUPLICATION_ID_HEADER, parseDuplicates } from '../../records/record-ids.ts'
+import { findRejection } from './batch-preflight.ts'
 import type { BrokerAccess, Caller } from './broker-access.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { findSlackChallenge } from './handshake.ts'
@@ -134,16 +135,16 @@ export class HttpProducer {
         this.#broker.services.clock.wallTimeMs(),
       )
       const writes = this.#assignPartitions(records, await this.#getTopic(name))
-      await this.#write(
-        name,
-        writes.filter(({ record }) => record.duplicateOf === null),
-        caller,
-      )
+      const distinct = writes.filter(({ record }) => record.duplicateOf === null)
+      const isRestProxy = options.format === 'json' || options.format === 'binary'
+      const deadlineMs = this.#broker.services.clock.monotonicMs() + RETRY_WINDOW_MS
+      if (!isRestProxy) await this.#checkAll(name, distinct, deadlineMs)
+      await this.#write(name, distinct, caller, deadlineMs)
       return replyOf(
         writes.map(({ record: { duplicateOf }, outcome }) =>
           duplicateOf === null ? outcome : asDuplicate(writes[duplicateOf]!.outcome),
         ),
-        handshake !== 'cloudevents',
+        isRestProxy,
       )
     } finally {
       limits.requests.add(user, -bytes)
@@ -228,10 +229,27 @@ export class HttpProducer {
     })
   }
 
+  /** Rejects a request for several partitions before any write, if one of them would fail. */
+  async #checkAll(name: string, writes: readonly Write[], deadlineMs: number): Promise<void> {
+    const { services } = this.#broker
+    const { clock, image } = services
+    const batches = groupBy(writes, ({ partition }) => partition)
+    if (batches.size < 2) return
+    for (const batch of batches.values()) {
+      const rejection = await findRejection(services, name, sealBatch(batch, clock.wallTimeMs()).records)
+      if (rejection !== null) throw rejection
+    }
+    const lacksLeader = (index: number): boolean =>
+      image().topicsByName.get(name)?.partitions[index]?.leader === null
+    while ([...batches.keys()].some(lacksLeader)) {
+      if (clock.monotonicMs() >= deadlineMs) throw unavailable(`a partition of ${name} has no leader`)
+      await sleep(clock, RETRY_MS)
+    }
+  }
+
   /** Sends the records to their leaders, and retries those that were certainly not written (status 503). */
-  async #write(name: string, writes: readonly Write[], caller: Caller): Promise<void> {
+  async #write(name: string, writes: readonly Write[], caller: Caller, deadlineMs: number): Promise<void> {
     const { clock, image } = this.#broker.services
-    const deadlineMs = clock.monotonicMs() + RETRY_WINDOW_MS
     for (let left = writes; ;) {
       const partitions = image().topicsByName.get(name)?.partitions
       const byLeader = groupBy(left, ({ partition }) => partitions?.[partition]?.leader ?? null)
@@ -249,15 +267,7 @@ export class HttpProducer {
   async #send(leader: number, name: string, writes: readonly Write[], caller: Caller): Promise<void> {
     const timestamp = this.#broker.services.clock.wallTimeMs()
     const batches = groupBy(writes, ({ partition }) => partition)
-    const partitionData = [...batches].map(([index, batch]) => {
-      const builder = new BatchBuilder(0)
-      let requiredChecks = 0
-      for (const { record } of batch) {
-        builder.append({ ...record, timestamp })
-        for (const { key } of record.headers) requiredChecks |= CHECK_BY_HEADER.get(key) ?? 0
-      }
-      return { index, records: builder.seal(), requiredChecks }
-    })
+    const partitionData = [...batches].map(([index, batch]) => ({ index, ...sealBatch(batch, timestamp) }))
     const result = await this.#broker.produce(leader, [{ name, partitionData }], caller)
     if (result === 'not sent') return
     if (result !== 'unknown') {
@@ -272,6 +282,19 @@ export class HttpProducer {
       for (const write of batch) write.outcome = unknown
     }
   }
+}
+
+function sealBatch(
+  writes: readonly Write[],
+  timestamp: number,
+): { records: Uint8Array; requiredChecks: number } {
+  const builder = new BatchBuilder(0)
+  let requiredChecks = 0
+  for (const { record } of writes) {
+    builder.append({ ...record, timestamp })
+    for (const { key } of record.headers) requiredChecks |= CHECK_BY_HEADER.get(key) ?? 0
+  }
+  return { records: builder.seal(), requiredChecks }
 }
 
 function checkPartition({ name, partitions }: TopicImage, partition: number): void {

@@ -35,7 +35,11 @@ const CODES: Partial<Record<ErrorName, number>> = {
   RECORD_LIST_TOO_LARGE: 41302,
 }
 
-export function failureOf({ errorCode, errorMessage, logStartOffset }: PartitionResponse): GatewayError {
+export function failureOf({
+  errorCode,
+  errorMessage,
+  logStartOffset,
+}: Pick<PartitionResponse, 'errorCode' | 'errorMessage' | 'logStartOffset'>): GatewayError {
   const { name, retriable } = errorByCode(errorCode)
   if (UNCERTAIN.includes(name) || (UNCERTAIN_AFTER_APPEND.includes(name) && logStartOffset >= 0))
     return unknownOutcome(name)
@@ -55,8 +59,8 @@ export function unknownOutcome(cause: string): GatewayError {
 /**
  * Builds the HTTP response from the outcomes of all records.
  *
- * @param allowsPartialSuccess - False replaces status 207 with 504. A webhook sender may treat 207 as a
- *   success, and would then not resend the failed records.
+ * @param allowsPartialSuccess - True for the REST Proxy's formats, whose clients read each record's outcome. Other senders
+ *   would take status 207 for a success, so they get 504.
  */
 export function replyOf(outcomes: readonly Outcome[], allowsPartialSuccess: boolean): Reply {
   const offsets = outcomes.map((outcome) =>
@@ -77,7 +81,7 @@ export function replyOf(outcomes: readonly Outcome[], allowsPartialSuccess: bool
   if (worst === undefined) return { status: 200, json }
   const status = worst.status !== 504 && failures.length < outcomes.length ? 207 : worst.status
   if (status === 207 && !allowsPartialSuccess) {
-    const message = `Cannot write every event, so send the batch again: ${worst.message}`
+    const message = `Cannot write every record, so send the others again; offsets shows which are stored: ${worst.message}`
     return { status: 504, json: { error_code: 50401, message, ...json } }
   }
   return { status, json: { error_code: worst.code, message: worst.message, ...json } }

@@ -6,6 +6,8 @@
  * therefore cannot inject a field or an event into the stream.
  */
 import { toBase64 } from '../../base/base64.ts'
+import { writeJson } from '../../base/json-text.ts'
+import { parseOutcome, type StoredOutcome } from '../../records/job-outcomes.ts'
 import type { RecordView } from '../../records/record-reader.ts'
 
 /**
@@ -37,6 +39,19 @@ export interface TopicIdPartition {
   readonly partition: number
 }
 
+/** What an end user reads instead of an error that may hold secrets. */
+const FIXED_ERRORS = {
+  failed: 'The job has failed.',
+  completed: 'The result of the job could not be stored.',
+}
+
+interface OutcomeEvent {
+  /** Null if the record is not the outcome of a job. */
+  readonly outcome: StoredOutcome | null
+  /** The record as an end user may read it. */
+  readonly redacted: RecordEvent
+}
+
 export class RecordEvent {
   readonly offset: number
   /** The record's key as text. Null if the record has no key, or the key is not UTF-8. */
@@ -45,6 +60,7 @@ export class RecordEvent {
   readonly #topicPartition: TopicIdPartition
   readonly #record: RecordView
   #text: string | null = null
+  #outcome: OutcomeEvent | null = null
 
   constructor(topicPartition: TopicIdPartition, record: RecordView) {
     this.#topicPartition = topicPartition
@@ -66,6 +82,24 @@ export class RecordEvent {
   /** The text of the event, without its `id:` line. */
   get text(): string {
     return (this.#text ??= this.#format())
+  }
+
+  /** Reads the record as one of a queue's outcome topic. */
+  asOutcome(): OutcomeEvent {
+    return (this.#outcome ??= this.#readOutcome())
+  }
+
+  #readOutcome(): OutcomeEvent {
+    const { offset, timestamp, key, value, headers } = this.#record
+    const stored = this.isTooLarge ? null : parseOutcome(value)
+    if (stored === null) return { outcome: null, redacted: this }
+    // The result and the progress are dropped, because the event stays in memory.
+    const outcome = { ...stored, result: undefined, progress: undefined }
+    if (!('error' in stored)) return { outcome, redacted: this }
+    const { userError, ...rest } = stored
+    const text = writeJson({ ...rest, error: userError ?? FIXED_ERRORS[stored.state] })
+    const record = { offset, timestamp, key, value: new TextEncoder().encode(text), headers }
+    return { outcome, redacted: new RecordEvent(this.#topicPartition, record) }
   }
 
   #format(): string {

@@ -35,19 +35,14 @@ describe('Password checks', () => {
           ['alice', 'a'],
           ['bob', 'b'],
         ]),
+        listedUsers: new Map([['carol', 'a']]),
         saltSecret: 'salt',
       }),
     )
     cryptography.pbkdf2.mockClear()
-    const check = (user, password, host = 'one', { sessionUser, listed } = {}) =>
+    const check = (user, password, host = 'one', { sessionUser } = {}) =>
       store
-        .isPasswordValid(
-          user,
-          password,
-          SCRAM_VARIANTS,
-          { host, isAbandoned: () => false, sessionUser },
-          listed,
-        )
+        .isPasswordValid(user, password, SCRAM_VARIANTS, { host, isAbandoned: () => false, sessionUser })
         .catch((error) => error.message)
     return { simulation, run, check, stored, store, hashes: cryptography.pbkdf2 }
   }
@@ -64,11 +59,11 @@ describe('Password checks', () => {
   })
 
   it.each([
-    ['was accepted before', 'alice', undefined],
-    ['is listed in JAAS', 'carol', 'a'],
-  ])('do not reveal the right guess early if it %s', async (_, user, listed) => {
+    ['was accepted before', 'alice'],
+    ['is listed in JAAS', 'carol'],
+  ])('do not reveal the right guess early if it %s', async (_, user) => {
     const { simulation, run, check } = await start()
-    const guess = (password, sessionUser) => check(user, password, 'one', { listed, sessionUser })
+    const guess = (password, sessionUser) => check(user, password, 'one', { sessionUser })
     expect(await run(guess('a'))).toBe(true)
     const startMs = simulation.nowMs
     times(50, (index) => guess(`wrong${index}`))

@@ -18,6 +18,15 @@ it.each([
 })
 
 it.each([
+  ['127.0.0.1:9093', true],
+  ['[::1]:9093', true],
+  ['192.0.2.1:9093', false],
+])('at the host %s, the console of a broker that advertises localhost is an origin: %s', (host, expected) => {
+  const advertised = [{ host: 'localhost', port: 9092 }]
+  expect(isConsoleOrigin('http://localhost:9092', { usesTls: false, host, advertised })).toBe(expected)
+})
+
+it.each([
   ['localhost:9092', true],
   ['C.example', true],
   ['localhost:19092', false],

@@ -14,6 +14,8 @@ it('docs/reference/metrics.md gives the type, labels and meaning of every metric
     'default.replication.factor': '1',
     'min.insync.replicas': '1',
     'http.gateway.enable': 'true',
+    'http.gateway.post.topics': '*',
+    'http.gateway.stream.topics': '*',
     'offsets.topic.num.partitions': '1',
     'remote.log.storage.system.enable': 'true',
     'remote.log.storage.url': 's3://bucket/prefix',

@@ -30,6 +30,8 @@ const POLL_MS = 100
 const RESET = 'reset'
 const SETTINGS = {
   'http.gateway.enable': 'true',
+  'http.gateway.post.topics': '*',
+  'http.gateway.stream.topics': '*',
   'group.initial.rebalance.delay.ms': '0',
   'offsets.topic.num.partitions': '2',
   'transaction.state.log.num.partitions': '2',

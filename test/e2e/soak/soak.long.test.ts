@@ -17,6 +17,8 @@ const FAILURES_PER_RESTART_MAX = 1
 /** State that is kept for days by default must reach its limit within the warm-up. */
 const SETTINGS = {
   'http.gateway.enable': 'true',
+  'http.gateway.post.topics': '*',
+  'http.gateway.stream.topics': '*',
   'log.journal.bytes': String(32 * 2 ** 20),
   'log.retention.check.interval.ms': '30000',
   'metadata.log.max.record.bytes.between.snapshots': '65536',

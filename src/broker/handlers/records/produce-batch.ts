@@ -121,7 +121,7 @@ function checkBatch(call: ProduceCall, partition: Partition, data: PartitionData
   return recordsJob(batch, header, config, services.retention.clock.wallTimeMs(), placement)
 }
 
-function validateRecords(
+export function validateRecords(
   services: BrokerServices,
   topic: string,
   job: RecordsJob,

@@ -24,6 +24,7 @@ import { topicConfigs } from '../../../metadata/topic-config.ts'
 import type { RequestOf } from '../../../protocol/apis.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { CodecSet } from '../../../records/compression/codec-set.ts'
+import { CAUSE_SEPARATOR } from '../../../protocol/messages/share-acknowledge.ts'
 import { RecordError } from '../../../records/record-error.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import { isSamePrincipal } from '../../../security/principal.ts'
@@ -183,7 +184,13 @@ export class DeadLetters {
     if (!this.#owner.config().storesOutcomes) return null
     const jobs = failed.flatMap(({ startOffset, endOffset, state, deliveryCount, reason }) =>
       Array.from({ length: endOffset - startOffset }, (_, index): EndedJob => {
-        const report = { state: 'failed', error: reason || failureMessage(state) } as const
+        // Only a `RejectError` rejects a job with a reason.
+        const userError = state === RecordState.REJECTED ? reason.split(CAUSE_SEPARATOR)[0]! : ''
+        const report = {
+          state: 'failed',
+          error: reason || failureMessage(state),
+          ...(userError !== '' && { userError }),
+        } as const
         return { offset: startOffset + index, deliveryCount, report }
       }),
     )

@@ -272,7 +272,7 @@ describe('the client', () => {
     const { failed } = client.stats().connections
     await cluster.pass(30_000)
     expect(client.stats().connections.failed).toBe(failed)
-    await cluster.run(admin.deleteUser('bob'))
+    await cluster.run(admin.setUser('bob', { password: 'bob-password' }))
     expect(await cluster.run(send())).toMatchObject({ offset: 1 })
   })
 

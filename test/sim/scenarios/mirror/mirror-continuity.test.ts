@@ -26,7 +26,11 @@ import {
 import { PORT } from '../../support/sim-cluster.ts'
 import { SimPage } from '../../support/sim-page.ts'
 
-const GATEWAY = { 'http.gateway.enable': true }
+const GATEWAY = {
+  'http.gateway.enable': true,
+  'http.gateway.post.topics': '*',
+  'http.gateway.stream.topics': '*',
+}
 const topicsOf = (...names) => ({ topics: names.map((name) => ({ name })) })
 const only = (name) => ({ filter: { topics: [name], excluded: [] } })
 

@@ -28,7 +28,7 @@ export function Status({ streamUrl, tokenUrl, offset }: Props) {
       },
       onRecord({ value }) {
         const next: JobOutcome<Report, number> = JSON.parse(value!)
-        // The jobs of one name share a stream, and a replaced job that was running still reports.
+        // A replaced job that was running still reports, also after its replacement.
         if ((next.offset ?? followed) < followed) return
         followed = next.offset ?? followed
         setOutcome(next)

@@ -11,7 +11,12 @@ const SEEDS = Array.from({ length: Number(process.env['GATEWAY_SEEDS'] ?? 2) }, 
 async function start({ settings = {}, ...options } = {}, topic = {}) {
   const cluster = await SimCluster.start({
     ...options,
-    settings: { 'http.gateway.enable': 'true', ...settings },
+    settings: {
+      'http.gateway.enable': 'true',
+      'http.gateway.post.topics': '*',
+      'http.gateway.stream.topics': '*',
+      ...settings,
+    },
   })
   await cluster.createTopic('a', topic)
   const client = cluster.client('app')
