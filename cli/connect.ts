@@ -87,6 +87,14 @@ export async function resolveConnection(
   }
 }
 
+/** Whether a command without connection flags would go to some other address than the default one, as after `profile use`. */
+export function hasOtherDefault(context: Context): Promise<boolean> {
+  return selectProfile(context, {}).then(
+    ({ bootstrap }) => bootstrap !== BOOTSTRAP_DEFAULT,
+    () => true,
+  )
+}
+
 function withoutUndefined<T extends object>(fields: T): Partial<T> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as Partial<T>
 }
@@ -113,6 +121,7 @@ export async function withClient<T>(
 ): Promise<T> {
   const { Client, silentLogger } = await import('../src/index.ts')
   const { connectTimeoutMs, ...connection } = await resolveConnection(context, options, true)
+  context.address = String(connection.bootstrap)
   const notices = new Notices(context.err)
   const createClient: NonNullable<Context['createClient']> =
     context.createClient ?? ((given) => new Client(given))

@@ -12,6 +12,8 @@ export interface Context {
   err: Terminal
   readonly input: Readable & { readonly isTTY?: boolean }
   readonly environment: Readonly<Record<string, string | undefined>>
+  /** The address of the cluster that the command acts on, once it has a client. */
+  address?: string
   /** The process's exit code. A command that fails without throwing sets it. */
   exitCode: ExitCode
   /** Called when the reader of stdout has closed the pipe (`millrace tail … | head`). */

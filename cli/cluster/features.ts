@@ -11,7 +11,7 @@ import {
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
@@ -60,7 +60,7 @@ export function upgradeCommand(context: Context): Command {
     )
     .option('--feature <name=level>', 'raise only this feature, to this level (repeatable)', parseLevel)
     .option('--dry-run', 'check that the upgrade would succeed, and change nothing')
-    .option('-y, --yes', 'do not ask for confirmation')
+    .addOption(yesOption())
   return addConnectOptions(command).action((options: UpgradeOptions) =>
     withClient(context, options, (client) => upgrade(context, client, options)),
   )
@@ -87,13 +87,10 @@ async function upgrade(context: Context, client: Client, options: UpgradeOptions
     await context.out.line(`Can upgrade ${summary}; nothing was changed`)
     return
   }
-  if (options.yes !== true && canAsk(context)) {
-    const isConfirmed = await confirm(
-      context,
-      `Upgrade ${summary}? The cluster cannot be rolled back afterwards.`,
-    )
-    if (!isConfirmed) throw new CommandError(EXIT.failed, 'The upgrade was cancelled; nothing was changed')
-  }
+  await requireConsent(context, options, {
+    action: 'finalize the upgrade',
+    effect: `This upgrades ${summary}, after which no rollback is possible`,
+  })
   await client.admin().updateFeatures(levels)
   await context.out.line(`Upgraded ${summary}`)
 }

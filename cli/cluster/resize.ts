@@ -10,7 +10,7 @@ import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { counted } from '../terminal/format.ts'
 import { addRunOptions, describePlan, followRun, goalOf, type RunOptions } from './balance.ts'
 import { decommission, removeFromQuorum, untilDrained } from './broker-decommission.ts'
@@ -36,7 +36,7 @@ export function growCommand(context: Context): Command {
       'raise partitions to this many replicas instead',
       parseReplicationFactor,
     )
-    .option('-y, --yes', 'do not ask before copying a replica that has lost its log')
+    .addOption(yesOption())
   return addConnectOptions(addRunOptions(command)).action((options: GrowOptions) =>
     withClient(context, options, (client) => grow(context, client, options)),
   )
@@ -118,8 +118,11 @@ async function warnOfLostLogs(context: Context, client: Client, { yes = false }:
   await context.err.note(
     `The only replica of ${partitions[0]!}${more} started without its log, and new replicas copy that loss. ${advice}`,
   )
-  if (!yes && canAsk(context) && !(await confirm(context, 'Grow the cluster anyway?')))
-    throw new CommandError(EXIT.failed, 'Cannot grow the cluster: it was cancelled; nothing was changed')
+  await requireConsent(
+    context,
+    { yes },
+    { action: 'grow the cluster', effect: 'The lost records can then no longer be served again' },
+  )
 }
 
 /**

@@ -8,7 +8,7 @@ import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { counted, isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 
@@ -48,12 +48,12 @@ export function restorePointsCommand(context: Context): Command {
     'release',
     'Delete what was kept of other histories, and topics that were not restored',
   )
-    .option('-y, --yes', 'do not ask')
+    .addOption(yesOption())
     .action((options: ConfirmedOptions) =>
       withClient(context, options, async (client) => {
         const effect =
-          'deletes the points that are kept for "branch" or "unrestored", and the records that only they hold'
-        await requireConfirmation(context, options, 'release earlier generations', effect)
+          'This deletes the points that are kept for "branch" or "unrestored", and the records that only they hold'
+        await requireConsent(context, options, { action: 'release earlier generations', effect })
         const points = await client.admin().releaseBucketHistory()
         await print(options, points)
         await err.line(`Released ${counted(points.length, 'restore point')}`)
@@ -76,31 +76,15 @@ export function claimBucketCommand(context: Context): Command {
     .description(
       'Keep the bucket for this cluster. Clusters that run on copies of its disks never write to it again.',
     )
-    .option('-y, --yes', 'do not ask')
+    .addOption(yesOption())
   return addConnectOptions(command).action((options: ConfirmedOptions) =>
     withClient(context, options, async (client) => {
-      await requireConfirmation(
-        context,
-        options,
-        'claim the bucket',
-        'stops the uploads of every other cluster that uses it',
-      )
+      await requireConsent(context, options, {
+        action: 'claim the bucket',
+        effect: 'This stops the uploads of every other cluster that uses it',
+      })
       await client.admin().claimBucket()
       await context.err.line('This cluster owns the bucket')
     }),
-  )
-}
-
-async function requireConfirmation(
-  context: Context,
-  { yes }: ConfirmedOptions,
-  action: string,
-  effect: string,
-): Promise<void> {
-  if (yes === true || (canAsk(context) && (await confirm(context, `This ${effect}. Continue?`)))) return
-  throw new CommandError(
-    EXIT.failed,
-    `Cannot ${action} without confirmation: it ${effect}`,
-    'Enter y, or use --yes',
   )
 }

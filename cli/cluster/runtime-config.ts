@@ -4,13 +4,15 @@ import type { Client, ConfigEntry } from '../../src/index.ts'
 import { parseBrokerId, parseSetting } from '../arguments.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { yesOption, type ConsentOptions } from '../terminal/consent.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
+import { confirmBrokerRetention } from '../topic/retention-consent.ts'
 import { getBroker } from './cluster-view.ts'
 
-interface ConfigOptions extends OutputOptions {
+interface ConfigOptions extends OutputOptions, ConsentOptions {
   readonly config?: ReadonlyMap<string, string>
   readonly reset?: readonly string[]
   readonly all?: boolean
@@ -59,6 +61,7 @@ function addConfigOptions(command: Command): Command {
     )
     .option('--all', 'also show defaults')
     .option('--dry-run', 'validate the changes without applying them')
+    .addOption(yesOption())
   return addConnectOptions(addOutputOption(command))
 }
 
@@ -86,7 +89,12 @@ async function configure(
   for (const key of keys) checkKey(key, known, config.has(key) && reset.includes(key))
   if (keys.length > 0) {
     const set = { ...Object.fromEntries(config), ...Object.fromEntries(reset.map((key) => [key, null])) }
-    await admin.alterConfigs([{ type: 'broker', name, set }], { validateOnly: dryRun })
+    await admin.alterConfigs([{ type: 'broker', name, set }], { validateOnly: true })
+    if (!dryRun) {
+      const target = { describedId: broker.id, scope: id === null ? 'cluster-default' : 'broker' } as const
+      await confirmBrokerRetention(context, client, target, set, options)
+      await admin.alterConfigs([{ type: 'broker', name, set }])
+    }
     if (id !== null && brokers.length > 1 && config.has(UNCLEAN_ELECTIONS))
       await context.err.note(
         `One broker's ${UNCLEAN_ELECTIONS} does not decide for the cluster: only the active controller reads it, and ignores true unless a second node has it too. ` +

@@ -1,7 +1,8 @@
 /** The `millrace group` command with its subcommands. `list` and `delete` are implemented here. */
 import { Command, Option } from 'commander'
 import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { printable } from '../terminal/terminal.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { noteGap } from '../listings.ts'
@@ -83,12 +84,9 @@ function listCommand(context: Context): Command {
 function deleteCommand(context: Context): Command {
   const command = new Command('delete')
     .summary('delete groups and their committed offsets')
-    .description(
-      'Permanently delete groups that have no members, with their committed offsets. ' +
-        'On a terminal, prompts for confirmation.',
-    )
+    .description('Permanently delete groups that have no members, with their committed offsets.')
     .argument('<groups...>', 'group names')
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
     .option('--if-exists', 'ignore groups that do not exist')
   return addConnectOptions(command).action((groupIds: string[], options: DeleteOptions) =>
     withClient(context, options, (client) => deleteGroups(context, client, groupIds, options)),
@@ -111,9 +109,11 @@ async function deleteGroups(
     }
   }
   if (found.length === 0) return
-  if (options.yes !== true && !(await confirmDeletion(context, client, found))) {
-    throw new CommandError(EXIT.failed, 'Cannot delete groups: not confirmed', 'Enter y, or use --yes')
-  }
+  await requireConsent(context, options, {
+    action: 'delete groups',
+    effect: `This deletes ${counted(found.length, 'group')} and all committed offsets`,
+    show: () => showGroups(context, client, found),
+  })
   const failures: Error[] = []
   // One request per group, so that a failure is reported for its group and does not prevent the other
   // deletions.
@@ -130,20 +130,18 @@ async function deleteGroups(
   if (last !== undefined) throw last
 }
 
-/** Prompts for confirmation. Without a terminal the deletion proceeds, as with other tools that delete. */
-async function confirmDeletion(
-  context: Context,
+async function showGroups(
+  { err }: Context,
   client: Client,
   groups: readonly GroupDescription[],
-): Promise<boolean> {
-  const { err } = context
-  if (!canAsk(context)) return true
+): Promise<void> {
   const ids = groups.filter(({ kind }) => kind !== 'share').map(({ groupId }) => groupId)
   const committed = await client.admin().listGroupOffsets(ids)
   for (const { groupId, members } of groups) {
     const offsets = committed.find((one) => one.groupId === groupId)?.offsets
     const count = offsets === undefined ? 'a queue' : counted(offsets.length, 'committed offset')
-    await err.line(`  ${err.style('bold', groupId)}  ${counted(members.length, 'member')}, ${count}`)
+    await err.line(
+      `  ${err.style('bold', printable(groupId))}  ${counted(members.length, 'member')}, ${count}`,
+    )
   }
-  return confirm(context, `Delete ${counted(groups.length, 'group')} and all committed offsets?`)
 }

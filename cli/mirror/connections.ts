@@ -66,7 +66,9 @@ export async function withTarget<T>(
   flags: MirrorFlags,
   work: (sides: Omit<Sides, 'source'>) => Promise<T>,
 ): Promise<T> {
-  return withSide(context, flags, await resolveConnection(context, flags, true), (target) =>
+  const connection = await resolveConnection(context, flags, true)
+  context.address = String(connection.bootstrap)
+  return withSide(context, flags, connection, (target) =>
     interruptible(context, (signal) =>
       // List the target's mirrored topics first: if the target is not a Millrace cluster, this fails with a
       // helpful error.

@@ -3,11 +3,11 @@ import { Option, type Command } from 'commander'
 import type { RejoinOptions, RejoinReport, Tail } from '../../src/mirror/rejoin.ts'
 import { parseDuration } from '../arguments.ts'
 import type { Context } from '../context.ts'
-import { canAsk } from '../terminal/confirm.ts'
+import { canAsk, requireConsent, yesOption } from '../terminal/consent.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, type Column } from '../terminal/output.ts'
 import { addSourceOptions, filterOf, topicsCommand, withSides, type MirrorFlags } from './connections.ts'
-import { askToContinue, TIMEOUT_MS } from './mirror-switch.ts'
+import { TIMEOUT_MS } from './mirror-switch.ts'
 import { PARTITION_COLUMNS, printReport } from './report.ts'
 import { copiesPositions, type StateFlags } from './state-flags.ts'
 
@@ -77,8 +77,8 @@ export function resyncCommand(context: Context): Command {
             isFromStart: flags.fromStart ?? false,
             undoesSwitch: flags.undoSwitch ?? false,
             async beforeUndo(topics) {
-              const question = `Make ${counted(topics.length, 'switched topic')} read-only, and follow the source again?`
-              if (flags.yes !== true) await askToContinue(context, 'undo the switch', question)
+              const effect = `This makes ${counted(topics.length, 'switched topic')} read-only, and follows the source again`
+              await requireConsent(context, flags, { action: 'undo the switch', effect })
             },
           }),
         )
@@ -92,16 +92,17 @@ function rejoinCommand(name: string, description: string): Command {
       new Option('--skip <part...>', 'leave the target’s positions as they are').choices(['positions']),
     )
     .option('--dry-run', 'report the tails, and change nothing')
-    .option('-y, --yes', 'do not ask before truncating')
+    .addOption(yesOption())
 }
 
 async function optionsOf(
   context: Context,
   flags: RejoinFlags,
 ): Promise<RejoinOptions & { readonly filter: ReturnType<typeof filterOf> }> {
-  const { dryRun: isDryRun = false, yes = false } = flags
+  const { dryRun: isDryRun = false } = flags
   // Fail now if the command needs a confirmation but has no terminal to ask on, before any topic is closed to writes.
-  if (!isDryRun && !yes && !canAsk(context)) await askToContinue(context, 'truncate', '')
+  const consent = { action: 'truncate', effect: 'This truncates the records that only this cluster has' }
+  if (!isDryRun && !canAsk(context)) await requireConsent(context, flags, consent)
   return {
     filter: filterOf(flags),
     isDryRun,
@@ -114,13 +115,11 @@ async function optionsOf(
         )
       const emptied = tails.filter(({ mayBeEmptied }) => mayBeEmptied)
       if (emptied.length > 0) await context.err.note(describeEmptied(emptied))
-      if (kept.length + emptied.length > 0 && !yes)
-        await askToContinue(
-          context,
-          'truncate',
-          'Truncate the topics?',
-          'The topics stay read-only until you repeat the command',
-        )
+      if (kept.length + emptied.length > 0)
+        await requireConsent(context, flags, {
+          ...consent,
+          aftermath: 'The topics stay read-only until you repeat the command',
+        })
     },
   }
 }

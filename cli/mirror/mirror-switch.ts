@@ -7,7 +7,7 @@ import { parseDuration } from '../arguments.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { counted, isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import {
@@ -135,7 +135,7 @@ export function failoverCommand(context: Context): Command {
       ).choices(['schemas', 'keys']),
     )
     .option('--reopen', 'instead, open the topics that a switch or a return has made read-only here')
-    .option('-y, --yes', 'do not ask')
+    .addOption(yesOption())
     .action((name: string, flags: FailoverFlags) =>
       withTarget(context, name, flags, async (sides) => {
         if (flags.reopen === true) return reopen(context, sides, flags)
@@ -144,11 +144,8 @@ export function failoverCommand(context: Context): Command {
         const options = { filter: filterOf(flags), keepsAll, stateCopiers: copiersOf(context, flags) }
         if (!isDryRun && flags.yes !== true) {
           const planned = await failOver(sides, { ...options, isDryRun: true })
-          await askToContinue(
-            context,
-            'fail over',
-            `${describeLoss(planned)}. Open ${countTopics(planned.partitions)}?`,
-          )
+          const effect = `${describeLoss(planned)}. This opens ${countTopics(planned.partitions)}`
+          await requireConsent(context, flags, { action: 'fail over', effect })
         }
         const report = await failOver(sides, { ...options, isDryRun })
         const { partitions, sourceSeenMs } = report
@@ -174,7 +171,8 @@ async function reopen(context: Context, sides: Omit<Sides, 'source'>, flags: Fai
   const warning = 'They lack whatever was written to the cluster that took over'
   if (!dryRun && !yes) {
     const names = await reopenTopics(sides, filterOf(flags), true)
-    await askToContinue(context, 'reopen the topics', `${warning}. Open ${counted(names.length, 'topic')}?`)
+    const effect = `This opens ${counted(names.length, 'topic')}. ${warning}`
+    await requireConsent(context, flags, { action: 'reopen the topics', effect })
   }
   const names = await reopenTopics(sides, filterOf(flags), dryRun)
   await printRows(
@@ -195,17 +193,4 @@ function describeLoss({ partitions, sourceSeenMs }: FailoverReport): string {
 
 function countTopics(partitions: readonly { readonly topic: string }[]): string {
   return counted(new Set(partitions.map(({ topic }) => topic)).size, 'topic')
-}
-
-/** Prompts for confirmation. @throws {CommandError} Unless the user confirms. */
-export async function askToContinue(
-  context: Context,
-  action: string,
-  question: string,
-  advice = 'Add --yes',
-): Promise<void> {
-  if (!canAsk(context))
-    throw new CommandError(EXIT.usage, `Cannot ${action} without confirmation: there is no terminal`, advice)
-  if (!(await confirm(context, question)))
-    throw new CommandError(EXIT.failed, `Cannot ${action}: it was not confirmed`, advice)
 }

@@ -12,7 +12,7 @@ import { parseCount, parseWhole } from '../arguments.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
-import { canAsk } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { counted } from '../terminal/format.ts'
 import {
   addOutputOption,
@@ -23,7 +23,7 @@ import {
   type Column,
 } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import { finishSearch, getQueue, parseSearch, requireConfirmation } from './queue-view.ts'
+import { finishSearch, getQueue, parseSearch } from './queue-view.ts'
 
 interface Options extends OutputOptions {
   readonly limit?: number
@@ -166,7 +166,7 @@ export function redriveCommand(context: Context): Command {
     .summary('send the dead letters of a queue back to their topics')
     .description(
       'Append dead letters to their original partitions as new records, which every group that reads the topic receives. ' +
-        'An interruption loses nothing, but the next run may repeat some records. On a terminal, prompts for confirmation.',
+        'An interruption loses nothing, but the next run may repeat some records.',
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many (default: all)', parseLimit)
@@ -176,7 +176,7 @@ export function redriveCommand(context: Context): Command {
       'for a fenced topic: the token of its lock, such as $MILLRACE_LOCK_TOKEN',
       parseCount,
     )
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
   addFilterOptions(command)
   return addConnectOptions(command).action((groupId: string, options: Options) =>
     withClient(context, options, async (client) => {
@@ -192,12 +192,11 @@ export function discardCommand(context: Context): Command {
   const command = new Command('discard')
     .summary('mark the dead letters of a queue as handled')
     .description(
-      'Exclude dead letters from counts, listings and redrives. They stay in the dead-letter topic. On a terminal, prompts ' +
-        'for confirmation.',
+      'Exclude dead letters from counts, listings and redrives. They stay in the dead-letter topic. ',
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many (default: all)', parseLimit)
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
   addFilterOptions(command)
   return addConnectOptions(command).action((groupId: string, options: Options) =>
     withClient(context, options, async (client) => {
@@ -208,7 +207,7 @@ export function discardCommand(context: Context): Command {
   )
 }
 
-/** Prompts for confirmation if needed. @returns Options that select exactly the counted dead letters, and none that arrived later. */
+/** Asks for consent, unless one job is named. @returns Options that select exactly the counted dead letters, and none that arrived later. */
 async function confirmSelection(
   context: Context,
   client: Client,
@@ -218,13 +217,15 @@ async function confirmSelection(
 ): Promise<DeadLetterOptions> {
   await getQueue(client, groupId)
   const isFiltered = text !== '' || (error ?? name) !== undefined
-  if (!isFiltered && (yes === true || !canAsk(context))) return { limit, only }
+  const isGranted = yes === true || name !== undefined || only?.length === 1
+  if (!isFiltered && isGranted) return { limit, only }
   const search = { text, error, name, show: printable, only, limit: limit ?? Infinity }
   const { count, selection } = await finishSearch(context, tallyDeadLetters(client, groupId, search))
   const kind = isFiltered ? 'matching ' : only === undefined ? '' : 'chosen '
-  const question = `${verb} ${counted(count, `${kind}dead letter`)}?`
+  const action = verb.toLowerCase()
+  const effect = `This ${action}s ${counted(count, `${kind}dead letter`)} of queue ${groupId}`
   if (count > 0)
-    await requireConfirmation(context, { yes }, `Cannot ${verb.toLowerCase()} dead letters`, question)
+    await requireConsent(context, { yes: isGranted }, { action: `${action} dead letters`, effect })
   else if (error !== undefined)
     await context.err.note('--error needs the whole first line of an error; --search finds a part of it')
   return selection

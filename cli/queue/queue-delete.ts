@@ -5,10 +5,11 @@ import { namesOf, queueTopics } from '../../src/base/queue-topics.ts'
 import { millraceCommand, nameOrPlaceholder } from '../../src/base/shell-command.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { codeOf } from '../errors.ts'
 import { counted } from '../terminal/format.ts'
 import { printable } from '../terminal/terminal.ts'
-import { getQueue, requireConfirmation } from './queue-view.ts'
+import { getQueue } from './queue-view.ts'
 
 interface DeleteOptions extends ConnectOptions {
   readonly yes?: boolean
@@ -20,15 +21,14 @@ export function deleteCommand(context: Context): Command {
     .summary('delete queues')
     .description(
       'Permanently delete queues that have no workers, with the state of their records. Without --with-data, their topics and settings remain, ' +
-        'so a new queue of the same name runs the finished jobs again. ' +
-        'On a terminal, prompts for confirmation.',
+        'so a new queue of the same name runs the finished jobs again.',
     )
     .argument('<groups...>', 'queue names')
     .option(
       '--with-data',
       'also delete the settings, schedules, redrive progress, and the topics that the queue created and no other group uses',
     )
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
   return addConnectOptions(command).action((groupIds: string[], options: DeleteOptions) =>
     options.withData === true
       ? withClient(context, options, (client) => destroyQueues(context, client, groupIds, options), 'nothing')
@@ -45,8 +45,8 @@ async function deleteQueues(
   const queues: QueueDescription[] = []
   for (const groupId of new Set(groupIds)) queues.push(await getQueue(client, groupId))
   const depth = queues.reduce((sum, queue) => sum + (queue.depth ?? 0), 0)
-  const question = `Delete ${counted(queues.length, 'queue')} with ${counted(depth, 'unfinished record')}?`
-  await requireConfirmation(context, options, 'Cannot delete queues', question)
+  const effect = `This deletes ${counted(queues.length, 'queue')} (${queues.map(({ groupId }) => groupId).join(', ')}) with ${counted(depth, 'unfinished record')}`
+  await requireConsent(context, options, { action: 'delete queues', effect })
   for (const { groupId, settings, partitions } of queues) {
     await client.admin().deleteGroups([groupId])
     await context.out.line(`Deleted queue ${printable(groupId)}`)
@@ -81,8 +81,8 @@ async function destroyQueues(
       })
     depth += queues[0]?.depth ?? 0
   }
-  const question = `Delete ${counted(names.length, 'queue')} with ${counted(depth, 'unfinished record')}, including topics and dead letters?`
-  await requireConfirmation(context, options, 'Cannot delete queues', question)
+  const effect = `This deletes ${counted(names.length, 'queue')} (${names.join(', ')}) with ${counted(depth, 'unfinished record')}, including topics and dead letters`
+  await requireConsent(context, options, { action: 'delete queues', effect })
   for (const name of names) {
     const { deletedTopics, keptTopics } = await client.jobs(name).destroy()
     await context.out.line(`Deleted queue ${printable(name)}`)

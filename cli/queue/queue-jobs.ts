@@ -8,6 +8,7 @@ import { searchJobs } from '../../src/inspection/search-jobs.ts'
 import { parseDuration, parseTime, parseWhole } from '../arguments.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
@@ -21,7 +22,7 @@ import {
   type Column,
 } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import { finishSearch, getQueue, parseSearch, requireConfirmation } from './queue-view.ts'
+import { finishSearch, getQueue, parseSearch } from './queue-view.ts'
 
 interface JobsOptions extends OutputOptions {
   readonly state?: JobState
@@ -129,7 +130,7 @@ export function cancelCommand(context: Context): Command {
     .summary('cancel jobs that are not running')
     .description(
       'Finish jobs without running them. Their records stay in the topic, and other groups still receive them. ' +
-        'On a terminal, --state and --all prompt for confirmation.',
+        '--state and --all need a confirmation.',
     )
     .argument('<group>', 'queue name')
     .argument('[jobs...]', JOB_HELP, (text, earlier: QueueOffset[] | undefined) => [
@@ -139,7 +140,7 @@ export function cancelCommand(context: Context): Command {
     .addOption(new Option('--state <state>', 'every job in this state').choices(['waiting', 'delayed']))
     .option('--name <name>', 'the job with exactly this name, at every priority', parseSearch)
     .option('--all', 'every waiting and delayed job')
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
   return addConnectOptions(command).action((groupId: string, jobs: QueueOffset[], options: CancelOptions) => {
     const { state, name, all = false } = options
     if ([jobs.length > 0, name !== undefined, state !== undefined, all].filter(Boolean).length !== 1)
@@ -160,8 +161,8 @@ export function cancelCommand(context: Context): Command {
       } else if (jobs.length > 1) await cancelMany(context, client, groupId, jobs)
       else {
         const states = state === undefined ? (['waiting', 'delayed'] as const) : [state]
-        const question = `Cancel every ${states.join(' and ')} job of queue ${printable(groupId)}?`
-        await requireConfirmation(context, options, 'Cannot cancel jobs', question)
+        const effect = `This cancels every ${states.join(' and ')} job of queue ${groupId}`
+        await requireConsent(context, options, { action: 'cancel jobs', effect })
         await cancelMany(context, client, groupId, { states })
       }
     })

@@ -7,7 +7,7 @@ import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { findGroup } from '../group/group-view.ts'
 import { nearestName } from '../nearest.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
@@ -66,17 +66,6 @@ export async function warnOfDeadLetterErrors(
       await err.line(`${err.style('yellow', 'warning:')} ${text}`)
     }
   }
-}
-
-/** Prompts on a terminal, unless `--yes` was given. */
-export async function requireConfirmation(
-  context: Context,
-  { yes }: { readonly yes?: boolean | undefined },
-  attempted: string,
-  question: string,
-): Promise<void> {
-  if (yes === true || !canAsk(context) || (await confirm(context, question))) return
-  throw new CommandError(EXIT.failed, `${attempted}: not confirmed`, 'Enter y, or use --yes')
 }
 
 /** Runs a search to its end, with its progress on a terminal. Ctrl-C ends it like any command. */

@@ -14,6 +14,7 @@ import { INPUT_FORMATS } from './input-lines.ts'
 import { checkJsonValue, isBlank } from './json-lines.ts'
 import { findBytes } from './lines.ts'
 import { addEncodingOptions, openEncoders, type Encode, type EncodingOptions } from './record-encoding.ts'
+import { readTimestampCheck, type TimestampCheck } from './expired-records.ts'
 import { Production, STDIN, type ProductionOptions, type RecordParser } from './production.ts'
 
 interface ProduceOptions extends ConnectOptions, ProductionOptions, EncodingOptions {
@@ -87,6 +88,7 @@ export function produceCommand(context: Context): Command {
           partitions.length,
           options,
           await openEncoders(context, client, topic, options),
+          options.input === 'ndjson' ? await readTimestampCheck(client, topic) : null,
         )
         await new Production(context, topic, options, parse).run(client, files.length > 0 ? files : [STDIN])
       })
@@ -124,6 +126,7 @@ function recordParser(
   partitionCount: number,
   options: ProduceOptions,
   encode: Readonly<Record<'key' | 'value', Encode>>,
+  checkTimestamp: TimestampCheck | null,
 ): RecordParser {
   const { header, tombstone = false, keepPartition = false } = options
   const parse = options.input === 'ndjson' ? parseJsonRecord : lineParser(options)
@@ -131,6 +134,7 @@ function recordParser(
     const record = parse(line, note)
     if (record === null) return null
     const { key, value, headers, timestamp, partition } = record
+    checkTimestamp?.(timestamp)
     if (keepPartition && partition === undefined)
       throw inputError('--keep-partition requires a "partition" field')
     if (keepPartition && partition! >= partitionCount)

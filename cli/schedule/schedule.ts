@@ -3,9 +3,9 @@ import { Command } from 'commander'
 import type { ScheduleDescription } from '../../src/index.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { requireConfirmation } from '../queue/queue-view.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
@@ -50,15 +50,18 @@ function removeCommand(context: Context): Command {
     .summary('remove a schedule, and stop its instances')
     .description(
       'Remove a schedule. Its running instances stop, and the jobs that it has sent remain. An application that starts it again ' +
-        'creates it anew. On a terminal, prompts for confirmation.',
+        'creates it again.',
     )
     .argument('<topic>', 'the topic that it sends to')
     .argument('<name>', 'schedule name')
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
   return addConnectOptions(command).action((topic: string, name: string, options: RemoveOptions) =>
     withClient(context, options, async (client) => {
       const subject = `schedule ${printable(name)} of topic ${printable(topic)}`
-      await requireConfirmation(context, options, `Cannot remove ${subject}`, `Remove ${subject}?`)
+      await requireConsent(context, options, {
+        action: 'remove the schedule',
+        effect: `This removes ${subject}`,
+      })
       if (!(await client.removeSchedule(topic, name)))
         throw new CommandError(
           EXIT.notFound,

@@ -10,7 +10,7 @@ import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions 
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { addOutputOption, outputFormat, printFields, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { parseVersion } from './registry-flags.ts'
@@ -164,24 +164,19 @@ function deleteCommand(context: Context): Command {
     .argument('<subject>', 'subject name')
     .argument('[version]', 'a number or latest (default: all versions)', parseVersion)
     .option('--permanent', 'remove what is soft-deleted; records with its ID can no longer be decoded')
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
   return addConnectOptions(command).action(
     async (
       subject: string,
       version: number | 'latest' | undefined,
       options: ConnectOptions & { readonly permanent?: boolean; readonly yes?: boolean },
     ) => {
-      const { permanent = false, yes = false } = options
-      const question = `Permanently delete ${version === undefined ? '' : `version ${version} of `}${printable(subject)}? Its records can no longer be decoded.`
-      if (permanent && !yes && !(canAsk(context) && (await confirm(context, question))))
-        throw new CommandError(
-          EXIT.usage,
-          'Cannot delete schemas permanently: it was not confirmed',
-          'Pass --yes',
-        )
-      const deleted = await withClient(context, options, (client) =>
-        client.schemas().delete(subject, { version, permanent }),
-      )
+      const { permanent = false } = options
+      const effect = `This permanently deletes ${version === undefined ? '' : `version ${version} of `}${subject}, whose records can then no longer be decoded`
+      const deleted = await withClient(context, options, async (client) => {
+        if (permanent) await requireConsent(context, options, { action: 'delete schemas', effect })
+        return client.schemas().delete(subject, { version, permanent })
+      })
       await context.out.line(
         `${permanent ? 'Permanently deleted' : 'Soft-deleted'} ${deleted.length === 1 ? 'version' : 'versions'} ${deleted.join(', ')} of ${printable(subject)}`,
       )

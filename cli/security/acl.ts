@@ -6,7 +6,7 @@ import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { addAclFlags, bindingsOf, filtersOf, type AclFlags } from './acl-flags.ts'
@@ -53,7 +53,7 @@ export function aclCommand(context: Context): Command {
   const remove = subcommand('remove', 'remove the ACLs that match all given flags, and list them')
     .option('--all', 'remove every ACL if no other flag is given')
     .option('--dry-run', 'list the matching ACLs, and change nothing')
-    .option('-y, --yes', 'do not ask for confirmation')
+    .addOption(yesOption())
     .action((options: Options) => {
       const filters = filtersOf(options, 'LITERAL')
       if (options.all !== true && filters.some((filter) => Object.keys(filter).length === 0))
@@ -92,10 +92,10 @@ async function removeAcls(
   const matching = await findAcls(client, filters)
   if (matching.length === 0) await context.err.line('No ACL matches; nothing was changed')
   if (matching.length === 0 || options.dryRun === true) return matching
-  if (options.yes !== true && canAsk(context)) {
-    await printRows(context.err, 'table', COLUMNS, matching)
-    if (!(await confirm(context, `Remove ${counted(matching.length, 'ACL')}?`)))
-      throw new CommandError(EXIT.failed, 'The removal was cancelled; nothing was changed')
-  }
+  await requireConsent(context, options, {
+    action: 'remove ACLs',
+    effect: `This removes ${counted(matching.length, 'ACL')}`,
+    show: () => printRows(context.err, 'table', COLUMNS, matching),
+  })
   return client.admin().deleteAcls(filters)
 }

@@ -5,6 +5,7 @@
 import { resolve } from 'node:path'
 import { shellWord } from '../../src/base/shell-command.ts'
 import type { Broker, BrokerConfig, ConfigSources } from '../../src/index.ts'
+import { hasOtherDefault } from '../connect.ts'
 import type { Context } from '../context.ts'
 import type { StartedBroker } from '../../src/env/node/launch/started-broker.ts'
 import type { ClientAccess } from './start-secure.ts'
@@ -112,10 +113,11 @@ function profileFlag(access: ClientAccess | undefined): string | null {
  * others through it.
  */
 export async function printPlace(
-  { out }: Context,
+  context: Context,
   places: readonly StartedBroker[],
   access?: ClientAccess,
 ): Promise<void> {
+  const { out } = context
   const place = places[0]!
   const row = (title: string, value: string): Promise<void> =>
     out.line(`  ${out.style('dim', title.padEnd(12))}${value}`)
@@ -141,7 +143,10 @@ export async function printPlace(
   const [first] = place.listeners
   const address = first?.bootstrap ?? first?.url ?? null
   const where =
-    profileFlag(access) ?? (address === null || isDefaultAddress(first) ? '' : ` -b ${shellWord(address)}`)
+    profileFlag(access) ??
+    (address === null || (isDefaultAddress(first) && !(await hasOtherDefault(context)))
+      ? ''
+      : ` -b ${shellWord(address)}`)
   if (place.isDedicatedController === true) await row('Role', 'controller; clients connect to the brokers')
   else if (access === undefined && place.isSecured === true)
     await row('Try it', 'save the address, CA and login in a profile: npx millrace profile set --help')
@@ -156,11 +161,12 @@ export async function printPlace(
 
 /** Prints the banner for `--brokers`, with a bootstrap list of all its brokers. */
 export async function printClusterPlace(
-  { out }: Context,
+  context: Context,
   brokers: readonly StartedBroker[],
   dataDirectory: string,
   access?: ClientAccess,
 ): Promise<void> {
+  const { out } = context
   const row = (title: string, value: string): Promise<void> =>
     out.line(`  ${out.style('dim', title.padEnd(12))}${value}`)
   const listeners = brokers.flatMap(({ listeners: [first] }) => (first === undefined ? [] : [first]))
@@ -182,7 +188,9 @@ export async function printClusterPlace(
   await row('Cluster', `${brokers[0]!.clusterId}, processes ${brokers.map(({ pid }) => pid).join(', ')}`)
   for (const [title, value] of securityRows(access, bootstrap)) await row(title, value)
   await out.line()
-  const where = profileFlag(access) ?? (isDefaultAddress(listeners[0]) ? '' : ` -b ${shellWord(bootstrap)}`)
+  const where =
+    profileFlag(access) ??
+    (isDefaultAddress(listeners[0]) && !(await hasOtherDefault(context)) ? '' : ` -b ${shellWord(bootstrap)}`)
   await row('Try it', `npx millrace topic create events${where}`)
   await row('', `npx millrace topic describe events${where}`)
   await row('', 'Then kill one of the processes, and describe the topic again')

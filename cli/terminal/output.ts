@@ -196,11 +196,11 @@ function tableCell<Row>(column: Column<Row>, value: Cell): string {
   }
 }
 
-/** Formats a cell for plain output: the exact value, with tabs and newlines escaped. */
+/** Formats a cell for plain output: the exact value, with tabs, newlines and backslashes escaped. */
 function plainCell(value: Cell): string {
   if (value === null) return '-'
-  if (typeof value === 'object') return printable(value.join(','))
-  return printable(String(value))
+  const text = typeof value === 'object' ? value.join(',') : String(value)
+  return printable(text.replaceAll('\\', '\\\\'))
 }
 
 function pad(text: string, width: number, isRight: boolean): string {

@@ -6,7 +6,7 @@ import { Command, Option } from 'commander'
 import { pushAll } from '../../src/base/arrays.ts'
 import type { Client, ElectionResult, TopicDescription, TopicPartition } from '../../src/index.ts'
 import { parsePartitions } from '../arguments.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { addConnectOptions, withClient, withTopic, type OutputOptions } from '../connect.ts'
 import { pause, type Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -52,7 +52,7 @@ export function electCommand(context: Context): Command {
       ),
     )
     .option('--unclean', 'elect any live replica for partitions without a leader; may lose records')
-    .option('-y, --yes', 'with --unclean: skip the confirmation prompt')
+    .addOption(yesOption())
   addOutputOption(command)
   return addConnectOptions(command).action((names: string[], options: ElectOptions) => {
     if (names.length > 0 === (options.allTopics === true))
@@ -141,23 +141,11 @@ type Target = TopicDescription['partitions'][number] & { readonly topic: string 
 async function warn(context: Context, targets: readonly Target[], { yes }: ElectOptions): Promise<void> {
   const { err } = context
   for (const target of targets) await err.line(describeLoss(target))
-  if (yes === true) return
-  const needsElection = targets.some(({ leader }) => leader === null)
-  if (!canAsk(context)) {
-    throw new CommandError(
-      EXIT.failed,
-      needsElection
-        ? 'Cannot elect leaders without confirmation: an unclean election loses acknowledged records'
-        : 'Cannot accept the lost logs without confirmation: health will stop reporting them',
-      'Use --yes to accept the loss',
-    )
-  }
   const partitions = counted(targets.length, 'partition')
-  const question = needsElection
-    ? `Elect leaders for ${partitions} and accept the loss?`
-    : `Accept the loss in ${partitions}?`
-  if (!(await confirm(context, question)))
-    throw new CommandError(EXIT.failed, 'Cannot elect leaders: not confirmed', 'Enter y, or use --yes')
+  const consent = targets.some(({ leader }) => leader === null)
+    ? { action: 'elect leaders', effect: `An unclean election loses acknowledged records of ${partitions}` }
+    : { action: 'accept the lost logs', effect: `Health will stop reporting the loss in ${partitions}` }
+  await requireConsent(context, { yes }, consent)
 }
 
 export function describeLoss(target: Target): string {

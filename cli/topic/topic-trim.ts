@@ -11,7 +11,7 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { resolvePosition, selectPartitions } from '../offsets.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { counted } from '../terminal/format.ts'
 import {
   addOutputOption,
@@ -42,7 +42,7 @@ const COLUMNS: readonly Column<PartitionRange & { readonly offset: number }>[] =
 export function trimCommand(context: Context): Command {
   const command = new Command('trim')
     .summary('delete the oldest records of a topic')
-    .description('Permanently delete the records before a position. On a terminal, prompts for confirmation.')
+    .description('Permanently delete the records before a position.')
     .argument('<topic>', 'topic name')
     .requiredOption(
       '--before <position>',
@@ -51,7 +51,7 @@ export function trimCommand(context: Context): Command {
     )
     .option('-p, --partitions <list>', 'only these partitions, such as 0 or 0,2-4', parsePartitions)
     .option('--dry-run', 'show the new start offsets without deleting')
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
   addOutputOption(command)
   return addConnectOptions(command).action((topic: string, options: TrimOptions) =>
     withClient(context, options, (client) => trim(context, client, topic, options)),
@@ -60,7 +60,7 @@ export function trimCommand(context: Context): Command {
 
 async function trim(context: Context, client: Client, topic: string, options: TrimOptions): Promise<void> {
   const { out, err } = context
-  const { before, dryRun = false, yes = false } = options
+  const { before, dryRun = false } = options
   const ranges = await listRanges(client, await selectPartitions(client, topic, options.partitions))
   if (before.kind === 'offset') checkOffset(ranges, before.offset)
   const plan = await resolvePosition(client, ranges, before)
@@ -77,11 +77,13 @@ async function trim(context: Context, client: Client, topic: string, options: Tr
   const space = refusal === null ? await measure() : []
   if (refusal !== null) await err.note(refusal)
   if (!dryRun && changes.length > 0) {
-    if (!yes && canAsk(context)) {
-      for (const line of describeTrimSpace(topic, space, null)) await err.line(line)
-      if (!(await confirm(context, `Permanently trim ${size}?`)))
-        throw new CommandError(EXIT.failed, `Cannot trim ${topic}: not confirmed`, 'Enter y, or use --yes')
-    }
+    await requireConsent(context, options, {
+      action: `trim ${topic}`,
+      effect: `This permanently trims ${size}`,
+      async show() {
+        for (const line of describeTrimSpace(topic, space, null)) await err.line(line)
+      },
+    })
     await admin.deleteRecords(deletions)
   }
   await printRows(out, outputFormat(options.output, out), COLUMNS, plan)

@@ -2,7 +2,8 @@
 import { Command, Option } from 'commander'
 import type { Client, CreatedTopic, TopicListing } from '../../src/index.ts'
 import { parsePartitionCount, parseReplicationFactor, parseSetting } from '../arguments.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { confirmTopicRetention, describeSize } from './retention-consent.ts'
+import { requireConsent, yesOption, type ConsentOptions } from '../terminal/consent.ts'
 import {
   addConnectOptions,
   findTopicMissing,
@@ -38,7 +39,7 @@ interface CreateOptions extends OutputOptions {
   readonly ifNotExists?: boolean
 }
 
-interface AlterOptions extends ConnectOptions {
+interface AlterOptions extends ConnectOptions, ConsentOptions {
   readonly partitions?: number
   readonly config?: ReadonlyMap<string, string>
   readonly reset?: readonly string[]
@@ -187,7 +188,7 @@ function alterCommand(context: Context): Command {
     .summary('add partitions to a topic, change its settings')
     .description(
       'Add partitions to a topic or change its settings. Partitions cannot be removed. Adding partitions changes ' +
-        'which partition a key maps to.',
+        'which partition a key maps to. Shorter retention, or compaction, needs a confirmation.',
     )
     .argument('<topic>', 'topic name')
     .addOption(
@@ -201,6 +202,7 @@ function alterCommand(context: Context): Command {
         (key: string, previous: readonly string[] | undefined) => [...(previous ?? []), key],
       ),
     )
+    .addOption(yesOption())
   return addConnectOptions(command).action((topic: string, options: AlterOptions) =>
     withClient(context, options, (client) =>
       withTopic(client, topic, () => alterTopic(context, client, topic, options)),
@@ -229,7 +231,10 @@ async function alterTopic(
   }
   const admin = client.admin()
   await admin.describeTopics([topic]) // Report a missing topic before any other error.
-  if (changes.length > 0) await admin.alterConfigs([{ type: 'topic', name: topic, set }])
+  if (changes.length > 0) {
+    await confirmTopicRetention(context, client, topic, set, options)
+    await admin.alterConfigs([{ type: 'topic', name: topic, set }])
+  }
   for (const [key, value] of changes) {
     await context.out.line(
       value === null ? `${topic}: ${key} is back to its default` : `${topic}: ${key} is now ${value}`,
@@ -244,9 +249,9 @@ async function alterTopic(
 function deleteCommand(context: Context): Command {
   const command = new Command('delete')
     .summary('delete topics and all their records')
-    .description('Permanently delete topics and all their records. On a terminal, prompts for confirmation.')
+    .description('Permanently delete topics and all their records.')
     .argument('<topics...>', 'topic names')
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
     .option('--if-exists', 'ignore topics that do not exist')
   return addConnectOptions(command).action((topics: string[], options: DeleteOptions) =>
     withClient(context, options, (client) => deleteTopics(context, client, topics, options)),
@@ -271,40 +276,15 @@ async function deleteTopics(
     }
   }
   if (found.length === 0) return
-  if (options.yes !== true && !(await confirmDeletion(context, client, found))) {
-    throw new CommandError(EXIT.failed, 'Cannot delete topics: not confirmed', 'Enter y, or use --yes')
-  }
+  await requireConsent(context, options, {
+    action: 'delete topics',
+    effect: `This deletes ${counted(found.length, 'topic')} and all records`,
+    async show() {
+      const { err } = context
+      for (const topic of found)
+        await err.line(`  ${err.style('bold', topic)}  ${await describeSize(client, topic)}`)
+    },
+  })
   await admin.deleteTopics(found)
   for (const topic of found) await context.out.line(`Deleted topic ${topic}`)
-}
-
-/** Prompts for confirmation. Without a terminal the deletion proceeds, as with other tools that delete. */
-async function confirmDeletion(
-  context: Context,
-  client: Client,
-  topics: readonly string[],
-): Promise<boolean> {
-  const { err } = context
-  if (!canAsk(context)) return true
-  for (const topic of topics)
-    await err.line(`  ${err.style('bold', topic)}  ${await describeSize(client, topic)}`)
-  return confirm(context, `Delete ${counted(topics.length, 'topic')} and all records?`)
-}
-
-async function describeSize(client: Client, topic: string): Promise<string> {
-  const admin = client.admin()
-  const [description] = await admin.describeTopics([topic])
-  const { partitions } = description!
-  const asked = partitions.map(({ partition }) => ({ topic, partition }))
-  try {
-    const starts = await admin.listOffsets(asked.map((one) => ({ ...one, at: 'earliest' as const })))
-    const ends = await admin.listOffsets(asked.map((one) => ({ ...one, at: 'latest' as const })))
-    const count = ends.reduce(
-      (sum, { offset }, index) => sum + (offset ?? 0) - (starts[index]!.offset ?? 0),
-      0,
-    )
-    return `${counted(partitions.length, 'partition')}, ${counted(count, 'record')}`
-  } catch {
-    return counted(partitions.length, 'partition') // Without a leader, the offsets are unknown.
-  }
 }

@@ -11,7 +11,7 @@ import { addConnectOptions, withClient, withTopic, type ConnectOptions } from '.
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { canAsk, confirm } from '../terminal/confirm.ts'
+import { requireConsent, yesOption } from '../terminal/consent.ts'
 import { printable } from '../terminal/terminal.ts'
 import { findStuckTransactions } from '../../src/health/stuck-transactions.ts'
 
@@ -30,8 +30,7 @@ export function abortCommand(context: Context): Command {
     .summary('abort an open or hanging transaction')
     .description(
       'Abort the open transaction of a transactional ID and fence its producer. With --topic, --partition and ' +
-        '--start-offset instead, abort a hanging transaction that `transaction list --stuck` shows. ' +
-        'On a terminal, prompts for confirmation.',
+        '--start-offset instead, abort a hanging transaction that `transaction list --stuck` shows.',
     )
     .argument('[transactional-id]', "the producer's transactional ID")
     .option('--topic <name>', 'topic of a hanging transaction')
@@ -39,21 +38,16 @@ export function abortCommand(context: Context): Command {
     .option('--start-offset <offset>', 'its first offset', (text) =>
       parseWhole(text, 0, Number.MAX_SAFE_INTEGER),
     )
-    .option('-y, --yes', 'skip the confirmation prompt')
+    .addOption(yesOption())
   return addConnectOptions(command).action((id: string | undefined, options: AbortOptions) => {
     const target = targetOf(id, options)
     return withClient(context, options, async (client) => {
       // The prompt comes first, so that the checks are current when the abort is sent.
-      if (
-        options.yes !== true &&
-        canAsk(context) &&
-        !(await confirm(context, 'Abort the transaction and discard its records?'))
-      )
-        throw new CommandError(
-          EXIT.failed,
-          'Cannot abort the transaction: not confirmed',
-          'Enter y, or use --yes',
-        )
+      const name = typeof target === 'string' ? `of ${target}` : `in ${options.topic!}-${options.partition!}`
+      await requireConsent(context, options, {
+        action: 'abort the transaction',
+        effect: `This aborts the transaction ${name}, and discards its records`,
+      })
       await context.out.line(
         await (typeof target === 'string' ? fence(client, target) : abortHanging(client, target)),
       )

@@ -70,9 +70,9 @@ function listCommand(context: Context): Command {
         const topics = await admin.describeTopics(null)
         const offline = topics.flatMap(({ partitions }) => partitions).filter(({ leader }) => leader === null)
         if (offline.length > 0)
-          await context.err.note(
-            `The list may be incomplete: it leaves out ${counted(offline.length, 'partition')} without a leader`,
-          )
+          noteGap(context)({
+            message: `it leaves out ${counted(offline.length, 'partition')} without a leader`,
+          })
         const stuck = await findStuckTransactions(admin, topics, Date.now())
         await printRows(out, format, STUCK_COLUMNS, stuck, 'No transaction is stuck')
         return

@@ -153,11 +153,11 @@ it('lists and removes schedules', async () => {
   await client.keys().put('millrace/schedules/reports/new', 'since 2030-01-02T00:00:00.000Z')
   const daily = { topic: 'mail', name: 'daily', lastTickMs: Date.parse('2030-01-01T09:00Z'), createdMs: null }
   expect(await json('schedule list mail')).toEqual([daily])
-  expect(await millrace('schedule remove reports new')).toMatchObject({
+  expect(await millrace('schedule remove reports new --yes')).toMatchObject({
     code: 0,
     out: 'Removed schedule new of topic reports\n',
   })
-  expect(await millrace('schedule remove reports new')).toMatchObject({
+  expect(await millrace('schedule remove reports new --yes')).toMatchObject({
     code: 5,
     err: expect.stringContaining('does not exist'),
   })

@@ -196,7 +196,7 @@ describe('topics', () => {
         { name: 'segment.bytes', value: '1048576', source: 'topic' },
       ]),
     )
-    expect(await client(['topic', 'delete', topic])).toEqual({
+    expect(await client(['topic', 'delete', topic, '--yes'])).toEqual({
       code: 0,
       out: `Deleted topic ${topic}\n`,
       err: '',

@@ -97,7 +97,7 @@ it('runs the finalize command in a pod, which has no profile', async () => {
 
 it('restores a deleted topic', async () => {
   await follow(`seq 10 | millrace produce orders\n${block('backup', 'millrace backup')}`)
-  await follow('millrace topic delete orders')
+  await follow('millrace topic delete orders --yes')
   await follow(block('backup', '--topic orders --dry-run').replace(' --dry-run', ''))
   expect(await follow('millrace consume orders --exit-at-end')).toHaveLength(10)
 })

@@ -42,16 +42,16 @@ it('lists, describes and aborts an open transaction', async () => {
   expect(await json('transaction list')).toMatchObject([{ transactionalId: 'billing', state: 'Ongoing' }])
   expect(await json('transaction list --state Empty')).toEqual([])
   expect(await json('cluster health')).toMatchObject({ status: 'healthy' })
-  expect((await millrace(ABORT_AT_0)).err).toContain('no hanging transaction starts there')
+  expect((await millrace(`${ABORT_AT_0} --yes`)).err).toContain('no hanging transaction starts there')
   expect((await millrace('transaction abort billing', 'n\n', true)).err).toContain('not confirmed')
   expect(await json('transaction describe billing')).toMatchObject({
     state: 'Ongoing',
     partitions: ['orders-0'],
   })
-  expect((await millrace('transaction abort billing')).code).toBe(0)
+  expect((await millrace('transaction abort billing --yes')).code).toBe(0)
   await expect(tx.commit()).rejects.toMatchObject({ code: 'PRODUCER_FENCED' })
-  expect((await millrace('transaction abort billing')).err).toContain('its state is Empty')
-  expect((await millrace('transaction abort missing')).err).toContain('millrace transaction list')
+  expect((await millrace('transaction abort billing --yes')).err).toContain('its state is Empty')
+  expect((await millrace('transaction abort missing --yes')).err).toContain('millrace transaction list')
   expect((await millrace('transaction abort billing --partition 0')).code).toBe(2)
 })
 
@@ -69,7 +69,7 @@ it('reports a hanging transaction, with a command that aborts it', async () => {
       { name: 'stuck-transaction', partitions: ['orders-0'], advice: expect.stringContaining(ABORT_AT_0) },
     ],
   })
-  expect((await millrace(ABORT_AT_0)).code).toBe(0)
+  expect((await millrace(`${ABORT_AT_0} --yes`)).code).toBe(0)
   expect(await values('consume orders -e --isolation read_committed')).toBe('a')
   expect(await json('cluster health')).toMatchObject({ status: 'healthy' })
 })

@@ -166,7 +166,7 @@ it(
     await expectStatus(page, /^Failed: \w/)
     expect(await millrace('consume', 'reports-dead-letters', '--exit-at-end')).toContain('Poison')
 
-    await millrace('queue', 'redrive', 'reports')
+    await millrace('queue', 'redrive', 'reports', '--yes')
     startWorker()
     await expectStatus(page, 'Completed: Poison has 20 pages')
   },

@@ -63,3 +63,10 @@ class Collected extends Writable {
     return Buffer.concat(this.#chunks).toString()
   }
 }
+
+/** Gives the consent that an operator would type, to a command that asks for it. */
+export function withConsent(words: readonly string[]): string[] {
+  const asks =
+    /^(topic (alter|trim|delete)|(cluster|broker) config|transaction abort|queue (delete|redrive|discard))\b/
+  return asks.test(words.join(' ')) ? words.toSpliced(2, 0, '--yes') : [...words]
+}

@@ -120,7 +120,7 @@ it('millrace acl grants, lists and revokes, and denials exit with 4', async () =
   expect(await listed('acl list --topic room-1')).toEqual(['READ', 'WRITE'])
   expect(await listed('acl remove --topic room-1')).toEqual([])
   expect(await listed('acl remove --all --dry-run')).toEqual(['READ', 'WRITE'])
-  expect(await listed('acl remove --user alice --operation write')).toEqual(['WRITE'])
+  expect(await listed('acl remove --user alice --operation write --yes')).toEqual(['WRITE'])
   expect(await codeOf('produce room-1')).toBe(4)
   for (const words of [
     'acl remove',

@@ -26,8 +26,10 @@ it('says what listings and backups lack, and that one broker does not allow uncl
   await cluster.broker(3).stop()
   const lacking = expect.stringMatching(/partition \d of __consumer_offsets has no leader/)
   for (const line of ['group list', 'queue list'])
-    expect.soft(await millrace(line), line).toMatchObject({ code: 0, err: lacking })
-  expect.soft((await millrace('transaction list --stuck')).err).toContain('1 partition without a leader')
+    expect.soft(await millrace(line), line).toMatchObject({ code: 1, err: lacking })
+  expect
+    .soft(await millrace('transaction list --stuck'))
+    .toMatchObject({ code: 1, err: expect.stringContaining('1 partition without a leader') })
   const directory = join(temporaryDirectory('incomplete'), 'backup')
   expect(await millrace('backup --timeout 2s', directory)).toMatchObject({ code: 1, err: lacking })
   expect(existsSync(join(directory, 'manifest.json'))).toBe(false)

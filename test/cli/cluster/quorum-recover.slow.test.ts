@@ -82,8 +82,8 @@ it('M13: `cluster quorum recover` and `topic elect --all-topics` bring a cluster
   const elect = (...words: string[]) =>
     millrace('topic', 'elect', '--all-topics', '--unclean', '-o', 'json', ...words)
   expect(await elect()).toMatchObject({
-    code: 1,
-    err: expect.stringContaining('Use --yes to accept the loss'),
+    code: 2,
+    err: expect.stringContaining('Add --yes'),
   })
   expect(JSON.parse((await elect('--yes')).out)).toMatchObject([{ topic: 'elsewhere', isElected: true }])
   for (const id of ['2', '3'])

@@ -147,7 +147,9 @@ it('pages through dead letters, says that there are more, and counts them by err
   expect((await millrace('queue jobs paged --state failed')).err).toContain('200 dead letters')
   expect((await millrace('queue discard paged --error bounce')).out).toContain('Discarded 0 dead letters')
   expect((await millrace('queue discard paged --search=')).code).toBe(2)
-  expect((await millrace('queue discard paged --error bounced -n 20')).out).toContain('Discarded 20 dead')
+  expect((await millrace('queue discard paged --error bounced -n 20 --yes')).out).toContain(
+    'Discarded 20 dead',
+  )
   expect(await countLetters('paged')).toBe(180)
 })
 
@@ -157,13 +159,17 @@ it('redrives thousands of dead letters that are not adjacent, and changes nothin
     'mixed',
     numbered(20_000, (index) => (index % 2 === 0 ? 'even' : index < 10_000 ? 'early' : 'late')),
   )
-  const refused = await millrace('queue redrive mixed --error even')
+  const refused = await millrace('queue redrive mixed --error even --yes')
   expect(refused.err).toContain('Redrive or discard the oldest first')
   expect(await json('queue describe mixed')).toMatchObject([{ depth: 0, deadLetters: 20_000 }])
 
-  expect((await millrace('queue redrive mixed --error late')).out).toContain('Redrove 5,000 dead letters')
+  expect((await millrace('queue redrive mixed --error late --yes')).out).toContain(
+    'Redrove 5,000 dead letters',
+  )
   expect(await json('queue describe mixed')).toMatchObject([{ depth: 5000, deadLetters: 15_000 }])
-  expect((await millrace('queue discard mixed --error even')).out).toContain('Discarded 10,000 dead letters')
+  expect((await millrace('queue discard mixed --error even --yes')).out).toContain(
+    'Discarded 10,000 dead letters',
+  )
   expect(await json('queue dead-letters mixed --by-error')).toEqual([{ count: 5000, error: 'early' }])
 }, 60_000)
 
@@ -234,7 +240,7 @@ it('creates a queue with priorities and outcomes, and shows the name, priority a
   expect((await millrace('apply -f -', file)).out).toContain('ranked-priority-low')
   expect((await json('queue describe ranked'))[0].partitions).toHaveLength(3)
   expect((await millrace('apply -f -', file)).out).not.toContain('ranked')
-  expect((await millrace('queue delete ranked')).err).toMatch(/ranked-priority-low.*ranked-outcomes/)
+  expect((await millrace('queue delete ranked --yes')).err).toMatch(/ranked-priority-low.*ranked-outcomes/)
 })
 
 it('selects each error by the text that --by-error prints', async () => {
@@ -244,7 +250,9 @@ it('selects each error by the text that --by-error prints', async () => {
   const errors = lines.map((line) => line.split('\t')[1].trim())
   expect(errors).toEqual(['\\u001b[31mred\\u001b[0m', 'padded', 'a\\tb'])
   for (const error of errors)
-    expect((await millrace(`queue discard shown --error ${error}`)).out).toContain('Discarded 1 dead letter')
+    expect((await millrace(`queue discard shown --error ${error} --yes`)).out).toContain(
+      'Discarded 1 dead letter',
+    )
 })
 
 it('finds a text that JSON has escaped', async () => {
@@ -263,7 +271,7 @@ it.each([
   await addLetters(group, [...'abcabc'])
   const { send: original } = RedriveSender.prototype
   const spy = vi.spyOn(RedriveSender.prototype, 'send').mockImplementationOnce(async function (...all) {
-    await millrace(`queue discard ${group} --error b`)
+    await millrace(`queue discard ${group} --error b --yes`)
     return original.apply(this, all)
   })
   onTestFinished(() => spy.mockRestore())

@@ -45,7 +45,7 @@ it('configures a queue, shows and redrives its dead letters, resets it and delet
   expect((await millrace('queue redrive jobs --only 0:1')).err).toContain('Cannot find dead letter 0:1')
   expect((await millrace('queue redrive jobs --only 1')).err).toContain('expected partition:offset')
   expect(await json('queue dead-letters jobs')).toMatchObject([{ value: 'one' }])
-  expect((await millrace('queue discard jobs')).out).toBe('Discarded 1 dead letter of queue jobs\n')
+  expect((await millrace('queue discard jobs --yes')).out).toBe('Discarded 1 dead letter of queue jobs\n')
   expect(await json('queue list')).toMatchObject([{ depth: 1, deadLetters: 0 }])
 
   expect(await json('queue seek jobs --to-earliest --dry-run')).toMatchObject([
@@ -57,7 +57,7 @@ it('configures a queue, shows and redrives its dead letters, resets it and delet
   expect(await json('group list --kind share')).toMatchObject([{ groupId: 'jobs' }])
   expect((await millrace('group seek jobs --to-latest')).err).toContain('millrace queue seek')
   expect((await millrace('queue describe job')).err).toContain('Did you mean jobs?')
-  expect((await millrace('queue delete jobs')).out).toBe('Deleted queue jobs\n')
+  expect((await millrace('queue delete jobs --yes')).out).toBe('Deleted queue jobs\n')
   expect(await json('queue list')).toEqual([])
   await millrace(`queue seek jobs --create --topic ${topic} --to-earliest`)
   expect(await json('queue list')).toMatchObject([{ depth: 3 }])
@@ -178,8 +178,10 @@ it('pauses and limits a queue, moves its jobs and cancels many', async () => {
     out: 'Cancelled 2 jobs of queue ops\n',
     err: expect.stringContaining('such as ops:0:9'),
   })
-  expect((await millrace('queue cancel ops --state delayed')).out).toBe('Cancelled 2 jobs of queue ops\n')
-  expect((await millrace('queue cancel ops --all')).out).toBe('Cancelled 1 job of queue ops\n')
+  expect((await millrace('queue cancel ops --state delayed --yes')).out).toBe(
+    'Cancelled 2 jobs of queue ops\n',
+  )
+  expect((await millrace('queue cancel ops --all --yes')).out).toBe('Cancelled 1 job of queue ops\n')
   expect((await millrace('queue run-now ops ops:0:0')).err).toContain('it is finished')
 })
 
@@ -205,10 +207,10 @@ it('names a queue that dropped jobs in health, with a remedy that works', async 
 it('warns that a deleted queue keeps its jobs, and deletes them with --with-data', async () => {
   const taken = await broker.createTopic()
   await millrace(`queue create doomed --dead-letter-topic ${taken}`)
-  expect((await millrace('queue delete doomed')).err).toMatch(
+  expect((await millrace('queue delete doomed --yes')).err).toMatch(
     /jobs again.*`millrace queue delete doomed --with-data`/,
   )
-  const { out, err } = await millrace('queue delete doomed --with-data')
+  const { out, err } = await millrace('queue delete doomed --with-data --yes')
   expect(out).toBe('Deleted queue doomed\nDeleted topic doomed\n')
   expect(err).toContain(`run \`millrace topic delete ${taken}\``)
   expect(err).toContain('run their finished jobs again')

@@ -140,11 +140,11 @@ describe('topic elect --unclean', () => {
       )
 
     const unasked = await elect('')
-    expect(unasked.code).toBe(1)
+    expect(unasked.code).toBe(2)
     expect(unasked.err).toContain(
       `orders-0: broker ${stale} would lead; every acknowledged record that it lacks is lost permanently (start broker ${last} instead, and nothing is lost)`,
     )
-    expect(unasked.err).toContain('Use --yes to accept the loss')
+    expect(unasked.err).toContain('Add --yes')
     expect(await elect('n\n')).toMatchObject({
       code: 1,
       err: expect.stringContaining('Cannot elect leaders: not confirmed') as string,

@@ -19,7 +19,7 @@ it.each([
     [...daily('abcd'), ...daily('xy').map((record) => ({ ...record, partition: 1 }))],
     2,
   )
-  expect(await millrace(`topic trim ${topic} ${flags}`)).toMatchObject({ code })
+  expect(await millrace(`topic trim ${topic} ${flags} --yes`)).toMatchObject({ code })
   expect((await read(topic)).map(({ value }) => value).join('')).toBe(left)
 })
 
@@ -34,13 +34,15 @@ it('topic trim requires confirmation on a terminal', async () => {
 it('topic trim reports the space that it frees, and the trim that would free more', async () => {
   const topic = await createTopic(daily('abcd'))
   const command = `millrace topic trim ${topic} --partitions 0 --before 4`
-  expect((await millrace(`topic trim ${topic} --before 1`)).err).toMatch(
+  expect((await millrace(`topic trim ${topic} --before 1 --yes`)).err).toMatch(
     new RegExp(`Freed 0 B on 1 replica\n.*\n  ${command}`),
   )
   expect((await millrace(`topic trim ${topic} --before 4 --dry-run`)).err).toMatch(
     /Would free [1-9]\d+ B on 1 replica\n$/,
   )
-  expect((await millrace(`topic trim ${topic} --before 4`)).err).toMatch(/Freed [1-9]\d+ B on 1 replica\n$/)
+  expect((await millrace(`topic trim ${topic} --before 4 --yes`)).err).toMatch(
+    /Freed [1-9]\d+ B on 1 replica\n$/,
+  )
 })
 
 it('topic trim claims no space that a late record keeps, or that a replica has yet to free', () => {
@@ -66,9 +68,9 @@ it.each(['pasted', '-pasted'])(
   async (topic) => {
     await millrace(`topic create -- ${topic}`)
     await millrace(`produce -- ${topic}`, 'a\nb\n')
-    const { err } = await millrace(`topic trim --before 1 -- ${topic}`)
+    const { err } = await millrace(`topic trim --before 1 --yes -- ${topic}`)
 
-    const advised = await millrace(/^ +millrace (.*)$/m.exec(err)[1])
+    const advised = await millrace(/^ +millrace (.*)$/m.exec(err)[1], 'y\n', true)
 
     expect(advised.code).toBe(0)
     expect(advised.err).toMatch(/Freed [1-9]/)

@@ -29,12 +29,12 @@ export const RUNNING = lines(`
     topic alter spare --partitions 3 $B
     topic alter events --partitions 1 $B
     topic alter spare --config retention.ms=x $B
-    topic alter spare --config retention.ms=7200000 $B
+    topic alter spare --config retention.ms=720000000 $B
     topic elect events $J
     group list $J
     group describe missing $J
     group delete missing --yes $B
-    topic delete spare $B
+    topic delete spare --yes $B
     topic delete spare --yes $B
     topic delete missing --yes $B
     cluster describe $J

@@ -58,7 +58,7 @@ async function startRegistry() {
     await broker.stop()
     await broker.restart(mains[NOW])
     expect(
-      await run(process.execPath, [mains[NOW], 'cluster', 'upgrade', '-b', broker.bootstrap]),
+      await run(process.execPath, [mains[NOW], 'cluster', 'upgrade', '--yes', '-b', broker.bootstrap]),
     ).toMatchObject({ code: 0 })
   }
   return { registries, upgrade }

@@ -147,7 +147,7 @@ async function findLowLevel(running) {
   if (level === 0 || level >= FLOOR_LEVEL) return []
   return [
     `Cannot restart the pods one at a time: the cluster is at feature level ${level}, and this release needs ${FLOOR_LEVEL}`,
-    `If the pods run 0.8.0, finalize that release first:\n  ${plan.client.exec.replace('COMMAND', 'cluster upgrade')}`,
+    `If the pods run 0.8.0, finalize that release first:\n  ${plan.client.exec.replace('COMMAND', 'cluster upgrade --yes')}`,
     'Otherwise stop all pods: upgrade with --set replicas=0, wait until they are gone, and upgrade again with your replicas. The cluster then migrates by itself',
   ]
 }
