@@ -1,8 +1,10 @@
 /** A broker's TLS settings, keystores and reload, and the separation of nodes from clients. */
 import { execFileSync } from 'node:child_process'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { connect as connectTls } from 'node:tls'
 import { expect, it, onTestFinished } from 'vitest'
 import { brokerSources } from '../../cli/server/broker-settings.ts'
 import { flagsOf, type Settings } from '../../src/broker/config/broker-config.ts'
@@ -47,6 +49,7 @@ const BASE = {
   listeners: 'SSL://127.0.0.1:0',
   'ssl.keystore.location': file(own.key + own.cert),
   'ssl.truststore.location': file(ca),
+  'authorizer.class.name': '',
 }
 
 async function start(settings: Settings = {}) {
@@ -128,6 +131,23 @@ skipUnless(openssl())('PKCS#12', () => {
     await expect(start({ ...settings, 'ssl.keystore.password': 'x' })).rejects.toThrow(
       'the password is wrong (keystore',
     )
+  })
+
+  it.each([
+    'rsa:2048',
+    'rsa:2048 -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:20',
+    'rsa:2048 -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:32 -sha384',
+    'rsa-pss -pkeyopt rsa_keygen_bits:2048',
+    'ec -pkeyopt ec_paramgen_curve:P-256',
+    'ed25519',
+  ])('serves a certificate unchanged: %s', async (flags) => {
+    const words = `req -x509 -nodes -keyout - -subj /CN=broker -addext subjectAltName=IP:127.0.0.1 -newkey ${flags}`
+    const pem = String(execFileSync('openssl', words.split(' '), { stdio: ['ignore', 'pipe', 'ignore'] }))
+    const { broker } = await start({ 'ssl.keystore.location': pack(pem), 'ssl.keystore.password': 'hunter2' })
+    const socket = connectTls({ host: '127.0.0.1', port: broker.listeners[0].port, ca: pem })
+    onTestFinished(() => void socket.destroy())
+    await once(socket, 'secureConnect')
+    expect(socket.getPeerCertificate().raw).toEqual(new X509Certificate(pem).raw)
   })
 })
 

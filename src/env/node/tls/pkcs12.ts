@@ -8,7 +8,9 @@ import forge from 'node-forge'
 export function pkcs12ToPem(bytes: Buffer, password: string): string[] {
   let store: forge.pkcs12.Pkcs12Pfx
   try {
-    store = forge.pkcs12.pkcs12FromAsn1(forge.asn1.fromDer(bytes.toString('latin1')), password)
+    store = withoutDecoding(() =>
+      forge.pkcs12.pkcs12FromAsn1(forge.asn1.fromDer(bytes.toString('latin1')), password),
+    )
   } catch (error) {
     const { message } = error as Error
     const cause = /password/i.test(message) ? 'the password is wrong' : `invalid PKCS#12: ${message}`
@@ -17,10 +19,24 @@ export function pkcs12ToPem(bytes: Buffer, password: string): string[] {
   return store.safeContents.flatMap(({ safeBags }) => safeBags.map(toPem))
 }
 
-/** Converts one entry of the store to PEM. The library decodes only RSA keys and certificates, and leaves others as ASN.1. */
-function toPem({ type, cert, key, asn1 }: forge.pkcs12.Bag): string {
-  if (cert instanceof Object) return forge.pki.certificateToPem(cert)
-  if (key instanceof Object) return forge.pki.privateKeyToPem(key)
+/**
+ * Makes the library leave every certificate and key as ASN.1, as it does with those that it cannot decode. It has no option for
+ * that, and its decoded forms lose the parameters of RSASSA-PSS. `read` must be synchronous.
+ */
+function withoutDecoding<T>(read: () => T): T {
+  const { certificateFromAsn1, privateKeyFromAsn1 } = forge.pki
+  const decline = (): never => {
+    throw new Error('Not decoded')
+  }
+  Object.assign(forge.pki, { certificateFromAsn1: decline, privateKeyFromAsn1: decline })
+  try {
+    return read()
+  } finally {
+    Object.assign(forge.pki, { certificateFromAsn1, privateKeyFromAsn1 })
+  }
+}
+
+function toPem({ type, asn1 }: forge.pkcs12.Bag): string {
   return forge.pem.encode({
     type: type === forge.pki.oids['certBag'] ? 'CERTIFICATE' : 'PRIVATE KEY',
     body: forge.asn1.toDer(asn1).getBytes(),
