@@ -140,6 +140,23 @@ groups:
           summary: 'Group {{ $labels.consumergroup }} has lag and has stopped committing'
           description: Check its consumers with millrace group describe, or delete the group if it is unused.
 
+      # The count is stored, and moves between brokers. A series that is new since then counts from 0.
+      - alert: MillraceNewDeadLetters
+        expr: |
+          sum by (job, consumergroup) (
+            max by (job, consumergroup, topic, partition) (millrace_share_dead_letters_total{job=~"millrace.*"})
+            - (
+              max by (job, consumergroup, topic, partition) (max_over_time(millrace_share_dead_letters_total[10m] offset 15m))
+              or 0 * max by (job, consumergroup, topic, partition) (millrace_share_dead_letters_total)
+            ) > 0
+          )
+          and on (job) millrace_ready offset 15m == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Queue {{ $labels.consumergroup }} has {{ $value }} new dead letters'
+          description: See their errors with millrace queue dead-letters --by-error. Fix the cause, then redrive them.
+
       - alert: MillraceDeadLettersBlocked
         expr: max by (job, consumergroup) (millrace_share_dead_letters_blocked{job=~"millrace.*"}) > 0
         for: 5m
@@ -160,10 +177,17 @@ groups:
           summary: 'A ready job of queue {{ $labels.consumergroup }} has waited for {{ $value | humanizeDuration }}'
           description: Its workers are missing, hung or too few. Run millrace queue describe.
 
+      # Not for the retries of one job: that needs ten failures, and more than one job that is unfinished or has failed for good.
       - alert: MillraceQueueFailing
         expr: >-
           sum by (job, consumergroup) (rate(millrace_share_failed_attempts_total{job=~"millrace.*"}[10m]))
           > sum by (job, consumergroup) (rate(millrace_share_completed_attempts_total{job=~"millrace.*"}[10m]))
+          and sum by (job, consumergroup) (increase(millrace_share_failed_attempts_total[10m])) >= 10
+          and sum by (job, consumergroup) (
+            millrace_share_lag
+            + increase(millrace_share_dead_letters_total[10m])
+            + increase(millrace_share_dropped_records_total[10m])
+          ) > 1.5
         for: 15m
         labels:
           severity: warning

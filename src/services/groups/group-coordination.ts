@@ -15,6 +15,7 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
+import { REDRIVE_GROUP_SUFFIX } from '../../records/dead-letter-marks.ts'
 import { toGroupConfig } from '../../broker/config/group-settings.ts'
 import { Coordinators } from '../../broker/coordinator/coordinators.ts'
 import { isReported, type GroupCensus, type SharePosition } from './group-metrics.ts'
@@ -170,7 +171,10 @@ export class GroupCoordination {
     }
   }
 
+  /** The committed offsets for the metrics. A redrive's progress is left out: it has no consumers, and would look stalled. */
   *#committed(): IterableIterator<CommittedPosition> {
-    for (const shard of this.#coordinators.shards()) yield* shard.committedOffsets()
+    for (const shard of this.#coordinators.shards())
+      for (const position of shard.committedOffsets())
+        if (!position.groupId.endsWith(REDRIVE_GROUP_SUFFIX)) yield position
   }
 }

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
 import { parse } from 'yaml'
+import { apis } from '../../../src/protocol/apis.ts'
 import { Cluster } from '../../../src/testing.ts'
 import { LineProcess, run } from '../../support/child-process.ts'
 import { reservePorts } from '../../support/free-ports.ts'
@@ -40,6 +41,10 @@ const CASES = {
     kafka_consumergroup_lag: ['5x40', '5x40'],
     kafka_consumergroup_current_offset: ['7x40', '7+1x40'],
   },
+  NewDeadLetters: {
+    millrace_share_dead_letters_total: ['3x30 4x9', '0x10 4x29'],
+    millrace_ready: ['1x40', '1x40'],
+  },
   DeadLettersBlocked: { millrace_share_dead_letters_blocked: ['1x40', '0x40'] },
   QueueWaiting: {
     millrace_share_oldest_ready_age_seconds: ['0+60x40', '0+60x40'],
@@ -49,6 +54,9 @@ const CASES = {
   QueueFailing: {
     millrace_share_failed_attempts_total: ['0+5x40', '0+1x20 0+1x19'],
     millrace_share_completed_attempts_total: ['0+1x40', '0+50x20 0+50x19'],
+    millrace_share_lag: ['5x40', '5x40'],
+    millrace_share_dead_letters_total: ['0x40', '0x40'],
+    millrace_share_dropped_records_total: ['0x40', '0x40'],
   },
   ConsumerLagGrowing: { kafka_consumergroup_lag: ['20000+100x40', '20000-100x40'] },
   CertificateExpiring: { millrace_tls_certificate_expiry_timestamp_seconds: ['86400x40', '8640000x40'] },
@@ -145,6 +153,55 @@ skipUnless(tool('promtool'))('the alert rules', () => {
     const { code, out, err } = await run('promtool', ['test', 'rules', file])
     expect(code, `${out}${err}`).toBe(0)
   })
+
+  const failing = (failed: string, lag: string, dropped = '0x40') => ({
+    'millrace_share_failed_attempts_total{': failed,
+    'millrace_share_completed_attempts_total{': '0x40',
+    'millrace_share_lag{': lag,
+    'millrace_share_dead_letters_total{': '0x40',
+    'millrace_share_dropped_records_total{': dropped,
+  })
+  const deadLetters = (first: string, second: string, ready = '1x40') => ({
+    'millrace_share_dead_letters_total{instance="a",': first,
+    'millrace_share_dead_letters_total{instance="b",': second,
+    'millrace_ready{': ready,
+  })
+
+  it.each([
+    ['one job that is retried quickly', failing('0+60x40', '1x40'), []],
+    ['one job that backs off, beside scheduled ones', failing('0+0.3x40', '500x40'), []],
+    ['one job that ends as failed', failing('0+5x38 190 190', '1x38 0 0', '0x38 1 1'), []],
+    [
+      'jobs that all fail at once, and leave no backlog',
+      failing('0+5x40', '0x40', '0+5x40'),
+      ['QueueFailing'],
+    ],
+    ['a first dead letter in a new queue', deadLetters('_x35 1x4', '_x40'), ['NewDeadLetters']],
+    ['old dead letters whose coordinator moves', deadLetters('7x30 stale', '_x32 7x8'), []],
+    ['a dead letter during that move', deadLetters('7x30 stale', '_x32 8x8'), ['NewDeadLetters']],
+    ['old dead letters that a new Prometheus finds', deadLetters('_x35 7x5', '_x40', '_x35 1x5'), []],
+  ])('for %s', async (_name, series, expected) => {
+    const inputSeries = Object.entries(series).map(([start, values]) => ({
+      series: `${start}job="millrace"}`,
+      values,
+    }))
+    const firing = {
+      expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+      eval_time: '40m',
+      exp_samples: expected.map((name) => ({ labels: `{alertname="Millrace${name}"}`, value: 1 })),
+    }
+    const tests = [{ interval: '1m', input_series: inputSeries, promql_expr_test: [firing] }]
+    const file = writeJson('test.yml', { rule_files: [RULES_PATH], tests })
+    const { code, out, err } = await run('promtool', ['test', 'rules', file])
+    expect(code, `${out}${err}`).toBe(0)
+  })
+})
+
+it('leaves every long poll out of the latency panel', () => {
+  const [{ expr }] = panels.find(({ title }) => title === 'p99 latency by API').targets
+  const polls = Object.keys(apis).filter((name) => 'maxWaitMs' in apis[name].request.shape)
+  expect(polls).toContain('WatchKeys')
+  expect(/api!~"(.*?)"/.exec(expr)[1].split('|')).toEqual(expect.arrayContaining(polls))
 })
 
 skipUnless(tool('prometheus'))('Prometheus, scraping three brokers', () => {

@@ -69,6 +69,9 @@ describe('The metrics of groups', () => {
     expect(host.broker.metrics()).toContain(`${lag} 2\n`)
     await host.call('Produce', 9, produceRequest({ name: 'orders', partition: 1 }, makeBatch()))
     expect(host.broker.metrics()).toContain(`${lag} 3\n`)
+    const redrive = { groupId: 'g.millrace-redrive', topics: [{ name: 'orders', partitions }] }
+    expect((await host.call('OffsetCommit', 8, redrive)).topics[0].partitions[0].errorCode).toBe(0)
+    expect(host.broker.metrics()).not.toContain(redrive.groupId)
     await host.call('DeleteTopics', 1, { topicNames: ['orders'], timeoutMs: 1000 })
     expect(host.broker.metrics()).not.toContain('consumergroup="g"')
   })
