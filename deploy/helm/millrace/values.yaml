@@ -28,6 +28,7 @@ listeners: {}
 #   secure:
 #     port: 9094
 #     # Default: whether the release has a certificate, auth.enabled, and tls.clientAuth.
+#     # Logins without TLS need `tls: false`. A listener that is reached from outside needs `false` for each that it lacks.
 #     tls: true
 #     auth: true
 #     clientAuth: none
@@ -89,10 +90,8 @@ tls:
   #   renewBefore: 720h
 
 auth:
-  # SASL and ACLs, with the super user admin.
-  enabled: false
-  # Fails the installation unless TLS is on, because PLAIN and HTTP logins would send passwords unencrypted.
-  requireTls: false
+  # Required. true: SASL and ACLs, with the super user admin. false: any pod that reaches a broker can read, write and delete everything.
+  # enabled: true
   # Required if a listener has no logins. full: its clients keep all rights, while they move to another. acls: those of User:ANONYMOUS.
   anonymousAccess: ''
 
@@ -168,7 +167,7 @@ httpGateway:
   # Produce by HTTP POST, and server-sent events, on the client port. List your pages in `settings`, as websocket.origins.
   enabled: false
 
-# Broker settings by name, such as log.retention.hours: 72. They appear in the pod spec: pass secrets in extraEnv.
+# Broker settings by name, such as log.retention.hours: 72. They appear in the pod spec, so secrets are refused: pass those in extraEnv.
 settings: {}
 logLevel: info
 logFormat: json

@@ -10,10 +10,12 @@ export const POD_DOMAIN = 'log-millrace-headless.data.svc.cluster.local'
 export const SECOND_PORT = 9094
 export const TWO_PROCESSES = { processes: 2, resources: { limits: { memory: '8Gi' } } }
 
-/** @returns Finds an object by its kind and name. */
+/** `auth.enabled`, which the chart requires, is false unless given. @returns Finds an object by its kind and name. */
 export async function render(values: object = {}, flags: readonly string[] = [], chart = CHART) {
   const args = ['template', 'log', chart, '--namespace', 'data', '--kube-version', '1.30.0', '--values', '-']
-  const { code, out, err } = await run('helm', [...args, ...flags], { input: JSON.stringify(values) })
+  const { code, out, err } = await run('helm', [...args, ...flags], {
+    input: JSON.stringify({ ...values, auth: { enabled: false, ...values.auth } }),
+  })
   if (code !== 0) throw new Error(err)
   const objects = parseAllDocuments(out.toString()).map((document) => document.toJS())
   return (kind: string, name = 'log-millrace') =>

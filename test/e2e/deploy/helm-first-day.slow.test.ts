@@ -19,7 +19,10 @@ const BOTH_LISTENERS = {
   auth: { enabled: true, anonymousAccess: 'full' },
   listeners: { default: { tls: false, auth: false }, secure: { port: SECOND_PORT } },
 }
-const outside = (external: object) => ({ listeners: { outside: { port: SECOND_PORT, external } } })
+const OPEN = { tls: false, auth: false }
+const outside = (external: object, tls = false) => ({
+  listeners: { outside: { ...OPEN, tls, port: SECOND_PORT, external } },
+})
 
 async function configOf(values: object) {
   const [broker] = (await renderPod(values)).containers
@@ -137,7 +140,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     const certManager = { issuerRef: { name: 'ca' }, dnsNames: ['log.example.com'] }
     const find = await render({
       tls: { certManager },
-      ...outside({ type: 'LoadBalancer', host: 'b{pod}.example.com' }),
+      ...outside({ type: 'LoadBalancer', host: 'b{pod}.example.com' }, true),
     })
     const { spec } = find('Certificate')
     const names = [
@@ -155,6 +158,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     const find = await render({
       commonLabels: { team: 'a', ...stolen },
       podLabels: { tier: 'log', ...stolen },
+      listeners: { default: OPEN },
       initContainers: [{ name: 'first' }],
       extraContainers: [{ name: 'beside' }],
       service: {
@@ -231,17 +235,20 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     [outside({ type: 'LoadBalancer', host: 'log.example.com' }), 'Put {pod} in the host'],
     [{ rack: { nodeLabel: 'zone' }, settings: { 'broker.rack': 'a' } }, 'Cannot set broker.rack'],
     [{ apply: { users: [{ name: 'a', password: 'b' }] } }, 'Name its Secret in passwordSecret'],
-    [{ auth: { enabled: true }, apply: { users: [{ name: 'admin' }] } }, 'Cannot declare the user admin'],
+    [
+      { ...TLS, auth: { enabled: true }, apply: { users: [{ name: 'admin' }] } },
+      'Cannot declare the user admin',
+    ],
     [{ ...BOTH_LISTENERS, service: { type: 'LoadBalancer' } }, 'to the outside by service.type'],
     [
-      { tls: { certManager: { issuerRef: { name: 'ca' } } }, ...outside({ type: 'NodePort' }) },
+      { tls: { certManager: { issuerRef: { name: 'ca' } } }, ...outside({ type: 'NodePort' }, true) },
       'its addresses are not known yet',
     ],
     [
       {
         listeners: {
-          a: { port: SECOND_PORT, external: { type: 'NodePort', nodePort: 30_200 } },
-          b: { port: SECOND_PORT + 1, external: { type: 'NodePort', nodePort: 30_203 } },
+          a: { ...OPEN, port: SECOND_PORT, external: { type: 'NodePort', nodePort: 30_200 } },
+          b: { ...OPEN, port: SECOND_PORT + 1, external: { type: 'NodePort', nodePort: 30_203 } },
         },
       },
       'has one of its node ports',

@@ -92,7 +92,11 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
       [{ settings: { 'num.partitions': 'many' }, upgradeCheck: { force: true } }, 'num.partitions'],
       [{ extraEnv: [{ name: 'MILLRACE_NUM_PARTITION', value: '3' }] }, 'MILLRACE_NUM_PARTITION'],
       [
-        { auth: { enabled: true }, settings: { 'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER' } },
+        {
+          auth: { enabled: true },
+          listeners: { default: { tls: false } },
+          settings: { 'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER' },
+        },
         'OAUTHBEARER requires',
       ],
       [{ apply: { users: [{ name: 'a', passwordSecret: { name: 'a' } }], quotas: [{ usr: 'a' }] } }, 'usr'],
@@ -221,7 +225,12 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
       [{ type: 'LoadBalancer' }, {}, 'lb.example.com:9094'],
       [{ type: 'LoadBalancer', host: 'b{pod}.example.com' }, {}, 'b2.example.com:9094'],
     ])('finds the address for %j', async (external, values, address) => {
-      expect(await locate({ ...values, listeners: { out: { port: SECOND_PORT, external } } })).toBe(
+      expect(
+        await locate({
+          ...values,
+          listeners: { out: { port: SECOND_PORT, tls: false, auth: false, external } },
+        }),
+      ).toBe(
         `export MILLRACE_ADVERTISED_LISTENERS='PLAINTEXT://log-millrace-2.${POD_DOMAIN}:9092,OUT://${address}'\n`,
       )
     })
@@ -229,7 +238,9 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
     it('finds the rack, and says what is missing', async () => {
       expect(await locate({ rack: { nodeLabel: 'zone' } })).toBe("export MILLRACE_BROKER_RACK='zone-b'\n")
       expect(await locate({ rack: { nodeLabel: 'row' } })).toContain('node n1 has no label row')
-      const listeners = { other: { port: SECOND_PORT, external: { type: 'LoadBalancer' } } }
+      const listeners = {
+        other: { port: SECOND_PORT, tls: false, auth: false, external: { type: 'LoadBalancer' } },
+      }
       expect(await locate({ listeners })).toContain('from the Kubernetes API: forbidden')
     })
   })

@@ -1,17 +1,24 @@
 /** What the Helm chart renders. The job `kubernetes` runs it. */
 import { expect, it } from 'vitest'
-import { flagsOf } from '../../../src/broker/config/broker-config.ts'
+import { brokerTable, flagsOf } from '../../../src/broker/config/broker-config.ts'
 import { loadBrokerConfig } from '../../../src/index.ts'
 import { run } from '../../support/child-process.ts'
 import { skipUnless } from '../../support/programs.ts'
-import { CHART, render, TWO_PROCESSES } from './chart.ts'
+import { CHART, expand, render, renderPod, SECOND_PORT, TWO_PROCESSES } from './chart.ts'
 import { tool } from './support.ts'
 
 const PORT_MAX = 65_535
 
 skipUnless(tool('helm', 'version'))('the Helm chart', () => {
   it('passes helm lint', async () => {
-    const { code, out } = await run('helm', ['lint', '--strict', '--kube-version', '1.30.0', CHART])
+    const { code, out } = await run('helm', [
+      'lint',
+      '--strict',
+      '--kube-version',
+      '1.30.0',
+      '--set=auth.enabled=false',
+      CHART,
+    ])
     expect(code, out.toString()).toBe(0)
   })
 
@@ -83,7 +90,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
 
   it('recommends a day of restore points until a retention is set', async () => {
     const isRecommended = async (values: object) => {
-      const args = ['install', 'log', CHART, '--dry-run=client', '--values', '-']
+      const args = ['install', 'log', CHART, '--dry-run=client', '--set=auth.enabled=false', '--values', '-']
       const { code, out, err } = await run('helm', args, { input: JSON.stringify(values) })
       expect(code, err).toBe(0)
       return out.toString().includes('To keep a day')
@@ -179,10 +186,62 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
       await expect(render({ mirrors })).rejects.toThrow('schema')
   })
 
-  it('forbids passwords without TLS on request', async () => {
-    const auth = { enabled: true, requireTls: true }
-    await expect(render({ auth })).rejects.toThrow('auth.requireTls')
-    await render({ auth, tls: { secretName: 'tls' } })
+  const outside = (written = {}) => ({
+    listeners: { outside: { port: SECOND_PORT, external: { type: 'LoadBalancer' }, ...written } },
+  })
+  const tls = { secretName: 'tls' }
+  const auth = { enabled: true }
+
+  it.each([
+    [{ auth: { enabled: undefined } }, 'auth.enabled is not set'],
+    [{ auth }, 'listeners.default.tls=false'],
+    [outside(), 'listeners.outside.auth=false'],
+    [{ tls, ...outside() }, 'listeners.outside.auth=false'],
+    [outside({ auth: false }), 'listeners.outside.tls=false'],
+    [{ service: { type: 'LoadBalancer' } }, 'listeners.default.auth=false'],
+    [{ service: { type: null, spec: { type: 'NodePort' } } }, 'listeners.default.auth=false'],
+  ])('refuses an open listener that is not written out: %j', async (values, message) => {
+    await expect(render(values)).rejects.toThrow(message)
+  })
+
+  it.each([
+    {},
+    { auth, tls, ...outside() },
+    outside({ auth: false, tls: false }),
+    { auth, listeners: { default: { tls: false } } },
+    { tls: { ...tls, clientAuth: 'required' } },
+    { tls, auth: { ...auth, anonymousAccess: 'acls' }, listeners: { default: { tls: false, auth: false } } },
+    {
+      tls,
+      auth: { ...auth, anonymousAccess: 'acls' },
+      listeners: { default: { auth: false }, more: { port: SECOND_PORT, tls: false } },
+    },
+  ])('renders settings that a broker does not refuse: %j', async (values) => {
+    const [container] = (await renderPod(values)).containers
+    const given = { POD_NAME: 'log-0', POD_INDEX: '0', ADMIN_PASSWORD: 'a password' }
+    const { words, variables } = expand(container, given)
+    const flags = words.flatMap((word) =>
+      word.startsWith('--set=') ? [/^--set=(.*?)=(.*)$/.exec(word).slice(1)] : [],
+    )
+    const sources = {
+      flags: flagsOf(Object.fromEntries(flags)),
+      environment: new Map(Object.entries(variables)),
+    }
+    expect(loadBrokerConfig({ ...sources, checksRefusals: true }).warnings.join()).not.toMatch(
+      /no listener uses/,
+    )
+  })
+
+  it('refuses every secret in settings, which would appear in the pod', async () => {
+    const isPublic = /certificate|\.id$/
+    const secrets = brokerTable.definitions.filter(
+      ({ name, isSensitive }) => isSensitive && !isPublic.test(name),
+    )
+    for (const name of [...secrets.map((each) => each.name), 'listener.name.a.plain.sasl.jaas.config'])
+      await expect(render({ settings: { [name]: 'hunter2' } }), name).rejects.toThrow(
+        `Cannot set ${name} in settings`,
+      )
+    await render({ settings: { 'cluster.secret.accepted': 'none' } })
   })
 
   it('passes settings on unchanged', async () => {
@@ -210,7 +269,10 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     [{ processes: 2 }, 'Cannot run 2 processes within a memory limit of 4Gi: they can use 7828Mi'],
     [{ ...TWO_PROCESSES, port: PORT_MAX }, 'above 65535'],
     [{ settings: { 'node.id': 7 } }, 'Cannot set node.id'],
-    [{ auth: { enabled: true }, podMonitor: { enabled: true } }, 'no credentials'],
+    [
+      { auth: { enabled: true }, tls: { secretName: 'tls' }, podMonitor: { enabled: true } },
+      'no credentials',
+    ],
   ])('rejects %j', async (values, message) => {
     await expect(render(values)).rejects.toThrow(message)
   })

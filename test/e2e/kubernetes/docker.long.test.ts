@@ -33,7 +33,8 @@ describeOn('docker', 'The image', () => {
   beforeAll(clone, STEP_MS_MAX)
 
   it('is built and run by the manual’s commands, as user 1000, and keeps its records through a clean stop', async () => {
-    const [build, start] = sampleWith('deployment.md', 'docker build -f').split(/\n(?=docker run)/)
+    const [build] = sampleWith('deployment.md', 'docker build -f').split(/\n(?=docker run)/)
+    const start = sampleWith('deployment.md', 'any:PLAINTEXT')
     await shell.succeed(build)
     const startDetached = () => shell.succeed(start.replace('docker run', '$& --detach'))
     let container = await startDetached()
@@ -73,7 +74,7 @@ describeOn('docker', 'The Compose file', () => {
     await shell.succeed('for id in 1 2 3; do docker tag localhost/millrace:released millrace-broker$id; done')
     // The node has no images of Prometheus and Grafana.
     await shell.succeed(
-      sampleWith('deployment.md', 'up --detach --wait').replace(' --profile monitoring', ''),
+      sampleWith('deployment.md', 'SECURITY_PROTOCOL=PLAINTEXT').replace(' --profile monitoring', ''),
     )
     await untilHealthy()
     expect(await releasedCount()).toBe(3)

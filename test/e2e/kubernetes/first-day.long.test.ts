@@ -19,7 +19,7 @@ describeOn('kubernetes', 'The manual’s first commands', () => {
   useRelease('data', (prepared) => (release = prepared))
 
   it('give a healthy cluster on two cores', async () => {
-    expect(await release.follow(sampleWith('kubernetes.md', '--create-namespace'))).toMatch(/^healthy/m)
+    expect(await release.follow(sampleWith('kubernetes.md', 'auth.enabled=false'))).toMatch(/^healthy/m)
     const pods = (await release.get('pods')).items
     const millicores = pods.map(({ spec }) => /^(\d+)m$/.exec(spec.containers[0].resources.requests.cpu)[1])
     expect(millicores.reduce((sum, each) => sum + Number(each), 0)).toBeLessThan(2000)

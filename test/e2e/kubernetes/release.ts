@@ -6,6 +6,7 @@ import { PATIENTLY, Shell } from './test-node.ts'
 
 export const CHART = 'deploy/helm/millrace'
 export const SECURED = { tls: { secretName: 'certificate' }, auth: { enabled: true } }
+export const OPEN = { auth: { enabled: false } }
 /** So that several releases fit on two cores. */
 export const SMALL = { resources: { requests: { cpu: '50m', memory: '256Mi' } } }
 /** For tests that measure no pause. */
@@ -54,7 +55,7 @@ export class Release {
   }
 
   async install(values: object): Promise<void> {
-    await this.#change(`install millrace ${CHART}`, values)
+    await this.#change(`install millrace ${CHART}`, { ...OPEN, ...values })
   }
 
   /** Changes some values, and keeps the others. */

@@ -4,7 +4,7 @@ import { PACKAGE_VERSION } from '../../../src/base/build-info.ts'
 import { LATEST_VERSION_LEVEL } from '../../../src/metadata/features.ts'
 import { LAST_RELEASE, RELEASE_LEVELS, RELEASES } from '../../support/previous-release.ts'
 import { Ledger } from './ledger.ts'
-import { CHART, Release, SECURED, SMALL } from './release.ts'
+import { CHART, OPEN, Release, SECURED, SMALL } from './release.ts'
 import { useRelease } from './steps.ts'
 import { describeOn, PATIENTLY, sampleWith } from './test-node.ts'
 
@@ -98,7 +98,7 @@ describeOn('kubernetes', 'The API server', () => {
 
     await release.shell.checkOut(['deploy'])
     const upgrade = `upgrade millrace ${CHART} --no-hooks`
-    if (how === 'its values') await helm(upgrade, { ...values, replicas: 4 })
+    if (how === 'its values') await helm(upgrade, { ...values, ...OPEN, replicas: 4 })
     else await helm(`${upgrade} ${how}`, { replicas: 4 })
 
     expect((await release.get('secret/millrace')).data).toEqual(data)

@@ -115,7 +115,7 @@ inter.broker.listener.name: {{ quote $listeners.peers.name }}
 {{- end }}
 {{- /* A subdirectory, because the root of a volume can hold lost+found. */}}
 log.dir: /var/lib/millrace/data
-{{- if include "millrace.tlsSecret" . }}
+{{- if $listeners.uses.tls }}
 ssl.keystore.location: /etc/millrace/tls/tls.crt
 ssl.key.location: /etc/millrace/tls/tls.key
 ssl.truststore.location: /etc/millrace/tls/ca.crt
@@ -159,8 +159,10 @@ listener.name.{{ lower .name }}.ssl.client.auth: {{ .clientAuth }}
     secretKeyRef:
       name: {{ include "millrace.secretName" . }}
       key: admin-password
+{{- if (include "millrace.listeners" . | fromJson).uses.auth }}
 - name: MILLRACE_SASL_BOOTSTRAP_USERS
   value: admin="$(ADMIN_PASSWORD)"
+{{- end }}
 {{- end }}
 {{- with $secret := (.Values.remoteStorage).existingSecret }}
 {{- range list "access-key-id" "secret-access-key" }}
@@ -198,6 +200,8 @@ http.gateway.enable: true
 {{- if .Values.auth.enabled }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users: User:admin
+{{- else if (include "millrace.listeners" . | fromJson).uses.clientCertificates }}
+authorizer.class.name: ''
 {{- end }}
 {{- with .Values.remoteStorage }}
 {{- if .url }}

@@ -5,6 +5,7 @@ The listeners, as JSON:
   outside   the others
   peers     the one between brokers
   client    the one for the release's own clients: mirrors, Jobs and Prometheus
+  uses      whether any listener has tls, auth and clientCertificates. A broker refuses credentials that none uses
 */}}
 {{- define "millrace.listeners" -}}
 {{- $given := .Values.listeners | default dict -}}
@@ -49,7 +50,11 @@ The listeners, as JSON:
 {{- if or (not $peers.isAnonymous) (ne (toString .Values.auth.anonymousAccess) "full") -}}
 {{- range $inside }}{{ if and .auth (not $client.auth) }}{{ $client = . }}{{ end }}{{ end -}}
 {{- end -}}
-{{- dict "all" (concat $inside $outside) "inside" $inside "outside" $outside "peers" $peers "client" $client | toJson -}}
+{{- $uses := dict -}}
+{{- range concat $inside $outside -}}
+{{- $uses = merge $uses (dict "tls" .tls "auth" .auth "clientCertificates" (eq .clientAuth "required")) -}}
+{{- end -}}
+{{- dict "uses" $uses "all" (concat $inside $outside) "inside" $inside "outside" $outside "peers" $peers "client" $client | toJson -}}
 {{- end -}}
 
 {{/* The advertised addresses of the listeners without `external`. */}}

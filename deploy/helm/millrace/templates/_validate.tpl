@@ -9,6 +9,9 @@
 {{- if and (ne .Values.tls.clientAuth "none") (not (include "millrace.tlsSecret" .)) -}}
 {{- fail "Cannot use tls.clientAuth: TLS is off. Set tls.secretName" -}}
 {{- end -}}
+{{- if not (kindIs "bool" .Values.auth.enabled) -}}
+{{- fail "Cannot choose whether clients log in: auth.enabled is not set. Set it to true, or to false if any pod may read, write and delete everything" -}}
+{{- end -}}
 {{- include "millrace.validateListeners" . -}}
 {{- if gt (int (.Values.processes | default 1)) 1 -}}
 {{- $limit := ((.Values.resources).limits).memory | toString -}}
@@ -19,7 +22,10 @@
 {{- end -}}
 {{- $derived := include "millrace.settings" . | fromYaml -}}
 {{- if (.Values.rack).nodeLabel }}{{ $_ := set $derived "broker.rack" "" }}{{ end -}}
-{{- range $key, $_ := .Values.settings -}}
+{{- range $key, $value := .Values.settings -}}
+{{- if and (ne $key "cluster.secret") (include "millrace.isSecretSetting" $key) (not (has (toString $value) (list "" "none"))) -}}
+{{- fail (printf "Cannot set %s in settings: anyone who may read pods would see it. Put it in a Secret, and pass it in extraEnv as MILLRACE_%s" $key ($key | replace "_" "__" | replace "-" "___" | replace "." "_" | upper)) -}}
+{{- end -}}
 {{- if or (hasKey $derived $key) (has $key (list "advertised.listeners" "broker.id" "log.dirs" "cluster.secret" "ssl.client.auth")) -}}
 {{- fail (printf "Cannot set %s in settings: the chart derives it from other values" $key) -}}
 {{- end -}}
@@ -27,6 +33,11 @@
 {{- if and (include "millrace.checksUpgrades" .) (not (.Values.upgradeCheck).force) -}}
 {{- include "millrace.validateChange" . -}}
 {{- end -}}
+{{- end -}}
+
+{{/* Takes the name of a setting. Empty unless the broker hides its value. */}}
+{{- define "millrace.isSecretSetting" -}}
+{{- regexFind `(^|\.)(cluster\.secret(\.accepted)?|password|sasl\.(jaas\.config|bootstrap\.users|token\.secrets)|ssl\.keystore\.key|secret\.access\.key|session\.token)$` . -}}
 {{- end -}}
 
 {{- define "millrace.validateListeners" -}}
@@ -46,9 +57,6 @@
 {{- if and .auth (not $.Values.auth.enabled) -}}
 {{- fail (printf "Cannot require logins on listener %s: there are no users. Set auth.enabled" .key) -}}
 {{- end -}}
-{{- if and .auth $.Values.auth.requireTls (not .tls) -}}
-{{- fail (printf "Cannot enable auth without TLS on listener %s: auth.requireTls forbids it. Set tls.secretName" .key) -}}
-{{- end -}}
 {{- if and $.Values.auth.enabled .isAnonymous (not $.Values.auth.anonymousAccess) -}}
 {{- fail (printf "Cannot leave listener %s without logins: ACLs would deny its clients everything. Set auth.anonymousAccess to full, or to acls" .key) -}}
 {{- end -}}
@@ -57,6 +65,14 @@
 {{- end -}}
 {{- if and (not .external) .isAnonymous (eq (toString $.Values.auth.anonymousAccess) "full") (has (toString $serviceType) (list "NodePort" "LoadBalancer")) -}}
 {{- fail (printf "Cannot open listener %s to the outside by service.type: with auth.anonymousAccess=full its clients would be super users" .key) -}}
+{{- end -}}
+{{- $written := get ($.Values.listeners | default dict) .key | default dict -}}
+{{- $isOutside := or (not (empty .external)) (has (toString $serviceType) (list "NodePort" "LoadBalancer")) -}}
+{{- if and $isOutside .isAnonymous (not (hasKey $written "auth")) -}}
+{{- fail (printf "Cannot open listener %s to the outside without logins: anyone who reaches it could read, write and delete everything. Set auth.enabled=true, or listeners.%s.auth=false" .key .key) -}}
+{{- end -}}
+{{- if and (or $isOutside .auth) (not .tls) (not (hasKey $written "tls")) -}}
+{{- fail (printf "Cannot open listener %s without TLS: %s would travel unencrypted. Set tls.secretName or tls.certManager.issuerRef, or listeners.%s.tls=false" .key (ternary "passwords" "records" .auth) .key) -}}
 {{- end -}}
 {{- if gt (add .port $processes) 65536 -}}
 {{- fail "Cannot give each process a port: the last would be above 65535. Lower port" -}}
