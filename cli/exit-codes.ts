@@ -15,6 +15,8 @@ export const EXIT = {
   notAuthorised: 4,
   /** The topic, partition, file or directory does not exist. */
   notFound: 5,
+  /** A broker's disk failed, and the page cache must be dropped before the broker starts again. */
+  unsafeRestart: 6,
   /** Ctrl-C interrupted the command. As in shells, the code is 128 plus the number of SIGINT. */
   interrupted: 130,
 } as const

@@ -37,7 +37,7 @@ export function addBrokerOptions(command: Command): Command {
     )
     .option(
       '--host <name>',
-      'address to listen on; 0.0.0.0 accepts remote clients, by default without authentication',
+      'address to listen on; beyond loopback, it needs --secure or a security protocol',
     )
     .option('-d, --data-dir <path>', 'data directory; created if missing')
     .addOption(

@@ -52,7 +52,9 @@ export async function runProcesses(
       .map(([nodeId, exit]) => `broker ${nodeId} ended ${describeExit(exit)}`)
     if (failures.length > 0)
       throw new CommandError(
-        EXIT.failed,
+        [...exits.values()].some(({ code }) => code === EXIT.unsafeRestart)
+          ? EXIT.unsafeRestart
+          : EXIT.failed,
         `Cannot stop cleanly: ${failures.join(', ')}`,
         'The next start checks the logs',
       )
@@ -60,8 +62,9 @@ export async function runProcesses(
   } catch (error) {
     if (!(error instanceof StartupError)) throw error
     if (!error.wasInterrupted) {
-      // Keep the usage exit code, so that a service manager does not restart the command after an invalid setting.
-      const exitCode = error.launch.exit.code === EXIT.usage ? EXIT.usage : EXIT.failed
+      // Keep the exit codes after which a service manager must not restart the command.
+      const exitCode =
+        [EXIT.usage, EXIT.unsafeRestart].find((code) => code === error.launch.exit.code) ?? EXIT.failed
       throw new CommandError(exitCode, `Cannot start ${count} processes: ${error.message}`)
     }
     await err.line('Stopped during startup')

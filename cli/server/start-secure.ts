@@ -2,10 +2,9 @@
  * `millrace start --secure`: turns every listener into SASL_SSL, and writes the settings that clients need. Secrets reach
  * the brokers through the environment and clients through files; they are never printed or put on a command line.
  */
-import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import type { BrokerConfig, ListenerSecurity, LocalSecurity } from '../../src/index.ts'
+import type { BrokerConfig, LocalSecurity } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -69,18 +68,6 @@ export async function prepareSecureStart({
       defaults.map(([key, value]) => [`MILLRACE_${key.toUpperCase().replaceAll('.', '_')}`, value]),
     ),
   }
-}
-
-export async function warnIfSecuredBefore(
-  { err }: Context,
-  dataDirectory: string,
-  listeners: readonly ListenerSecurity[],
-): Promise<void> {
-  const isOpen = listeners.every(({ securityProtocol }) => securityProtocol === undefined)
-  if (isOpen && existsSync(join(dataDirectory, DIRECTORY, 'secrets.json')))
-    await err.line(
-      'warning: this data directory was used with --secure; without it, clients need no credentials',
-    )
 }
 
 /** Writes the settings files for kcat and Java, and the CLI profile. */

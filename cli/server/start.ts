@@ -30,12 +30,7 @@ import {
 } from './startup-banner.ts'
 import { BROKERS_MAX, runCluster } from './start-cluster.ts'
 import { PROCESSES_MAX, runProcesses } from './start-processes.ts'
-import {
-  prepareSecureStart,
-  warnIfSecuredBefore,
-  writeClientAccess,
-  type SecureStart,
-} from './start-secure.ts'
+import { prepareSecureStart, writeClientAccess, type SecureStart } from './start-secure.ts'
 
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const
 
@@ -154,9 +149,14 @@ async function firstHostOf(options: StartOptions, environment: Context['environm
 async function loadForWriting(
   options: StartOptions,
   environment: Context['environment'],
+  checksRefusals = false,
 ): Promise<BrokerConfig> {
   const { loadBrokerConfig } = await import('../../src/index.ts')
-  return loadBrokerConfig({ ...(await brokerSources(options, environment)), refusesKafkaDirectory: true })
+  return loadBrokerConfig({
+    ...(await brokerSources(options, environment)),
+    refusesKafkaDirectory: true,
+    checksRefusals,
+  })
 }
 
 async function startSingle(
@@ -171,8 +171,10 @@ async function startSingle(
   const hasParent = context.environment[PARENT_VARIABLE] !== undefined
   if (!hasParent && options.ephemeral !== true)
     await checkNoProcessOmitted(loadBrokerConfig({ ...sources, isStarting: true }), 1)
+  const disk = { hasUnrecordedFailure: false }
   const startOptions: StartBrokerOptions = {
     ...sources,
+    onUnrecordedFailure: () => void (disk.hasUnrecordedFailure = true),
     ephemeral: options.ephemeral ?? false,
     logLevel: options.logLevel ?? defaultLogLevel(context),
     logFormat: options.logFormat ?? 'text',
@@ -196,8 +198,6 @@ async function startSingle(
   try {
     broker = await startBroker({ ...startOptions, ownsProcess: true, signal: starting.signal })
     const place = await describePlace(broker, sources, options.ephemeral === true)
-    if (place.dataDirectory !== null)
-      await warnIfSecuredBefore(context, place.dataDirectory, broker.listeners)
     const security = secure && (await writeClientAccess(context, secure.security, bootstrapOf([place])))
     if (options.output === 'json') await context.out.line(JSON.stringify({ ...place, security }))
     else await printPlace(context, [place], security)
@@ -209,6 +209,7 @@ async function startSingle(
       () => null,
       (error: unknown) => error,
     )
+    if (disk.hasUnrecordedFailure) throw unsafeRestart(reason ?? unsaved)
     if (reason === null && unsaved !== null) {
       await printError(err, describeError(unsaved))
       context.exitCode = EXIT.failed
@@ -225,12 +226,22 @@ async function startSingle(
     context.exitCode = EXIT.failed
   } catch (error) {
     if (codeOf(error) === 'NETWORK_ADDRESS_IN_USE') process.send?.(PORT_TAKEN)
+    if (broker === null && disk.hasUnrecordedFailure) throw unsafeRestart(error)
     if (broker !== null || !asked.toStop) throw error
     await err.line('Stopped during startup')
     context.exitCode = EXIT.interrupted
   } finally {
     release()
   }
+}
+
+function unsafeRestart(cause: unknown): CommandError {
+  return new CommandError(
+    EXIT.unsafeRestart,
+    `Cannot record a disk failure for the next start${cause instanceof Error ? `: ${cause.message}` : ''}`,
+    'Reboot the machine or drop the page cache before you start the broker again',
+    { cause },
+  )
 }
 
 /** Runs `--brokers` or `--processes`. */
@@ -248,7 +259,8 @@ async function startSeveral(
       'Remove one of the options; set durability=memory on topics that need no persistence',
     )
   }
-  const config = await loadForWriting(options, { ...context.environment, ...secure?.variables })
+  // The brokers cannot check all refusals, because they get other directories, and a protocol for each listener.
+  const config = await loadForWriting(options, { ...context.environment, ...secure?.variables }, true)
   const flags = [
     ...(options.config === undefined ? [] : ['--config', options.config]),
     ...(options.httpGateway === true ? ['--http-gateway'] : []),
@@ -275,7 +287,6 @@ async function startSeveral(
     await runProcesses(context, processes, config, inherited, { onReady: print, probes })
     return
   }
-  await warnIfSecuredBefore(context, config.dataDirectory, config.listeners)
   await runCluster(context, brokers, config, inherited, { onReady: print, probes })
   await context.err.line(`Stopped: ${brokers} brokers`)
 }

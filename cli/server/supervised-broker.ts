@@ -3,6 +3,7 @@
  * because it was requested, for example during `broker decommission`.
  */
 import type { Context } from '../context.ts'
+import { EXIT } from '../exit-codes.ts'
 import {
   BrokerChild,
   describeExit,
@@ -77,6 +78,10 @@ export class SupervisedBroker {
       if (this.#isStopping) return exit
       if (exit.code === 0) {
         await this.#log('stopped cleanly and will not be restarted')
+        return exit
+      }
+      if (exit.code === EXIT.unsafeRestart) {
+        await this.#log('will not be restarted, because the page cache must be dropped first')
         return exit
       }
       if (performance.now() - startedMs > STABLE_MS) delayMs = RESTART_MIN_MS

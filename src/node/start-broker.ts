@@ -1,7 +1,8 @@
 /** Starts a broker in this process, on the real clock, disk and network. `millrace start` and the tests of other projects call it. */
-import { Broker } from '../server/broker.ts'
+import { Broker, type BrokerOptions } from '../server/broker.ts'
 import { loadBrokerConfig, type ConfigSources } from '../broker/config/broker-config.ts'
 import { checkNotKafkaDirectory } from '../broker/config/cluster-config.ts'
+import { checkStartRefusals, SECURE_START_FILE } from '../broker/config/start-refusals.ts'
 import type { Env } from '../env/index.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
@@ -32,6 +33,8 @@ export interface StartBrokerOptions extends ConfigSources {
   readonly logFormat?: LogFormat | undefined
   /** Receives each log line without its line break. Default: standard error. */
   readonly logTo?: ((line: string) => void) | undefined
+  /** As in `BrokerOptions`. @internal */
+  readonly onUnrecordedFailure?: (() => void) | undefined
 }
 
 const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
@@ -45,6 +48,7 @@ const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
   isStarting: true,
   warnsOfStart: true,
   refusesKafkaDirectory: true,
+  checksRefusals: true,
   ephemeral: true,
   files: true,
   addressOf: true,
@@ -53,6 +57,7 @@ const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
   logLevel: true,
   logFormat: true,
   logTo: true,
+  onUnrecordedFailure: true,
 }
 
 brokerClass.loaded = Broker
@@ -67,7 +72,7 @@ const EPHEMERAL_DIRECTORY = '/millrace'
 export async function startBroker(options: StartBrokerOptions = {}): Promise<Broker> {
   checkOptions('the options of startBroker', options, OPTIONS)
   if (options.ownsProcess === true) tuneBrokerHeap()
-  return startBrokerOn(options, false, (env) => env)
+  return startBrokerOn({ ...options, refusesOpenStart: true }, false, (env) => env)
 }
 
 /**
@@ -77,7 +82,7 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Bro
  * @param adapt - Receives the machine's environment, and returns the one that the broker uses.
  */
 export async function startBrokerOn(
-  options: StartBrokerOptions,
+  options: StartBrokerOptions & Pick<BrokerOptions, 'refusesOpenStart'>,
   isGuest: boolean,
   adapt: (env: Env) => Env,
 ): Promise<Broker> {
@@ -118,11 +123,18 @@ export async function startBrokerOn(
   for (const warning of config.warnings) env.logger.warn(warning, { event: 'config.warning' })
   const directory = ephemeral ? EPHEMERAL_DIRECTORY : absolutePath(config.dataDirectory)
   await checkNotKafkaDirectory(env.files, directory)
-  const { addressOf, signal } = options
+  const { addressOf, signal, refusesOpenStart, onUnrecordedFailure } = options
+  if (refusesOpenStart === true) {
+    // Opening the logs reports a directory that cannot be read.
+    const secrets = await env.files.stat(`${directory}/${SECURE_START_FILE}`).catch(() => null)
+    checkStartRefusals(config, secrets !== null)
+  }
   const broker = await Broker.start(adapt(env), {
     config,
     directory,
     memoryFiles,
+    refusesOpenStart,
+    onUnrecordedFailure,
     ...(addressOf === undefined ? {} : { addressOf }),
     ...(signal === undefined ? {} : { signal }),
   })

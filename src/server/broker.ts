@@ -39,6 +39,7 @@ import {
   peerAddresses,
   votersProblem,
 } from '../broker/config/cluster-config.ts'
+import { checkStoredAcls } from '../broker/config/start-refusals.ts'
 import { renderDiskMetrics } from '../broker/disk/disk-metrics.ts'
 import { DiskWatchdog } from '../broker/disk/disk-watchdog.ts'
 import type { RequestDispatcher } from '../broker/dispatch/request-dispatcher.ts'
@@ -80,6 +81,10 @@ export interface BrokerOptions {
   readonly signal?: AbortSignal | undefined
   /** The feature levels to announce to other nodes, for simulating an older release. Default: those of this release. @internal */
   readonly features?: ReadonlyMap<string, FeatureRange> | undefined
+  /** Refuse to ignore stored ACLs unless the settings say so. Brokers in tests and simulations need not. @internal */
+  readonly refusesOpenStart?: boolean | undefined
+  /** As in `LogManagerOptions`. @internal */
+  readonly onUnrecordedFailure?: (() => void) | undefined
   /** @internal */
   readonly observer?: BrokerObserver | undefined
 }
@@ -138,6 +143,7 @@ export class Broker {
         nodeId: config.nodeId,
         clusterId: config.clusterId === '' ? null : config.clusterId,
         isUnused: () => isUnusedDirectory(files, directory),
+        onUnrecordedFailure: options.onUnrecordedFailure,
         ...toMaintenanceOptions(config),
         journal: { bytesMax: config.journalBytes, activeLogsMin: config.journalMinPartitions },
         receivesValidatedBatches: (log) =>
@@ -291,7 +297,7 @@ export class Broker {
       }
       if (peers !== null) started.#obstacles = () => admission.obstacles(view)
       await admission
-        .until(Promise.race([started.#start(), started.#failed()]), view)
+        .until(Promise.race([started.#start(options), started.#failed()]), view)
         .catch(async (error: unknown) => {
           // If the cluster rejects this node, check again whether its data directory is a copy of a running node's. That node may
           // have been unreachable at the first check.
@@ -455,7 +461,7 @@ export class Broker {
     await this.close()
   }
 
-  async #start(): Promise<void> {
+  async #start({ refusesOpenStart }: BrokerOptions): Promise<void> {
     const { logs, peers, quorum } = this.#resources
     const { controller, membership, follower, partitionMaintenance } = this.#components
     const dispatcher = this.#components.createDispatcher()
@@ -471,8 +477,12 @@ export class Broker {
     if (peers !== null)
       await awaitObserver(this.#env.clock, quorum, controller.image, this.#config.quorumFetchTimeoutMs)
     await membership.join()
-    if (this.#config.isDedicatedController === true) return this.#startDedicated(dispatcher)
+    const checkAcls = (): void => {
+      if (refusesOpenStart === true) checkStoredAcls(this.#config, controller.image.acls.byPattern.size > 0)
+    }
+    if (this.#config.isDedicatedController === true) return this.#startDedicated(dispatcher, checkAcls)
     await controller.reached(membership.brokerEpoch + 1)
+    checkAcls()
     const missing = notVotingProblem(this.#config, quorum.describe().voters)
     if (missing !== null)
       this.#env.logger.warn(missing.message, { event: 'broker.not_a_voter', ...missing.fields })
@@ -506,12 +516,13 @@ export class Broker {
   }
 
   /** Starts a dedicated controller. It follows the metadata like a broker without replicas, and clients can bootstrap from it. */
-  async #startDedicated(dispatcher: RequestDispatcher): Promise<void> {
+  async #startDedicated(dispatcher: RequestDispatcher, checkAcls: () => void): Promise<void> {
     const { controller, follower } = this.#components
     // Wait until the metadata lists this node as a dedicated controller. Older metadata may assign replicas to it, and applying
     // that would create their logs.
     while (!controller.image.dedicatedControllers.includes(this.nodeId))
       await controller.reached(controller.image.endOffset + 1)
+    checkAcls()
     controller.follow((delta) => {
       follower.follow(delta).catch((error: unknown) => this.#fail(error as Error))
     })

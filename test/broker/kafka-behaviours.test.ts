@@ -168,7 +168,11 @@ it.each([
   [{ 'sasl.bootstrap.users': 'admin=pw' }, false],
   [{ 'listener.name.sasl_plaintext.plain.sasl.jaas.config': jaasFor([]) }, false],
 ])('warns of a SASL listener without users: %#', async (settings, warns) => {
-  const { log } = await start({ listeners: 'SASL_PLAINTEXT://127.0.0.1:0', ...settings })
+  const { log } = await start({
+    listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
+    'authorizer.class.name': '',
+    ...settings,
+  })
   expect(log.join().includes('sasl.no_users')).toBe(warns)
 })
 

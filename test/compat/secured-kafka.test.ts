@@ -56,7 +56,7 @@ describe.skipIf(kafkaMissing !== null).each(['Kafka', 'Millrace'])('%s with SASL
       const broker = await startBroker({
         logLevel: 'error',
         ephemeral: true,
-        flags: flagsOf({ ...settings, 'sasl.token.secrets': SECRET }),
+        flags: flagsOf({ 'authorizer.class.name': '', ...settings, 'sasl.token.secrets': SECRET }),
       })
       stop = () => broker.close()
     }

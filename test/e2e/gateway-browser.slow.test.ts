@@ -96,6 +96,7 @@ skipUnless(program)('in Chromium', () => {
           'controller.quorum.fetch.timeout.ms': '3000',
           'replica.lag.time.max.ms': '6000',
           'listener.security.protocol.map': 'any:SASL_PLAINTEXT',
+          'authorizer.class.name': '',
           'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER',
           'sasl.bootstrap.users': `admin="${secret}"`,
           'sasl.token.secrets': secret,

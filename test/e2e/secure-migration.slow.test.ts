@@ -78,6 +78,7 @@ it(
     listeners = (node) => `any://${open[node]},SASL_SSL://${secure[node]}`
     await roll(before, {
       ...secureSettings,
+      'authorizer.class.name': '',
       'listener.security.protocol.map': '',
       'cluster.secret.accepted': '',
     })

@@ -16,7 +16,7 @@ import { temporaryDirectory } from '../support/temp-directory.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
-const PASSWORD = 'replace-this-password'
+const PASSWORD = 'the-password-of-one-test'
 const STAND_INS = `
   calls=0
   trap 'echo "call $calls exit"' EXIT
@@ -74,8 +74,11 @@ beforeAll(async () => {
   writeFileSync(join(cwd, 'millrace'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, {
     mode: 0o755,
   })
-  const usual = block('operations', 'node.id=1').replace(/^listeners=.*/m, '')
-  const settings = `${usual}\n${block('security', 'listeners=SASL_SSL')}`
+  const usual = block('operations', 'node.id=1')
+  const settings = `${usual}\n${block('security', 'sasl.bootstrap.users')}`.replace(
+    /replace-this[\w-]+/g,
+    PASSWORD,
+  )
   for (const node of [1, 2, 3]) writeFileSync(join(cwd, `${node}.properties`), localize(settings, node))
   await Promise.all([1, 2, 3].map(start))
 })

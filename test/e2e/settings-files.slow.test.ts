@@ -38,6 +38,8 @@ beforeAll(async () => {
   for (const index of machines.keys()) {
     mkdirSync(machines[index]!)
     const here = text
+      .replace('SASL_SSL://', 'PLAINTEXT://')
+      .replace(/replace-this[\w-]+/, 'the-secret-of-one-test')
       .replace('node.id=1', `node.id=${index + 1}`)
       .replace('://10.0.0.1', `://10.0.0.${index + 1}`)
       .replace(/10\.0\.0\.(\d):9092/g, (_, node: string) => `127.0.0.1:${ports[Number(node) - 1]!}`)

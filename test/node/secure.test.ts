@@ -46,6 +46,7 @@ it('X30: a node with a certificate of another CA cannot connect in either direct
       'ssl.keystore.certificate.chain': cert,
       'ssl.truststore.certificates': authorities[0]!.cert,
       'ssl.client.auth': 'required',
+      'authorizer.class.name': '',
     })
     return startNode({
       flags,

@@ -58,6 +58,7 @@ it.runIf(process.platform === 'linux')(
       ...(await tlsSettings(authority, [OTHER_ADDRESS])),
       listeners: `SASL_SSL://${OTHER_ADDRESS}:${port}`,
       'sasl.bootstrap.users': 'admin="a long password"',
+      'authorizer.class.name': '',
     })
     const login = [
       '--tls-ca',
@@ -178,6 +179,7 @@ it('[A TLS handshake fails] each error names a remedy that works', async () => {
 
   const strict = await addressFor(['127.0.0.1'], {
     'ssl.client.auth': 'required',
+    'authorizer.class.name': '',
     'ssl.truststore.location': trust[1],
   })
   const listAs = async (issuer) => {

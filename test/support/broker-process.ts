@@ -30,6 +30,7 @@ export interface BrokerProcessOptions {
 }
 
 const LOOPBACK = '127.0.0.1'
+const MAP_KEY = 'listener.security.protocol.map'
 
 export class BrokerProcess {
   readonly #options: BrokerProcessOptions
@@ -161,6 +162,10 @@ export class BrokerProcess {
         '--port',
         String(port),
         ...(host === undefined ? [] : ['--host', host]),
+        // Beyond loopback, a listener starts only with a security protocol.
+        ...(host === undefined || host.startsWith('127.') || MAP_KEY in settings
+          ? []
+          : ['--set', `${MAP_KEY}=any:PLAINTEXT`]),
       ],
       onLog: (line) => {
         this.#log.push(line)

@@ -14,6 +14,7 @@ export const ADMIN = { mechanism: 'PLAIN', username: 'admin', password: 'a long 
 export const BASIC = { authorization: `Basic ${btoa(`admin:${ADMIN.password}`)}` }
 export const SECURE = {
   'listener.security.protocol.map': 'any:SASL_PLAINTEXT',
+  'authorizer.class.name': '',
   'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER',
   'sasl.bootstrap.users': `admin="${ADMIN.password}"`,
   'sasl.token.secrets': secret,

@@ -9,7 +9,8 @@ export const authorizationSettingsShape = {
       name: 'authorizer.class.name',
       fallback: '',
       update: 'read-only',
-      documentation: "Set to the name of Kafka's StandardAuthorizer to enforce ACLs. No class is loaded.",
+      documentation:
+        "The name of Kafka's StandardAuthorizer enforces ACLs; no class is loaded. With logins or stored ACLs it must be set, if only to the empty value.",
     },
     'string',
     `${STANDARD_AUTHORIZER} or empty`,

@@ -19,7 +19,13 @@ import {
 } from '../../metadata/config-table.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
 import { isKnownKey, readKafkaVariables, readMillraceVariables } from './environment-source.ts'
-import { ConfigReport, type GivenSetting, type GivenSettings, type LocalFiles } from './given-setting.ts'
+import {
+  ConfigReport,
+  readText,
+  type GivenSetting,
+  type GivenSettings,
+  type LocalFiles,
+} from './given-setting.ts'
 import {
   findUnsupported,
   isKafkaKey,
@@ -41,6 +47,12 @@ import { excludedConfig } from '../../metadata/config-runtime.ts'
 import { containerSettings, reportMountedSettings } from './container-conventions.ts'
 import { isKafkaDirectory, kafkaDirectoryProblem } from './kafka-directory.ts'
 import { findStartProblems } from './start-problems.ts'
+import {
+  checkStartRefusals,
+  findStartRefusals,
+  refuseIgnoredSecurity,
+  SECURE_START_FILE,
+} from './start-refusals.ts'
 import { applyDefaultListener, checkZooKeeper, withStandardAuthorizer } from './zookeeper-settings.ts'
 
 export const brokerTable: ConfigTable = brokerConfigTable(staticConfigShape)
@@ -57,6 +69,10 @@ export interface BrokerConfig
   readonly literalDataDirectory: string | null
   /** True if the bootstrap users come from a container image's JAAS file or variables, and not from a setting. @internal */
   readonly hasImageUsers?: boolean
+  /** `--kafka-env`: what Kafka's images leave open by default need not be written out. @internal */
+  readonly hasKafkaDefaults?: boolean
+  /** The reasons to refuse a start that lie in variables and volumes, and not in the settings. @internal */
+  readonly sourceRefusals?: readonly string[]
 }
 
 export interface ConfigSources {
@@ -84,6 +100,8 @@ export interface ConfigSources {
   readonly warnsOfStart?: boolean
   /** Also fail if the data directory is Apache Kafka's. @internal */
   readonly refusesKafkaDirectory?: boolean
+  /** Also fail if a start would be refused (start-refusals.ts). @internal */
+  readonly checksRefusals?: boolean
 }
 
 /** Settings as a program gives them, by key, such as `{ 'num.partitions': 3 }`. */
@@ -162,6 +180,8 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
     listenerOverrides: new Map(overrides.map(([name, { value }]) => [name.toLowerCase(), value])),
     warnings: report.warnings,
     literalDataDirectory,
+    hasKafkaDefaults: sources.kafkaEnvironment === true,
+    sourceRefusals: report.refusals,
     ...(hasImageUsers && { hasImageUsers }),
   }
   if (!typed.enforcesRebalanceProtocols && !typed.rebalanceProtocols.includes('consumer'))
@@ -170,6 +190,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
     )
   checkSecurity(config, report)
   checkGateway(config, report)
+  refuseIgnoredSecurity(config, sources.environment ?? new Map<string, string>(), report)
   checkRemoteSettings(config, given, report)
   if (sources.localFiles !== undefined && (report.hasErrors || sources.isStarting === true)) {
     const problems = findStartProblems(config, sources.localFiles)
@@ -178,15 +199,23 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
       for (const problem of problems) report.add(new ConfigError('CONFIG_INVALID', '', problem))
   }
   report.throwIfAny()
-  if (sources.localFiles !== undefined && sources.warnsOfStart === true)
-    for (const problem of findStartProblems(config, sources.localFiles).flatMap((lines) => lines.split('\n')))
+  const wasSecured = (): boolean =>
+    readText(sources.localFiles, `${config.dataDirectory}/${SECURE_START_FILE}`) !== null
+  if (sources.localFiles !== undefined && sources.warnsOfStart === true) {
+    const problems = [
+      ...findStartRefusals(config, wasSecured()),
+      ...findStartProblems(config, sources.localFiles),
+    ]
+    for (const problem of problems.flatMap((lines) => lines.split('\n')))
       report.warnings.push(`A start would fail. ${problem}`)
+  }
   if (
     sources.refusesKafkaDirectory === true &&
     sources.localFiles !== undefined &&
     isKafkaDirectory(sources.localFiles, config.dataDirectory)
   )
     throw new ConfigError('CONFIG_INVALID', 'log.dir', kafkaDirectoryProblem(config.dataDirectory))
+  if (sources.checksRefusals === true) checkStartRefusals(config, wasSecured())
   return { config, given }
 }
 

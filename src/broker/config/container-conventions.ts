@@ -137,15 +137,23 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
   const current = given.get('log.dir')?.value ?? staticConfigShape.dataDirectory.fallback
   if (mounted.some(([path]) => `${current}/`.startsWith(`${path}/`))) return
   let cause: string | null = null
-  if (given.has('log.dir')) cause = 'log.dirs names another directory'
-  else if (files.list(current).length > 0)
+  if (given.has('log.dir')) {
+    report.advise(
+      `Keeping the data in ${current}, not on the volume ${volume}: log.dirs names another directory`,
+    )
+    return
+  }
+  if (files.list(current).length > 0)
     cause = `the broker already has data. To use the volume, stop the broker and move the data to ${directory}`
   else if (isKafkaDirectory(files, directory) || isKafkaDirectory(files, volume))
     cause = 'it holds the data of Apache Kafka. Mount an empty volume, and copy topics with "millrace mirror"'
   else if (used === undefined && !files.isWritable(volume) && !files.isWritable(directory))
     cause = 'this user cannot write to it. Change its owner'
   if (cause === null) yield { name: 'log.dir', value: directory, source: `the volume ${volume}` }
-  else report.advise(`Keeping the data in ${current}, not on the volume ${volume}: ${cause}`)
+  else
+    report.refuse(
+      `Cannot use the volume ${volume}: ${cause}. To keep the data outside the volume, where it may be lost with the container, set MILLRACE_LOG_DIR=${current}`,
+    )
 }
 
 /**

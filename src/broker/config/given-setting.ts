@@ -32,6 +32,8 @@ export function readText(files: LocalFiles | undefined, path: string): string | 
 /** Collects problems, so that one start reports all of them. */
 export class ConfigReport {
   readonly warnings: string[] = []
+  /** @internal */
+  readonly refusals: string[] = []
   readonly #advice: string[] = []
   readonly #errors: ConfigError[] = []
 
@@ -39,6 +41,11 @@ export class ConfigReport {
   advise(message: string): void {
     this.warnings.push(message)
     this.#advice.push(message)
+  }
+
+  /** Adds a reason to refuse a start, although the settings are valid. @internal */
+  refuse(message: string): void {
+    this.refusals.push(message)
   }
 
   add(error: ConfigError): void {
@@ -62,10 +69,7 @@ export class ConfigReport {
   throwIfAny(): void {
     const [first] = this.#errors
     if (first === undefined) return
-    throw new ConfigError(
-      first.code,
-      first.key,
-      [...this.#errors.map(({ message }) => message), ...this.#advice].join('\n'),
-    )
+    const lines = [...this.#errors.map(({ message }) => message), ...this.refusals, ...this.#advice]
+    throw new ConfigError(first.code, first.key, lines.join('\n'))
   }
 }

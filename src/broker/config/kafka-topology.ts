@@ -11,7 +11,7 @@ import {
   type ListenerSpec,
 } from './listener-spec.ts'
 import type { QuorumVoter } from './quorum-voters.ts'
-import { SecurityProtocols } from './security-protocols.ts'
+import { MAP_KEY, SecurityProtocols } from './security-protocols.ts'
 
 interface NodeListeners {
   readonly listeners: readonly ListenerSpec[]
@@ -30,6 +30,10 @@ export interface Topology extends NodeListeners {
   readonly interBrokerListener?: string | undefined
   /** The listener whose security protocol and `ssl.*` settings apply to connections to other nodes. */
   readonly peerListener?: ListenerSecurity | undefined
+  /** The names of the listeners that are PLAINTEXT only by default. @internal */
+  readonly listenersWithoutProtocol?: readonly string[]
+  /** `listener.security.protocol.map` as given. @internal */
+  readonly protocolMap?: string | undefined
 }
 
 /** @param hostName - Advertised for a listener with an empty host, as in Kafka. */
@@ -95,6 +99,10 @@ export function resolveTopology(
       (isDedicatedController ? interBrokerName : undefined),
     ...(isDedicatedController ? { isDedicatedController } : {}),
     peerListener: node.quorumVoters.length === 0 ? undefined : protocols.peerListener(listeners, atVoterPort),
+    listenersWithoutProtocol: listeners
+      .filter((spec) => protocols.written(spec) === undefined)
+      .map(({ name }) => name),
+    protocolMap: given.get(MAP_KEY)?.value,
   }
 }
 

@@ -21,6 +21,11 @@ export function lacksClusterSecret(config: BrokerConfig): boolean {
   return isSecured(config) && [config.clusterSecret, ...config.acceptedSecrets].includes(null)
 }
 
+/** Whether every client of the listener needs a password, a token or a certificate. */
+export function hasLogins(config: BrokerConfig, spec: ListenerSpec): boolean {
+  return usesSasl(spec) || (usesTls(spec) && tlsSettingsOf(config, spec).clientAuth === 'required')
+}
+
 export function checkSecurity(config: BrokerConfig, report: ConfigReport): void {
   const { listeners, given, listenerOverrides, peerListener } = config
   for (const spec of listeners.filter(usesTls)) {
@@ -30,10 +35,8 @@ export function checkSecurity(config: BrokerConfig, report: ConfigReport): void 
         new ConfigError('CONFIG_INVALID', 'listeners', `Cannot use TLS on listener ${spec.name}: ${problem}`),
       )
   }
-  const authenticates = (spec: ListenerSpec): boolean =>
-    usesSasl(spec) || (usesTls(spec) && tlsSettingsOf(config, spec).clientAuth === 'required')
   for (const spec of config.servesControllerClients ? listeners : []) {
-    if (spec.isController === true && !authenticates(spec))
+    if (spec.isController === true && !hasLogins(config, spec))
       report.warnings.push(
         `Controller listener ${spec.name} serves admin clients without a login, as User:ANONYMOUS. Require SASL or a client certificate there, or restrict that user with ACLs`,
       )

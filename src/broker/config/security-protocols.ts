@@ -9,7 +9,7 @@ import {
   type SecurityProtocol,
 } from './listener-spec.ts'
 
-const MAP_KEY = 'listener.security.protocol.map'
+export const MAP_KEY = 'listener.security.protocol.map'
 
 export class SecurityProtocols {
   readonly #given: GivenSettings
@@ -33,10 +33,16 @@ export class SecurityProtocols {
     }
   }
 
+  /** The protocol that the map or the listener's name gives, if any. */
+  written({ name, isKafkaStyle }: Pick<ListenerSpec, 'name' | 'isKafkaStyle'>): SecurityProtocol | undefined {
+    const key = name.toUpperCase()
+    return this.#mapped.get(key) ?? (isKafkaStyle === true ? findProtocol(key) : undefined)
+  }
+
   assign<T extends Pick<ListenerSpec, 'name' | 'isKafkaStyle'>>(listener: T): T & ListenerSecurity {
     const name = listener.name.toUpperCase()
     const isKafkaStyle = listener.isKafkaStyle === true
-    const securityProtocol = this.#mapped.get(name) ?? (isKafkaStyle ? findProtocol(name) : undefined)
+    const securityProtocol = this.written(listener)
     // Once `listener.security.protocol.map` secures any listener, require an entry for this one, so that a misspelled name cannot
     // leave a listener unprotected.
     const mustBeMapped = isKafkaStyle

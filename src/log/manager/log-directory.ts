@@ -81,6 +81,7 @@ export class LogDirectory {
   readonly hadConfirmedRetention: boolean
   readonly #files: FileSystem
   readonly #logger: Logger
+  readonly #onUnrecordedFailure: (() => void) | undefined
   #hasNoFailureMarker: boolean
   #markerRemoval: Promise<void> | null = null
   readonly #lock: { release(): Promise<void> }
@@ -88,7 +89,7 @@ export class LogDirectory {
 
   private constructor(
     { files, logger }: LogDirectoryPorts,
-    path: string,
+    { path, onUnrecordedFailure }: ClaimOptions,
     lock: { release(): Promise<void> },
     meta: MetaProperties & { readonly clusterId: string },
     {
@@ -101,6 +102,7 @@ export class LogDirectory {
   ) {
     this.#files = files
     this.#logger = logger
+    this.#onUnrecordedFailure = onUnrecordedFailure
     this.#hasNoFailureMarker = hasNoFailureMarker
     this.trustsPageCache = hasNoFailureMarker
     this.lastCheckpointMs = lastCheckpointMs
@@ -142,7 +144,7 @@ export class LogDirectory {
       }
       await files.syncDirectory(path)
       const hasNoFailureMarker = (await files.stat(`${path}/${NO_FAILURE}`)) !== null
-      return new LogDirectory(ports, path, lock, meta, {
+      return new LogDirectory(ports, options, lock, meta, {
         cleanMarker,
         hasNoFailureMarker,
         lastCheckpointMs,
@@ -234,6 +236,7 @@ export class LogDirectory {
         'Cannot record a failed write or sync; drop the page cache before the next startup, or it will trust unsynced data',
         { event: 'log.failure_marker_failed', directory: this.path, error: error as Error },
       )
+      this.#onUnrecordedFailure?.()
     })
   }
 
@@ -285,6 +288,7 @@ interface ClaimOptions {
   readonly clusterId: string | null
   readonly nodeId: number
   readonly isUnused?: (() => Promise<boolean>) | undefined
+  readonly onUnrecordedFailure?: (() => void) | undefined
 }
 
 async function claim(

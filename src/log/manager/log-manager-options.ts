@@ -20,6 +20,8 @@ export interface LogManagerOptions {
    * with the directory locked. Default: the directory is rejected.
    */
   readonly isUnused?: () => Promise<boolean>
+  /** Called if a failed write or sync cannot be recorded, so that the next startup would wrongly trust the page cache. */
+  readonly onUnrecordedFailure?: (() => void) | undefined
   /** The file system for logs with `memory` durability. */
   readonly memoryFiles: FileSystem
   /** The configuration of a log found at startup, until `updateConfig`. */

@@ -173,14 +173,20 @@ export class LogManager {
    */
   static async open(basePorts: LogManagerPorts, options: LogManagerOptions): Promise<LogManager> {
     const { directory: path, nodeId } = options
-    const { clusterId = null, isUnused } = options
+    const { clusterId = null, isUnused, onUnrecordedFailure } = options
     const reserve = new DiskReserve(basePorts, path, options.reserveBytes ?? 0)
     let isRecovering = true
     const files = hasReserve(options)
       ? withReserve(basePorts.files, reserve.file, path, () => isRecovering)
       : basePorts.files
     const ports = { ...basePorts, files }
-    const dataDirectory = await LogDirectory.open(ports, { path, nodeId, clusterId, isUnused })
+    const dataDirectory = await LogDirectory.open(ports, {
+      path,
+      nodeId,
+      clusterId,
+      isUnused,
+      onUnrecordedFailure,
+    })
     let manager: LogManager | null = null
     try {
       manager = new LogManager(

@@ -99,7 +99,7 @@ describe('Password checks', () => {
     const broker = await startBroker({
       ephemeral: true,
       logTo: (line) => lines.push(line),
-      flags: flagsOf({ listeners: 'SASL_PLAINTEXT://127.0.0.1:0' }),
+      flags: flagsOf({ listeners: 'SASL_PLAINTEXT://127.0.0.1:0', 'authorizer.class.name': '' }),
     })
     onTestFinished(() => broker.close())
     const headers = { authorization: `Basic ${btoa('bob:wrong')}` }

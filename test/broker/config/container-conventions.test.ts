@@ -39,11 +39,12 @@ describe('the conventions of images', () => {
     [{ [`${VOLUME}/bootstrap.checkpoint`]: '' }, true, 'Apache Kafka'],
     [{ [`${VOLUME}/meta.properties`]: 'version=0\nbroker.id=1' }, true, 'Apache Kafka'],
     [{}, false, 'cannot write'],
-  ])('leave the volume alone with %j', (files, isWritable, cause) => {
+  ])('refuse a start that cannot use the volume, with %j', (files, isWritable, cause) => {
     expect(load({}, files, isWritable)).toMatchObject({
       dataDirectory: 'millrace-data',
-      warnings: [expect.stringContaining(cause)],
+      sourceRefusals: [expect.stringContaining(cause)],
     })
+    expect(load({ MILLRACE_LOG_DIR: 'millrace-data' }, files, isWritable).sourceRefusals).toEqual([])
   })
 
   it('read only the server users of a JAAS file', () => {

@@ -43,10 +43,12 @@ async function start(protocol, count) {
   const directory = temporaryDirectory('conversations')
   const { settings: secure, ca, username, password } = await secureSetup(directory)
   const usesSasl = protocol.startsWith('SASL')
+  const isUsed = (key) =>
+    key.startsWith('ssl.') ? protocol.endsWith('SSL') : usesSasl || key.startsWith('cluster.')
   const ports = await reservePorts(count)
   const settings = {
     ...SETTINGS,
-    ...Object.fromEntries(Object.entries(secure).filter(([key]) => usesSasl || /^(ssl|cluster)\./.test(key))),
+    ...Object.fromEntries(Object.entries(secure).filter(([key]) => isUsed(key))),
     'listener.security.protocol.map': `any:${protocol}`,
     'cluster.id': 'fvPibgB87sRG_-gyOD6VAQ',
     'controller.quorum.voters': ports.map((port, index) => `${index + 1}@127.0.0.1:${port}`).join(','),
