@@ -40,11 +40,12 @@ export function returnCommand(context: Context): Command {
     'never copied move to a topic of their own. Then start `millrace mirror run`.'
   return rejoinCommand('return', description)
     .option('--consistent', 'the mirror will run with --consistent')
+    .option('--no-consistent', 'the mirror will run with --no-consistent')
     .option('--timeout <time>', 'for open transactions to end (default: 2m)', parseDuration)
     .action((name: string, flags: RejoinFlags) =>
       withSides(context, name, flags, async (sides) => {
         const { returnTopics } = await import('../../src/mirror/return-topics.ts')
-        const options = { isConsistent: flags.consistent ?? false, timeoutMs: flags.timeout ?? TIMEOUT_MS }
+        const options = { isConsistent: flags.consistent, timeoutMs: flags.timeout ?? TIMEOUT_MS }
         await print(
           context,
           flags,

@@ -41,7 +41,8 @@ export function runCommand(context: Context): Command {
       'read at most this much per second, such as 50MiB (default: no limit)',
       parseRate,
     )
-    .option('--consistent', 'show readers only complete cuts, so that a failover keeps transactions whole')
+    .option('--consistent', 'let all topics wait for cuts (default: those with transactions)')
+    .option('--no-consistent', 'let none wait, although a failover can then split transactions')
     .option(
       '--replication-factor <count>',
       'of new topics (default: the target’s, or the source’s if that is 1)',
@@ -53,7 +54,7 @@ export function runCommand(context: Context): Command {
 }
 
 async function run(context: Context, name: string, flags: RunFlags): Promise<void> {
-  const { metricsHost: host, metricsPort: port, consistent: isConsistent = false, replicationFactor } = flags
+  const { metricsHost: host, metricsPort: port, consistent: isConsistent, replicationFactor } = flags
   const [{ runMirror }, { survey }] = await Promise.all([
     import('../../src/mirror/run-mirror.ts'),
     import('../../src/mirror/survey.ts'),

@@ -18,6 +18,9 @@ import { copyCut } from './copy-cut.ts'
 import { CoveredPositions } from './covered-positions.ts'
 import type { FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, isError, MirrorError } from './findings.ts'
+import { hasUncopiedTransactions } from './first-transaction.ts'
+import { findSplitRisk, modeOf } from './link-mode.ts'
+import { isCopy } from '../metadata/mirrored-topics.ts'
 import { findLateWrites } from './late-writes.ts'
 import { exclusively } from './locks.ts'
 import { readPositions, UNKNOWN_POSITIONS, writePositions, type Positions } from './positions.ts'
@@ -53,7 +56,8 @@ const REST_MS = { topics: 60_000, positions: 10_000, status: 6000, leaders: 60_0
 export interface RunOptions {
   readonly instance: string
   readonly filter: TopicFilter
-  readonly isConsistent: boolean
+  /** True makes all topics consistent, and false none. By default, each becomes so at its first transaction (link-mode.ts). */
+  readonly isConsistent?: boolean | undefined
   readonly replicationFactor?: number | undefined
   /** The rate limit, in record bytes as the source stores them. */
   readonly bytesPerSecond: number
@@ -83,6 +87,8 @@ export class ActiveMirror {
   readonly #paces = new Map(Object.entries(REST_MS).map(([name, restMs]) => [name, new IdleThrottle(restMs)]))
   /** The source's group offsets from the last round of copying them, as JSON. */
   #positions = ''
+  /** Whether the source was seen to have transactions that were not copied yet. */
+  #expectsTransactions = false
 
   constructor(sides: Sides, options: RunOptions) {
     this.#sides = { ...sides, signal: AbortSignal.any([sides.signal, this.#stop.signal]) }
@@ -99,13 +105,21 @@ export class ActiveMirror {
     await Promise.all([
       this.#repeat('topics', TOPICS_INTERVAL_MS, () => this.#linkTopics()),
       this.#repeat('positions', POSITIONS_INTERVAL_MS, () =>
-        this.#options.isConsistent ? this.#copyCut(copiers) : this.#copyPositions(),
+        this.#usesCuts ? this.#copyCut(copiers) : this.#copyPositions(),
       ),
       this.#repeat('state', STATE_INTERVAL_MS, () => this.#copyState(copiers)),
       this.#repeat('coordinators', COORDINATORS_INTERVAL_MS, () => this.#createCoordinators()),
       this.#repeat('status', MIRROR_STATUS_INTERVAL_MS, () => this.#report()),
     ])
     if (this.#defect !== null) throw this.#defect.error
+  }
+
+  get #usesCuts(): boolean {
+    return (
+      this.#options.isConsistent === true ||
+      this.#expectsTransactions ||
+      this.#links.some((link) => link.isConsistent && isCopy(link))
+    )
   }
 
   /** @param task - Returns null if it is not ready. */
@@ -203,7 +217,14 @@ export class ActiveMirror {
           `Topic ${name} is not copied while a switch or a resync has it`,
         ),
       )
-    return [...linked.findings, ...sealed, ...(await findLateWrites(this.#sides, linked))]
+    const risk =
+      this.#options.isConsistent === undefined
+        ? findSplitRisk(
+            linked,
+            linked.followed.map(({ name }) => name),
+          )
+        : []
+    return [...linked.findings, ...risk, ...sealed, ...(await findLateWrites(this.#sides, linked))]
   }
 
   async #copyPositions(): Promise<readonly MirrorFinding[] | null> {
@@ -214,11 +235,16 @@ export class ActiveMirror {
     const topics = new Set(this.#followed.map(({ name }) => name))
     const generations = new Set(this.#followed.map(({ name, generation }) => `${name} ${generation}`))
     const options = { signal, timeoutMs: POSITIONS_TIMEOUT_MS }
-    const read = async (): Promise<Positions> =>
-      this.#covered.select(await readPositions(source.client, topics, options), {
+    const read = async (): Promise<Positions> => {
+      const found = await readPositions(source.client, topics, options)
+      const cursors = this.#copier.cursors.filter(({ link }) => modeOf(link) !== 'plain')
+      if (found.groups.length > 0)
+        this.#expectsTransactions = await hasUncopiedTransactions(this.#sides, cursors)
+      return this.#covered.select(found, {
         find: ({ topic, partition }) => this.#copier.find(topic, partition) ?? null,
         readEnds: (places) => source.readOffsets(places, 'end', options),
       })
+    }
     const positions = await atSource(read()).catch((error: unknown) => {
       if (!(error instanceof MirrorError)) throw error
       return { ...UNKNOWN_POSITIONS, findings: error.findings }
@@ -226,7 +252,10 @@ export class ActiveMirror {
     this.#notePositions(positions)
     const endOf = (topic: string, partition: number): number | null => {
       const cursor = this.#copier.find(topic, partition)
-      return cursor !== undefined && generations.has(`${topic} ${cursor.generation}`)
+      // A topic that has become consistent meanwhile may be truncated below its copied end.
+      return cursor !== undefined &&
+        generations.has(`${topic} ${cursor.generation}`) &&
+        !cursor.link.isConsistent
         ? cursor.copiedEndOffset
         : null
     }
@@ -236,6 +265,7 @@ export class ActiveMirror {
       this.#copier.find(topic, partition)?.isVerified === true
     const write = async (held: Sides): Promise<MirrorFinding[]> => {
       await this.#followTarget(held)
+      if (this.#usesCuts) return []
       const groups = positions.groups.map((group) => ({
         ...group,
         offsets: group.offsets.filter(isVerified),
@@ -298,11 +328,11 @@ export class ActiveMirror {
 
   async #report(): Promise<readonly MirrorFinding[]> {
     const { mirror, target, signal } = this.#sides
-    const { instance, isConsistent, onStatus } = this.#options
+    const { instance, onStatus } = this.#options
     const status = (this.#status = buildStatus(this.#status, this.#copier, this.#links, {
       name: mirror,
       instance,
-      isConsistent,
+      isConsistent: this.#usesCuts,
       cutMs: this.#cutMs,
       sourceClusterId: this.#linked?.sourceId ?? null,
       updatedMs: Math.floor(target.clock.wallTimeMs()),

@@ -15,6 +15,8 @@ import { CodecSet } from '../records/compression/codec-set.ts'
 import { CursorGroup, type Cause, type Kind } from './cursor-group.ts'
 import { Cursor, type FollowedTopic } from './cursor.ts'
 import { failureAt, finding } from './findings.ts'
+import { makeConsistent } from './first-transaction.ts'
+import { modeOf } from './link-mode.ts'
 import { recordGaps } from './record-gaps.ts'
 import { describeEnds, describeEpochs, inOrder, nameOf, noLeader, type Side, type Sides } from './side.ts'
 import { fetchBatches } from './source-fetch.ts'
@@ -63,6 +65,8 @@ export class Copier {
   readonly #lanes = new Map<string, number>()
   readonly #sessions = new WeakMap<BrokerLink, SourceSession>()
   readonly #isDryRun: boolean
+  /** The topics that are being made consistent. */
+  #changing: ReadonlySet<string> = new Set()
   #rateReadyMs = 0
   #turn = 0
 
@@ -97,7 +101,7 @@ export class Copier {
     return problem !== null && problem.reportMs <= this.#nowMs()
   }
 
-  /** Copies exactly these topics from now on. Either all or none of them must be mirrored in consistent mode. */
+  /** Copies exactly these topics from now on.  */
   follow(topics: readonly FollowedTopic[], reported: MirrorStatus | null): void {
     const lags = new Map(reported?.partitions.map((each) => [nameOf(each), reported.updatedMs - each.lagMs]))
     const { target } = this.#sides
@@ -129,12 +133,17 @@ export class Copier {
     const ready: Record<Kind, Cursor[]> = { describe: [], validate: [], fetch: [], write: [] }
     let queuedBytes = 0
     let isAnyLeftOut = false
+    const held = this.#holdForConsistency()
     for (const cursor of this.#cursors.values()) {
       if (this.#isDryRun && cursor.isVerified) {
         cursor.dropQueue()
         continue
       }
       queuedBytes += cursor.queuedBytes
+      if (held.has(cursor.topic)) {
+        isAnyLeftOut = true
+        continue
+      }
       const kind = cursor.phase === 'copy' ? 'fetch' : cursor.phase
       if (cursor.notBeforeMs > nowMs) this.#alarm.set(cursor.notBeforeMs)
       else if (cursor.queuedBytes >= PARTITION_QUEUE_BYTES) isAnyLeftOut = true
@@ -150,7 +159,49 @@ export class Copier {
     this.#start('validate', ready.validate, (link, cursors) => this.#validate(link, cursors))
     if (this.#rateReadyMs > nowMs) this.#alarm.set(this.#rateReadyMs)
     else if (queuedBytes < QUEUE_BYTES)
-      this.#start('fetch', ready.fetch, (link, cursors) => this.#fetch(link, cursors, waitMs))
+      // A fetch has one isolation level, so plain topics have their own.
+      for (const [variant, some] of groupBy(ready.fetch, ({ link }) =>
+        modeOf(link) === 'plain' ? '' : '-uncommitted',
+      ))
+        this.#start('fetch', some, (link, cursors) => this.#fetch(link, cursors, waitMs), variant)
+  }
+
+  /** Makes the topics consistent that have met a transaction, once their writes have ended. @returns The topics that wait for it. */
+  #holdForConsistency(): ReadonlySet<string> {
+    const held = new Set(this.#changing)
+    for (const cursor of this.#cursors.values())
+      if (cursor.awaitsConsistency && !this.#isDryRun) held.add(cursor.topic)
+    if (held.size === 0 || this.#changing.size > 0) return held
+    const all = groupBy(
+      this.cursors.filter(({ topic }) => held.has(topic)),
+      ({ topic }) => topic,
+    )
+    const idle = [...all.values()].filter((cursors) => !cursors.some(({ busy }) => busy.has('write')))
+    this.#changing = new Set(idle.map(([first]) => first!.topic))
+    if (idle.length > 0) this.#makeConsistent(idle).catch(this.#onDefect)
+    return held
+  }
+
+  /** @param byTopic - All cursors of each topic. */
+  async #makeConsistent(byTopic: readonly (readonly Cursor[])[]): Promise<void> {
+    try {
+      const changed = await makeConsistent(
+        this.#sides,
+        byTopic.map(([first]) => first!.link),
+      )
+      const links = new Map(changed.map((link) => [link.name, link]))
+      for (const cursor of byTopic.flat()) {
+        cursor.link = { ...cursor.link, ...links.get(cursor.topic) }
+        cursor.awaitsConsistency = false
+      }
+    } catch (error) {
+      if (this.#sides.signal.aborted) return
+      if (!(error instanceof ClientError)) throw error
+      for (const cursor of byTopic.flat())
+        if (cursor.awaitsConsistency) this.#fail(cursor, 'target', error, null)
+    }
+    this.#changing = new Set()
+    this.#dispatch()
   }
 
   /** @param send - May resolve with the pause before the next request to that broker, in ms. */
@@ -158,13 +209,14 @@ export class Copier {
     kind: Kind,
     ready: readonly Cursor[],
     send: (link: BrokerLink, group: CursorGroup) => Promise<number> | Promise<void>,
+    variant = '',
   ): void {
     const sideName = kind === 'describe' || kind === 'write' ? 'target' : 'source'
     const { cluster } = this.#sides[sideName]
     const leaderOf = ({ topic, partition }: Cursor): number =>
       cluster.findPartition(topic, partition)?.leaderId ?? -1
     for (const [nodeId, cursors] of groupBy(ready, leaderOf)) {
-      const lane = `${kind} ${nodeId}`
+      const lane = `${kind}${variant} ${nodeId}`
       const readyMs = this.#lanes.get(lane) ?? 0
       if (readyMs > this.#nowMs()) {
         this.#alarm.set(readyMs)
@@ -172,7 +224,7 @@ export class Copier {
       }
       // The client drops a topic from its metadata unless the topic is looked up.
       for (const topic of new Set(cursors.map((cursor) => cursor.topic))) cluster.findTopic(topic)
-      const link = cluster.findLink(nodeId, `fetches mirror-${kind}`)
+      const link = cluster.findLink(nodeId, `fetches mirror-${kind}${variant}`)
       const group = new CursorGroup(cursors, kind, (cursor, cause) =>
         this.#fail(cursor, sideName, cause, link),
       )

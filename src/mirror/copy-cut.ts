@@ -174,11 +174,14 @@ async function publish(
   if (!cut.ranges.every((range) => isCopied(copier, range))) return null
   const changes = [...groupBy(cut.ranges, ({ topic }) => topic)].flatMap(([topic, ranges]) => {
     const { link } = copier.find(topic, 0)!
+    if (!link.isConsistent) return []
     const length = Math.max(link.partitions.length, ranges.length)
     const partitions = Array.from({ length }, (_, index) => partitionOf(link, index))
     let isChanged = link.cutMs < 0
     for (const { partition, stableOffset: cutStableOffset, endOffset: cutEndOffset } of ranges) {
       const stored = partitions[partition]!
+      // The topic may have become consistent at later offsets, after this cut was taken.
+      if (cutEndOffset < stored.cutEndOffset) continue
       isChanged ||= cutEndOffset !== stored.cutEndOffset || cutStableOffset !== stored.cutStableOffset
       partitions[partition] = { ...stored, cutStableOffset, cutEndOffset }
     }

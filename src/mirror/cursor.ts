@@ -13,6 +13,7 @@ import {
   attributesAt,
   baseOffsetAt,
   isControl,
+  isTransactional,
   lastOffsetAt,
   leaderEpochAt,
   readBatchHeader,
@@ -22,6 +23,7 @@ import { stampBatch, summarizeBatch } from '../records/mirrored-batches.ts'
 import { BATCHES_MAX, FILLER_OFFSETS_MAX } from '../records/restored-batches.ts'
 import { finding, findLateStart } from './findings.ts'
 import { LagClock } from './lag-clock.ts'
+import { modeOf } from './link-mode.ts'
 import { historyOf, nameOf, partitionOf, sinceMsOf, type History, type Link, type LogEnd } from './side.ts'
 import type { FetchResult } from './source-fetch.ts'
 
@@ -83,6 +85,8 @@ export class Cursor {
   targetEpoch = -1
   /** Whether the target had an open transaction when its log end was described. `history` is from the same response. */
   hasOpenTransaction = false
+  /** Whether the next batch is the first transaction of a topic that is not consistent yet. */
+  awaitsConsistency = false
   history: History = { leaderEpoch: -1, endOffset: 0 }
   #queue: Chunk[] = []
   /** The end of what is copied or queued. */
@@ -142,6 +146,7 @@ export class Cursor {
     this.dropQueue()
     this.expired = null
     this.mayLackTombstones = false
+    this.awaitsConsistency = false
   }
 
   dropQueue(): void {
@@ -191,14 +196,9 @@ export class Cursor {
   }
 
   /** @param result - The fetch result from `fetchOffset` on. The cursor takes ownership of its batches. */
-  fetched({
-    batches,
-    endOffset,
-    endEpoch,
-    highWatermark,
-    readableEndOffset,
-    logStartOffset: sourceStartOffset,
-  }: FetchResult): MirrorFinding | null {
+  fetched(result: FetchResult): MirrorFinding | null {
+    const { highWatermark, readableEndOffset, logStartOffset: sourceStartOffset } = result
+    const { batches, endOffset, endEpoch } = this.#beforeFirstTransaction(result)
     const startOffset = this.#writeOffset
     const fresh = batches.filter((batch) => baseOffsetAt(batch, 0) >= startOffset)
     for (const batch of batches.slice(0, batches.length - fresh.length)) {
@@ -264,6 +264,19 @@ export class Cursor {
     this.copiedEndOffset = endOffset
     this.#targetStartOffset = Math.max(this.#targetStartOffset, logStartOffset)
     this.problem = null
+  }
+
+  /** In the mode `on-demand`, leaves the first transaction and what follows it to a later fetch. */
+  #beforeFirstTransaction(result: FetchResult): FetchResult {
+    if (modeOf(this.link) !== 'on-demand') return result
+    const { batches } = result
+    const index = batches.findIndex(
+      (batch) => isTransactional(attributesAt(batch, 0)) && baseOffsetAt(batch, 0) >= this.#writeOffset,
+    )
+    if (index < 0) return result
+    this.awaitsConsistency = true
+    const endOffset = Math.max(this.fetchOffset, baseOffsetAt(batches[index]!, 0))
+    return { ...result, batches: batches.slice(0, index), endOffset, endEpoch: -1 }
   }
 
   /**

@@ -89,6 +89,10 @@ const KINDS = {
   'hidden-tail': ['note', 'Each replica has set them aside: see "millrace salvage"'],
   'group-running': ['note', 'Stop it before it starts on the target, or it will repeat records'],
   'config-left-out': ['note', 'Set it on the target if you need it'],
+  'splits-transactions': [
+    'note',
+    'Use a switch where you can. To keep transactions whole, mirror a Millrace original into new topics',
+  ],
   'not-selected': ['note', 'Add it with --topic if you need it'],
   'other-mirror': ['note', 'Leave it out with --exclude'],
 } as const satisfies Record<string, readonly [MirrorFinding['severity'], string]>

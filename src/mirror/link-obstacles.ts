@@ -3,19 +3,20 @@ import type { MirrorFinding } from '../health/mirror-status.ts'
 import { RESERVED_TOPIC_NAMES } from '../metadata/topic-name.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { finding, type FindingCode } from './findings.ts'
+import { modeOf } from './link-mode.ts'
 import type { Link, Topic } from './side.ts'
 import type { Survey } from './survey.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 
 /**
- * @param isConsistent - The mirror's mode; null for any.
+ * @param isConsistent - The operator's choice of the mode, if any.
  * @param isNamed - The operator expects the source to have the topic.
  * @returns Null if it can be copied.
  */
 export function findObstacle(
   seen: Survey,
   name: string,
-  isConsistent: boolean | null,
+  isConsistent: boolean | undefined,
   isNamed: boolean,
 ): MirrorFinding | 'nothing to do' | null {
   const cannot = (code: FindingCode, cause: string): MirrorFinding =>
@@ -55,9 +56,10 @@ export function findObstacle(
     return cannot('source-deleted', 'the source has deleted it, or no longer lets the mirror describe it')
   if (topic.topicId !== link.sourceTopicId)
     return cannot('source-recreated', 'the source has a new topic of that name')
-  if ((isConsistent ?? link.isConsistent) !== link.isConsistent)
-    return cannot('other-mode', `it was linked ${link.isConsistent ? 'with' : 'without'} --consistent`)
-  return findChainObstacle(name, upstream, link.isConsistent)
+  const isPlain = modeOf(link) === 'plain'
+  if (isConsistent === isPlain)
+    return cannot('other-mode', `it was ${isPlain ? '' : 'not '}linked in plain mode`)
+  return findChainObstacle(name, upstream, isConsistent === true)
 }
 
 /**

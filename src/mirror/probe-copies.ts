@@ -10,8 +10,7 @@ import { findGaps } from './status.ts'
 const POLL_MS = 20
 
 /**
- * Checks that each partition's copy could continue. @param topics - Either all or none must be mirrored in consistent mode. Their
- * partition counts must be the target's.
+ * Checks that each partition's copy could continue. @param topics - Their partition counts must be the target's.
  */
 export async function probeCopies(
   sides: Sides,

@@ -16,6 +16,7 @@ import {
   type Tail,
 } from './rejoin.ts'
 import { linkedPartitions } from './select-links.ts'
+import type { LinkMode } from './link-mode.ts'
 import { nameOf, type Link, type Sides } from './side.ts'
 import type { Survey } from './survey.ts'
 
@@ -27,7 +28,7 @@ interface RejoinPlan {
   readonly timeoutMs: number
   /** Called once the topics are read-only. */
   readonly findBounds: () => Promise<PrefixBound[]> | PrefixBound[]
-  readonly isConsistent: (link: Link) => boolean
+  readonly chooseMode: (link: Link) => LinkMode
   readonly sinceOf: (partition: TopicPartition) => number
 }
 
@@ -49,7 +50,7 @@ export async function rejoinPrimary(
 
   const offsets = new Map(tails.map((tail) => [nameOf(tail), tail.commonEndOffset]))
   const offsetOf = (partition: TopicPartition): number => offsets.get(nameOf(partition))!
-  const truncating = await beginTruncation(held, seen, fenced, plan.isConsistent, offsetOf, plan.sinceOf)
+  const truncating = await beginTruncation(held, seen, fenced, plan.chooseMode, offsetOf, plan.sinceOf)
   const links = [...plan.interrupted, ...truncating]
   return { tails, ...(await finishTruncation(held, seen, links, options.copiesPositions)) }
 }

@@ -21,6 +21,7 @@ import { mapConcurrently } from '../base/map-concurrently.ts'
 import { readPositions, writePositions } from './positions.ts'
 import { linkedPartitions } from './select-links.ts'
 import { nameOf, partitionOf, partitionsOf, type Link, type Sides } from './side.ts'
+import type { LinkMode } from './link-mode.ts'
 import { newLink, type Survey } from './survey.ts'
 import { findCompacted, findTopicsWith } from './config-queries.ts'
 import { PositionCeilings } from './position-ceilings.ts'
@@ -237,12 +238,12 @@ export function beginTruncation(
   { target, signal }: Sides,
   seen: Survey,
   fenced: readonly Link[],
-  isConsistent: (link: Link) => boolean,
+  chooseMode: (link: Link) => LinkMode,
   offsetOf: (partition: TopicPartition) => number,
   sinceOf: (partition: TopicPartition) => number,
 ): Promise<Link[]> {
   const changes = fenced.map((link): MirroredTopic => ({
-    ...newLink(seen, link.name, link.topicId, isConsistent(link)),
+    ...newLink(seen, link.name, link.topicId, chooseMode(link)),
     version: link.version,
     partitions: partitionsOf(link.name, seen.targetTopics.get(link.name)!.partitionCount).map((partition) => {
       const offset = offsetOf(partition)

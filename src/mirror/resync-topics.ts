@@ -3,6 +3,7 @@ import { groupBy } from '../base/group-by.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, throwIfAny } from './findings.ts'
 import { findObstacle } from './link-obstacles.ts'
+import { modeOf } from './link-mode.ts'
 import { exclusively } from './locks.ts'
 import {
   beginTruncation,
@@ -59,7 +60,7 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
     )
     const due = selected.filter((link) => !interrupted.includes(link))
     const obstacles = due
-      .flatMap(({ name }) => findObstacle(seen, name, null, true) ?? [])
+      .flatMap(({ name }) => findObstacle(seen, name, undefined, true) ?? [])
       .filter((each) => each !== 'nothing to do')
     throwIfAny(obstacles.filter(({ code }) => code !== 'source-recreated'))
 
@@ -113,7 +114,7 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
       held,
       seen,
       links.filter(hasParted),
-      ({ isConsistent }) => isConsistent,
+      modeOf,
       (each) => offsets.get(nameOf(each))!,
       ({ topic, partition }) => sinceMsOf(seen.links.get(topic)!, partition),
     )

@@ -4,6 +4,7 @@ import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, findExtraPartitions, finding, findLateStart, throwIfAny } from './findings.ts'
 import { isOldPrimary } from './link-obstacles.ts'
+import { chosenMode } from './link-mode.ts'
 import { exclusively } from './locks.ts'
 import { rejoinPrimary } from './rejoin-primary.ts'
 import { setTailsAside, type PrefixBound, type RejoinOptions, type RejoinReport } from './rejoin.ts'
@@ -18,7 +19,8 @@ const LOOKUP_TIMEOUT_MS = 5000
 
 export interface ReturnOptions extends RejoinOptions {
   readonly filter: TopicFilter
-  readonly isConsistent: boolean
+  /** As for `RunOptions`. */
+  readonly isConsistent?: boolean | undefined
   /** How long to wait for the old primary's open transactions to end. */
   readonly timeoutMs: number
 }
@@ -55,7 +57,7 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
       interrupted: states.filter(({ state }) => state === MirrorState.RETURNING),
       timeoutMs: options.timeoutMs,
       findBounds: () => boundsOf(target, seen, due, signal),
-      isConsistent: () => options.isConsistent,
+      chooseMode: () => chosenMode(options.isConsistent),
       sinceOf: ({ topic }) => seen.sourceLinks.get(topic)!.enteredMs,
     })
     return { ...report, findings: [...report.findings, ...notes] }

@@ -18,6 +18,7 @@ import { RecordError } from '../records/record-error.ts'
 import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { errorByCode } from '../protocol/errors.ts'
+import { modeOf } from './link-mode.ts'
 import { nameOf } from './side.ts'
 import type { SourceSession } from './source-session.ts'
 
@@ -45,7 +46,7 @@ export interface FetchResult {
 }
 
 /**
- * @param cursors - Either all or none must be mirrored in consistent mode. @returns The results in their order, or null if the
+ * @param cursors - Either all or none must be mirrored in plain mode. @returns The results in their order, or null if the
  * fetch was throttled or lost its session.
  */
 export async function fetchBatches(
@@ -56,7 +57,7 @@ export async function fetchBatches(
   codecs: CodecSet,
   signal: AbortSignal,
 ): Promise<(FetchResult | ClientError)[] | null> {
-  const { isConsistent } = cursors[0]!.link
+  const keepsTransactions = modeOf(cursors[0]!.link) !== 'plain'
   const positions = cursors.map(
     ({ topic, partition, leaderEpoch, fetchOffset, link: { sourceTopicId } }) => ({
       topic,
@@ -73,7 +74,7 @@ export async function fetchBatches(
   const request = {
     ...limits,
     minBytes: 1,
-    isolationLevel: isConsistent ? 0 : 1,
+    isolationLevel: keepsTransactions ? 0 : 1,
     ...session.request(positions),
   }
   const response = await link.request('Fetch', request, { signal, versionMax, expectedMs: limits.maxWaitMs })
@@ -101,8 +102,8 @@ export async function fetchBatches(
     else if (fetched.errorCode !== 0)
       results.push(brokerError(`Cannot read ${nameOf(position)}`, fetched.errorCode))
     else if ((fetched.records?.length ?? 0) === 0)
-      results.push(resultOf(fetched, [], position.fetchOffset, isConsistent))
-    else results.push(await take(nameOf(position), fetched, position.fetchOffset, isConsistent, codecs))
+      results.push(resultOf(fetched, [], position.fetchOffset, keepsTransactions))
+    else results.push(await take(nameOf(position), fetched, position.fetchOffset, keepsTransactions, codecs))
   }
   return results
 }
@@ -124,7 +125,7 @@ async function take(
   name: string,
   fetched: Fetched,
   offset: number,
-  isConsistent: boolean,
+  keepsTransactions: boolean,
   codecs: CodecSet,
 ): Promise<FetchResult | ClientError> {
   const isAborted = abortedBatchTest(fetched)
@@ -133,12 +134,12 @@ async function take(
   const isKept = (batch: Uint8Array): boolean => {
     recordCount += recordCountAt(batch, 0)
     endEpoch = recordCountAt(batch, 0) > 0 ? leaderEpochAt(batch, 0) : -1
-    return isConsistent || !(isAborted(batch) || isControl(attributesAt(batch, 0)))
+    return keepsTransactions || !(isAborted(batch) || isControl(attributesAt(batch, 0)))
   }
   try {
     const { batches, endOffset } = await takeBatches(fetched.records!, offset, Infinity, isKept, codecs)
     return {
-      ...resultOf(fetched, batches, endOffset, isConsistent),
+      ...resultOf(fetched, batches, endOffset, keepsTransactions),
       endEpoch,
       hasGap: recordCount < endOffset - offset,
     }
@@ -161,10 +162,10 @@ function resultOf(
   fetched: Fetched,
   batches: Uint8Array[],
   endOffset: number,
-  isConsistent: boolean,
+  keepsTransactions: boolean,
 ): FetchResult {
   const { highWatermark, lastStableOffset, logStartOffset, records } = fetched
-  const readableEndOffset = isConsistent || lastStableOffset < 0 ? highWatermark : lastStableOffset
+  const readableEndOffset = keepsTransactions || lastStableOffset < 0 ? highWatermark : lastStableOffset
   return {
     batches,
     bytes: records?.length ?? 0,

@@ -1,6 +1,7 @@
 /** Reads the topics of both clusters, and their mirror states. */
 import { MirrorState, type MirroredTopic } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, MirrorError } from './findings.ts'
+import { MODE_FIELDS, type LinkMode } from './link-mode.ts'
 import type { Link, Sides, Topic } from './side.ts'
 import { readSwitchedTopics } from './switched-topics.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -70,7 +71,7 @@ export async function identify({
 }
 
 /** The initial mirror state of a topic that follows the source's topic of the same name. */
-export function newLink(seen: Survey, name: string, topicId: string, isConsistent: boolean): MirroredTopic {
+export function newLink(seen: Survey, name: string, topicId: string, mode: LinkMode): MirroredTopic {
   const upstream = seen.sourceLinks.get(name)
   return {
     topicId,
@@ -78,10 +79,10 @@ export function newLink(seen: Survey, name: string, topicId: string, isConsisten
     version: -1,
     generation: -1,
     enteredMs: 0,
-    cutMs: -1,
+
     mirror: seen.mirror,
     term: upstream?.term ?? 0,
-    isConsistent,
+    ...MODE_FIELDS[mode],
     partitions: [],
     clusterIds: [
       seen.sourceId,

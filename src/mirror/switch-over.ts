@@ -21,7 +21,7 @@ import { Switch, type SwitchOptions, type SwitchReport } from './switch-steps.ts
 /** @throws {MirrorError | ClientError} If the switch fails. It is then undone, as far as both clusters respond. */
 export function switchOver(sides: Sides, options: SwitchOptions): Promise<SwitchReport> {
   return exclusively(sides, async (held) => {
-    const linked = await linkTopics(held, { filter: null, isConsistent: null, isDryRun: options.isDryRun })
+    const linked = await linkTopics(held, { filter: null, isDryRun: options.isDryRun })
     const own = [...linked.links.values()].filter(
       ({ mirror, state }) => mirror === sides.mirror && state !== MirrorState.READ_ONLY,
     )

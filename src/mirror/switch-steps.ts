@@ -184,26 +184,17 @@ export class Switch {
     const deadlineMs = source.clock.monotonicMs() + this.#options.timeoutMs
     const topics = this.#topics.map((topic, index) => ({ ...topic, ...sealed[index]! }))
     const reported = await readStatus(this.#sides)
-    const copiers = [false, true].map((isConsistent) => {
-      const copier = new Copier(
-        { ...this.#sides, signal: AbortSignal.any([signal, stop.signal]) },
-        Infinity,
-        (error) => stop.abort(error),
-      )
-      copier.follow(
-        topics.filter((topic) => topic.isConsistent === isConsistent),
-        reported,
-      )
-      return copier
-    })
-    const cursors = this.#partitions.map(
-      ({ topic, partition }): Cursor =>
-        copiers[0]!.find(topic, partition) ?? copiers[1]!.find(topic, partition)!,
+    const copier = new Copier(
+      { ...this.#sides, signal: AbortSignal.any([signal, stop.signal]) },
+      Infinity,
+      (error) => stop.abort(error),
     )
+    copier.follow(topics, reported)
+    const cursors = this.#partitions.map(({ topic, partition }): Cursor => copier.find(topic, partition)!)
     const reach = async (ends: readonly number[]): Promise<void> => {
       for (;;) {
         if (stop.signal.aborted) throw stop.signal.reason
-        throwIfAny(copiers.flatMap((copier) => copier.findings))
+        throwIfAny(copier.findings)
         const behind = cursors.find(
           (cursor, index) => !cursor.isVerified || cursor.copiedEndOffset! < ends[index]!,
         )
@@ -277,10 +268,7 @@ export class Switch {
         this.#linked.targetTopics.get(topic.name)!.partitionCount,
       ),
     }))
-    for (const mode of [false, true]) {
-      const some = topics.filter(({ isConsistent }) => isConsistent === mode)
-      pushAll(findings, await probeCopies(this.#sides, some, status, this.#options.timeoutMs))
-    }
+    pushAll(findings, await probeCopies(this.#sides, topics, status, this.#options.timeoutMs))
     // Ignore an unavailable target while an instance is active, because a copy's end cannot be described during its writes.
     return findings.filter(({ code }) => !isActive || code !== 'target-unavailable')
   }
@@ -312,7 +300,7 @@ export class Switch {
    */
   async #storeCut(sealed: readonly Link[], ends: ReadonlyMap<string, number>): Promise<void> {
     const { target, signal } = this.#sides
-    if (!sealed.some(({ isConsistent }) => isConsistent)) return
+
     const current = await target.listLinks(signal)
     const changes = this.#topics.flatMap(({ name, partitionCount }, index) => {
       const link = current.get(name)

@@ -12,6 +12,7 @@ import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 import type { FollowedTopic } from './cursor.ts'
 import { atSource, failureAt, findExtraPartitions, finding } from './findings.ts'
+import { modeOfNew } from './link-mode.ts'
 import { findObstacle } from './link-obstacles.ts'
 import { partitionsOf, type Link, type Side, type Sides, type Topic } from './side.ts'
 import { newLink, survey, type Survey } from './survey.ts'
@@ -26,8 +27,8 @@ const LOOKUP_TIMEOUT_MS = 5000
 export interface LinkOptions {
   /** Selects the new topics to start mirroring; null selects none. Topics that are already mirrored are followed regardless. */
   readonly filter: TopicFilter | null
-  /** Whether to mirror in consistent mode. Null keeps each link's own setting. */
-  readonly isConsistent: boolean | null
+  /** The mode that all topics must have. By default each link keeps its own, and `modeOfNew` decides for new ones. */
+  readonly isConsistent?: boolean | undefined
   /** The replication factor of new topics. For the default, see `chooseReplicas`. */
   readonly replicationFactor?: number | undefined
   readonly isDryRun?: boolean
@@ -252,7 +253,7 @@ class LinkRound {
       }))
       if (topicId === undefined) return []
       return {
-        ...newLink(this.#seen, name, topicId, this.#options.isConsistent === true),
+        ...newLink(this.#seen, name, topicId, modeOfNew(this.#seen, name, this.#options.isConsistent)),
         name,
         partitions: stored,
       }

@@ -7,6 +7,7 @@ import type { MirrorFinding } from '../health/mirror-status.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, throwIfAny } from './findings.ts'
+import { modeOf } from './link-mode.ts'
 import { rejoinPrimary } from './rejoin-primary.ts'
 import { setTailsAside, type RejoinOptions, type RejoinReport } from './rejoin.ts'
 import { boundsOf } from './return-topics.ts'
@@ -73,7 +74,7 @@ export async function undoTakeover(
     interrupted: links.filter(({ state }) => state === RETURNING),
     timeoutMs: TRANSACTIONS_MS,
     findBounds: () => bounds,
-    isConsistent: ({ isConsistent }) => isConsistent,
+    chooseMode: modeOf,
     sinceOf: ({ topic }) => seen.links.get(topic)!.enteredMs,
   })
   await undoSwitch(held, new Set(links.map(({ name }) => name)))

@@ -46,7 +46,7 @@ export async function verifyMirror(
   readonly findings: readonly MirrorFinding[]
 }> {
   const { mirror, source, target, signal } = sides
-  const seen = await linkTopics(sides, { filter: null, isConsistent: null, isDryRun: true })
+  const seen = await linkTopics(sides, { filter: null, isDryRun: true })
   const own = [...seen.links.values()].filter(
     (link) => link.mirror === mirror && link.state !== MirrorState.READ_ONLY,
   )

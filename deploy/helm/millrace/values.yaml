@@ -140,7 +140,7 @@ mirrors: {}
 #     source: kafka.example.com:9093
 #     # A Secret with client.properties, in Kafka's format. Its other keys, such as a CA, are files in /etc/millrace/source.
 #     sourceSecret: ''
-#     # As --topic, --skip, --rate and --consistent.
+#     # As --topic, --skip, --rate and --consistent. With false, only topics with transactions wait for cuts.
 #     topics: []
 #     skip: []
 #     rate: 50MiB

@@ -144,21 +144,24 @@ function expectAgreement(copy, original, topics, label) {
   }
 }
 
-const ENDINGS = ['switch', 'failover', 'consistent failover']
+const ENDINGS = ['switch', 'failover', 'consistent failover', 'default failover', 'default switch']
 const FIRST = process.env.SEED === undefined ? 0 : seedFromEnv('mirror')
-const RUNS = Array.from({ length: Number(process.env.MIRROR_SEEDS ?? 3) }, (_, index) => [
-  ENDINGS[(FIRST + index) % 3],
+const RUNS = Array.from({ length: Number(process.env.MIRROR_SEEDS ?? 5) }, (_, index) => [
+  ENDINGS[(FIRST + index) % ENDINGS.length],
   FIRST + index,
 ])
 
 it.each(RUNS)(
   'MR1 to MR7: a mirror survives faults, a %s and a return, seed %s',
   { timeout: 600_000 },
-  async (ending, seed) => {
+  async (kind, seed) => {
+    const ending = kind === 'default switch' ? 'switch' : kind
     const world = await MirrorWorld.start({ seed: `mirror ${seed}`, eventsMax: 20_000_000 })
     const { east, west } = world
     const random = world.simulation.stream('faults')
-    const isConsistent = ending === 'consistent failover' || (ending === 'switch' && random.below(2) === 0)
+    const isConsistent = kind.startsWith('default')
+      ? undefined
+      : ending === 'consistent failover' || (ending === 'switch' && random.below(2) === 0)
     const topics = [
       ...PLAIN.map((name) => ({ name, partitions: 2 })),
       { name: 'state', partitions: 1, configs: COMPACTED },

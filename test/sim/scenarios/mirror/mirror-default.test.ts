@@ -1,0 +1,118 @@
+/** A mirror without flags: a topic waits for cuts only from its first transaction on (docs/development/faults.md MR5). */
+import { expect, it } from 'vitest'
+import { MirrorWorld } from '../../support/mirror-world.ts'
+
+const DEFAULT = { isConsistent: undefined }
+const LARGE = 'x'.repeat(100_000)
+
+async function start() {
+  const world = await MirrorWorld.start({ brokers: 1 })
+  await world.run(
+    world.admin(world.east).createTopics(['debits', 'credits', 'clicks'].map((name) => ({ name }))),
+  )
+  const producer = world.east.client('bank').producer({ transactionalId: 'bank' })
+  const transfer = (work = () => undefined) =>
+    world.run(
+      producer.transaction(async (transaction) => {
+        await transaction.sendAll([
+          { topic: 'debits', value: 'd' },
+          { topic: 'credits', value: LARGE },
+        ])
+        await work(transaction)
+      }),
+    )
+  const count = async (topic, cluster = world.west) => (await world.values(cluster, topic)).length
+  const failOver = async (mirror) => {
+    world.killAll(world.east)
+    await mirror.stop()
+    await world.command('failover')
+  }
+  const notesOf = ({ status }) => status.findings.filter(({ code }) => code === 'splits-transactions')
+  return { world, transfer, count, failOver, notesOf }
+}
+
+it.each([0, 3])(
+  'MR5: a default failover keeps %i whole transactions, and all other records',
+  async (earlyCount) => {
+    const { world, transfer, count, failOver, notesOf } = await start()
+    await world.send(world.east, 'debits', ['opening'])
+    const mirror = world.follow(world.east, world.west, { ...DEFAULT, bytesPerSecond: 200_000 })
+    for (let index = 0; index < earlyCount; index++) await transfer()
+    await world.pass(8000)
+    expect(mirror.status.isConsistent).toBe(earlyCount > 0)
+    expect(notesOf(mirror)).toEqual([])
+    for (let index = 0; index < 100; index++) await transfer()
+    await world.send(world.east, 'clicks', ['a', 'b'])
+    await world.pass(4000)
+    expect(await count('clicks')).toBe(2)
+    await failOver(mirror)
+    const [debits, credits] = [await count('debits'), await count('credits')]
+    expect([debits - 1, await count('clicks')]).toEqual([credits, 2])
+    expect(credits).toBeGreaterThanOrEqual(earlyCount)
+    expect(credits).toBeLessThan(100)
+  },
+)
+
+it('MR5: a position waits for the output of a first transaction that is far behind', async () => {
+  const { world, transfer, count, failOver } = await start()
+  await world.send(world.east, 'clicks', ['input'])
+  for (const topic of ['debits', 'credits']) await world.send(world.east, topic, Array(40).fill(LARGE))
+  await transfer((transaction) =>
+    transaction.sendOffsets('job', [{ topic: 'clicks', partition: 0, offset: 1 }]),
+  )
+  const mirror = world.follow(world.east, world.west, { ...DEFAULT, bytesPerSecond: 200_000 })
+  await world.pass(10_000)
+  await failOver(mirror)
+  expect(await count('debits')).toBeGreaterThan(0)
+  expect([await count('clicks'), await world.position(world.west, 'job', 'clicks')]).toEqual([1, null])
+})
+
+it('copies the positions of a source without transactions while it is behind', async () => {
+  const { world } = await start()
+  await world.send(world.east, 'clicks', ['input'])
+  await world.send(world.east, 'credits', Array(80).fill(LARGE))
+  await world.run(
+    world.admin(world.east).alterGroupOffsets('job', [{ topic: 'clicks', partition: 0, offset: 1 }]),
+  )
+  world.follow(world.east, world.west, { ...DEFAULT, bytesPerSecond: 200_000 })
+  await world.pass(10_000)
+  expect(await world.position(world.west, 'job', 'clicks')).toBe(1)
+})
+
+it('switches a topic whose first transaction comes after the mirror has stopped', async () => {
+  const { world, transfer, count } = await start()
+  const mirror = world.follow(world.east, world.west, DEFAULT)
+  await world.pass(3000)
+  await mirror.stop()
+  await transfer()
+  await transfer(() => Promise.reject(new Error('abort'))).catch(() => null)
+  await world.command('switch', world.east, world.west, { isDryRun: true })
+  await world.command('switch')
+  expect([await count('debits'), await count('credits')]).toEqual([1, 1])
+})
+
+it('keeps the mode of a plain mirror, and says so', async () => {
+  const { world, transfer, count, notesOf } = await start()
+  const plain = world.follow()
+  await world.pass(3000)
+  await plain.stop()
+  await transfer()
+  const mirror = world.follow(world.east, world.west, DEFAULT)
+  await world.pass(3000)
+  expect([mirror.errors(), mirror.status.isConsistent, await count('debits')]).toEqual([[], false, 1])
+  expect(notesOf(mirror)).toMatchObject([{ message: expect.stringContaining('plain mode') }])
+})
+
+it('mirrors a copy beside an original, and says which can be split', async () => {
+  const { world, transfer, count, notesOf } = await start()
+  const north = await world.startNorth()
+  world.follow(world.east, world.west, DEFAULT)
+  await transfer()
+  await world.run(world.admin(world.west).createTopics([{ name: 'own' }]))
+  const producer = world.west.client('own').producer({ transactionalId: 'own' })
+  await world.run(producer.transaction((transaction) => transaction.send({ topic: 'own', value: 'v' })))
+  const chained = world.follow(world.west, north, DEFAULT)
+  await world.pass(20_000)
+  expect([chained.errors(), await count('debits', north), await count('own', north)]).toEqual([[], 1, 1])
+  expect(notesOf(chained)).toMatchObject([{ message: expect.stringContaining('is a copy itself') }])
+})
