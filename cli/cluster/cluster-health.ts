@@ -22,6 +22,7 @@ import { findStuckTransactions, STATE_TOPIC } from '../../src/health/stuck-trans
 import { printable, type Style } from '../terminal/terminal.ts'
 import { describeDisks } from '../../src/health/disk-findings.ts'
 import { SPACE_CONFIGS } from '../../src/health/space-advice.ts'
+import { readClusterMinimum } from '../../src/health/upgraded-replication.ts'
 
 /** The exit code for each status. As for all commands, 3 means that no broker was reached. */
 const EXIT_CODES: Readonly<Record<HealthStatus, ExitCode>> = { healthy: 0, degraded: 1, unavailable: 2 }
@@ -102,8 +103,18 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const minInsyncReplicas = new Map(
     Array.from(topicConfigs, ([name, configs]) => [name, Number(configs.get('min.insync.replicas') ?? 1)]),
   )
+  const inheriting = described.filter(({ configs }) =>
+    configs.some(({ name, source }) => name === 'min.insync.replicas' && source !== 'topic'),
+  )
   const liveIds = cluster.brokers.filter(({ isFenced }) => !isFenced).map(({ id }) => id)
   const disks = await describeDisks(admin, liveIds, options)
+  // Ignore a failure: other findings report brokers that do not respond, and the user may not see the cluster's settings.
+  const clusterMinimum = await readClusterMinimum(
+    admin,
+    cluster.brokers,
+    disks.unresponsiveIds,
+    options,
+  ).catch(() => null)
   const stuckTransactions = topics.some(({ name }) => name === STATE_TOPIC)
     ? await findStuckTransactions(admin, topics, Date.now(), options).catch(async (error: unknown) => {
         await context.err.note(`Cannot check for stuck transactions: ${describeError(error).message}`)
@@ -135,6 +146,8 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     cluster,
     topics,
     minInsyncReplicas,
+    clusterMinimum,
+    inheritingTopics: new Set(inheriting.map(({ name }) => name)),
     quorum,
     reassignments,
     balancerMoves: balance?.moves,

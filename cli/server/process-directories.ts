@@ -12,9 +12,7 @@ import type { BrokerConfig } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
-
-/** The distance between the node IDs of one machine's processes. Configured IDs must be below it, so IDs never collide across machines. */
-export const NODE_ID_STRIDE = 10_000
+import { NODE_ID_STRIDE } from '../../src/base/safe-replication.ts'
 
 /** Matches a process's directory. Its name has no dash, so the first process does not mistake it for a partition directory. */
 const PROCESS_DIRECTORY = /^process([1-9]\d*)$/

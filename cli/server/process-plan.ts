@@ -19,8 +19,9 @@ import {
   type Listener,
   type ListenerSettings,
 } from './listener-flags.ts'
-import { NODE_ID_STRIDE, processDirectory, processNodeId } from './process-directories.ts'
+import { processDirectory, processNodeId } from './process-directories.ts'
 import type { BrokerPlan } from './supervisor.ts'
+import { NODE_ID_STRIDE } from '../../src/base/safe-replication.ts'
 
 export const PROCESS_LISTENER: Listener = {
   name: 'MILLRACE_PROCESSES',
@@ -37,6 +38,8 @@ export const PROCESS_LISTENER: Listener = {
 const STANDALONE_DEFAULTS: Settings = {
   'offsets.topic.replication.factor': '1',
   'transaction.state.log.replication.factor': '1',
+  'keys.topic.replication.factor': '1',
+  'schema.registry.replication.factor': '1',
 }
 
 const LOOPBACK_HOST = /^(localhost|127(\.\d+){3}|0\.0\.0\.0|::1?)$/i

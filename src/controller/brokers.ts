@@ -82,6 +82,8 @@ export interface BrokerHeartbeat {
   readonly openedEndOffset?: number
   readonly disk?: DiskCondition
   readonly reach?: Reach
+  /** As in `RegisterBroker`. @internal */
+  readonly minInsyncReplicas?: number
   readonly wantsFence: boolean
   readonly wantsShutdown: boolean
 }

@@ -171,8 +171,13 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     const assignments = placeReplicas(live, layout, offline)
     tally.add(assignments)
     for (const [partitionId, log] of logs.entries()) {
-      const leaderEpoch = saved.partitions[partitionId]!.leaderEpoch + PARTITION_EPOCH_STEP
-      yield newPartitionRecord(image, topicId, partitionId, assignments[partitionId]!, leaderEpoch)
+      const { leaderEpoch: savedEpoch, lossCount = 0 } = saved.partitions[partitionId]!
+      const leaderEpoch = savedEpoch + PARTITION_EPOCH_STEP
+      // Keep the count of losses, because the restored store compares it with the one that it has seen.
+      yield {
+        ...newPartitionRecord(image, topicId, partitionId, assignments[partitionId]!, leaderEpoch),
+        lossCount,
+      }
       if (!isInternal({ ...saved, name }))
         yield {
           kind: 'partitionChange',

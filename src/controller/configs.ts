@@ -66,6 +66,9 @@ import { checkSubscription } from './client-metrics.ts'
 import { changesIn, isAvailable } from './elections.ts'
 import { checkRemoteConfigs } from './remote-configs.ts'
 import { isTieredTopic } from './remote-logs.ts'
+import { MIN_INSYNC_REPLICAS, MIN_ISR_ORIGIN } from '../base/safe-replication.ts'
+import { DURABLE_DEFAULTS_LEVEL, isVersionFinalized } from '../metadata/features.ts'
+import { minIsrOriginOf } from '../metadata/replication-defaults.ts'
 
 type IncrementalRequest = RequestOf<'IncrementalAlterConfigs'>
 type IncrementalResponse = ResponseOf<'IncrementalAlterConfigs'>
@@ -88,8 +91,6 @@ export const alterConfigs: Operation<LegacyRequest, LegacyResponse> = {
   decide: (request, context) => decideAll(request, context, (_before, configs) => replaceAll(configs)),
   reject: rejectAll,
 }
-
-const MIN_INSYNC_REPLICAS = topicConfigs.shape.minInsyncReplicas.name
 
 /** A group need not exist to have settings, so these bounds keep clients from growing the metadata indefinitely. */
 const GROUP_ID_LENGTH_MAX = 1024
@@ -182,9 +183,51 @@ function decideOne<C extends { readonly name: string }>(
       `Cannot alter ${quote(duplicates[0]!)}: the key appears more than once`,
     )
   const before = configsOf(context.image, resource)
-  const after = change(before, item.configs, target)
-  check(target, before, after, context)
+  const requested = change(before, item.configs, target)
+  check(target, before, requested, context)
+  const after =
+    resource.type === BROKER_RESOURCE
+      ? withMinIsrOrigin(resource.name, item.configs, before, requested, context)
+      : requested
   return changesBetween(resource, before, after)
+}
+
+/**
+ * Records that an operator has chosen the cluster's `min.insync.replicas`, so that the controller leaves it alone. The origin itself
+ * can only be reset, which hands the minimum back to the controller, or set to `operator`, which accepts it as it is.
+ */
+function withMinIsrOrigin(
+  broker: string,
+  configs: readonly { readonly name: string; readonly configOperation?: number }[],
+  before: ConfigEntries,
+  after: ConfigEntries,
+  { image }: DecisionContext,
+): ConfigEntries {
+  const isTracked = broker === ALL_BROKERS && isVersionFinalized(image, DURABLE_DEFAULTS_LEVEL)
+  const origin = minIsrOriginOf(image)
+  if (configs.some(({ name }) => name === MIN_ISR_ORIGIN)) {
+    const reject = (cause: string): never => {
+      throw new Rejection('INVALID_CONFIG', `Cannot change ${MIN_ISR_ORIGIN}: ${cause}`)
+    }
+    if (broker !== ALL_BROKERS) reject('it applies to the whole cluster. Set the cluster default')
+    if (!isTracked) reject('the upgrade is not finalized. Run `millrace cluster upgrade`')
+    if ((after.get(MIN_ISR_ORIGIN) ?? 'operator') !== 'operator')
+      reject('it can only be reset, or set to operator')
+    // A default minimum is already the controller's. Without its origin, it would also bind partitions with two replicas.
+    return origin === 'default' && !after.has(MIN_ISR_ORIGIN)
+      ? new Map([...after, [MIN_ISR_ORIGIN, origin]])
+      : after
+  }
+  if (!isTracked) return after
+  // AlterConfigs must repeat every key, so there only a new value is a choice.
+  const isChosen =
+    before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS) ||
+    configs.some(
+      ({ name, configOperation }) => name === MIN_INSYNC_REPLICAS && configOperation === SET_OPERATION,
+    )
+  // An upgraded cluster keeps its origin, because its single replicas still need a decision.
+  const next = isChosen && origin !== 'upgrade' ? 'operator' : origin
+  return next === 'file' ? after : new Map([...after, [MIN_ISR_ORIGIN, next]])
 }
 
 function findTarget(

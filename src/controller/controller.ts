@@ -45,11 +45,15 @@ import { formatCluster, updateFeatures } from './features.ts'
 import { resignReplicas, type ReplicasResigned, type ResignReplicas } from './failed-replicas.ts'
 import { renewLeaderEpochs, type LeaderEpochsRenewed, type RenewLeaderEpochs } from './leader-epochs.ts'
 import { LogReports } from './log-reports.ts'
+import { findMinIsrChange, raiseMinIsr } from './minimum-isr.ts'
 import { createPartitions } from './partitions.ts'
 import { allocateProducerIds, type AllocateProducerIds, type ProducerIdBlock } from './producer-ids.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from './reassignments.ts'
-import { createTopics, deleteTopics } from './topics.ts'
+import { awaitsRegistrations, createTopics, deleteTopics } from './topics.ts'
 import { replaceUnreachableLeaders, type Comparisons } from './unreachable-leaders.ts'
+
+/** How long the creation of a topic waits for nodes that have not registered yet, in ms. */
+const REGISTRATION_WAIT_MS = 5000
 
 interface Fenced {
   /** When this node saw the broker become fenced, on the monotonic clock. */
@@ -67,6 +71,8 @@ export class Controller {
   readonly #balancer: Balancer
   /** The last image in which no internal topic had to grow. */
   #grownImage: ClusterImage | null = null
+  /** What the brokers' settings say about `min.insync.replicas`, as reported since this controller became active. */
+  readonly #givenMinimums = new Map<number, number>()
   #sessions: BrokerSessions
   #reports = new LogReports()
   #comparisons: Comparisons = new Map()
@@ -208,8 +214,15 @@ export class Controller {
     return this.#processor.loader.deletedTopicIds
   }
 
-  createTopics(request: RequestOf<'CreateTopics'>): Promise<ResponseOf<'CreateTopics'>> {
-    return this.#processor.run(createTopics, request, request.timeoutMs)
+  async createTopics(request: RequestOf<'CreateTopics'>): Promise<ResponseOf<'CreateTopics'>> {
+    if (this.#awaitsRegistrations(request)) await this.#whenRegistered(request)
+    // Do not leave a due minimum to the next round: the new topics' placement and first writes depend on it. They may also be the
+    // first topics with enough replicas for it.
+    const before = this.#raiseMinIsr()
+    const creation = this.#processor.run(createTopics, request, request.timeoutMs)
+    const after = this.#raiseMinIsr()
+    if (before !== null || after !== null) await Promise.all([before, after])
+    return creation
   }
 
   deleteTopics(request: RequestOf<'DeleteTopics'>): Promise<ResponseOf<'DeleteTopics'>> {
@@ -232,6 +245,7 @@ export class Controller {
 
   async registerBroker(request: RegisterBroker): Promise<BrokerRegistered> {
     const result = await this.#processor.run(registerBroker, request)
+    if (result.error === 'NONE') this.#noteMinimum(request)
     // A retry after a lost response must not reset the session.
     if (result.error === 'NONE' && this.#sessions.appliedEndOffset(request.brokerId) <= result.brokerEpoch)
       this.#sessions.begin(request.brokerId)
@@ -251,6 +265,7 @@ export class Controller {
     if (isRegistered) {
       const { openedEndOffset = metadataEndOffset, disk = { isStalled: false, syncMs: 0 } } = request
       this.#sessions.touch(brokerId)
+      this.#noteMinimum(request)
       this.#sessions.recordHeartbeat(brokerId, openedEndOffset, disk, request.reach)
       this.#sessions.recordProgress(brokerId, metadataEndOffset, this.image.endOffset)
       this.#processor.wake()
@@ -372,6 +387,7 @@ export class Controller {
     this.#sessions = this.#newSessions()
     this.#isNew = true
     this.#balancer.reset()
+    this.#givenMinimums.clear()
     // Shorten the session of the previous controller's broker, which has probably stopped together with that controller.
     const { lastLeader, nodeId } = this.#quorum
     if (lastLeader !== null && lastLeader.id !== nodeId)
@@ -437,6 +453,7 @@ export class Controller {
           this.#reports.prune(this.#processor.tip)
           await this.#replaceLostBrokers()
           if (this.#hasInternalTopicToGrow()) await this.#growInternalTopics()
+          await this.#raiseMinIsr()
           this.#balancer.tick()
         },
         rebalance: async () => {
@@ -525,6 +542,40 @@ export class Controller {
         event: 'controller.internal_topic_grown',
         topic,
       })
+  }
+
+  #noteMinimum({ brokerId, minInsyncReplicas }: RegisterBroker | BrokerHeartbeat): void {
+    if (minInsyncReplicas !== undefined) this.#givenMinimums.set(brokerId, minInsyncReplicas)
+  }
+
+  /** @returns Null if no change is due. The promise never rejects. */
+  #raiseMinIsr(): Promise<void> | null {
+    if (
+      !this.isActive ||
+      findMinIsrChange(this.#processor.tip, this.#settings, this.#givenMinimums).length === 0
+    )
+      return null
+    return this.#processor.run(raiseMinIsr, this.#givenMinimums).then((minInsyncReplicas) => {
+      if (minInsyncReplicas === null) return
+      this.#ports.logger.info("Raised the cluster's min.insync.replicas", {
+        event: 'controller.min_isr_raised',
+        minInsyncReplicas,
+      })
+    })
+  }
+
+  #awaitsRegistrations(request: RequestOf<'CreateTopics'>): boolean {
+    return this.isActive && awaitsRegistrations(request, this.image, this.#settings)
+  }
+
+  async #whenRegistered(request: RequestOf<'CreateTopics'>): Promise<void> {
+    const { clock } = this.#ports
+    const waitMs = Math.min(REGISTRATION_WAIT_MS, request.timeoutMs > 0 ? request.timeoutMs / 2 : Infinity)
+    const deadlineMs = clock.monotonicMs() + waitMs
+    const cancel = clock.after(waitMs, () => this.#processor.wake())
+    while (this.#awaitsRegistrations(request) && clock.monotonicMs() < deadlineMs)
+      await this.#processor.nextChange()
+    cancel()
   }
 
   #noteFenced({ after, changedBrokers }: ImageDelta): void {

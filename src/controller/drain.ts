@@ -20,7 +20,7 @@ import { electionRules } from './elections.ts'
 import { FailureDomains, FULL_OVERLAP } from './failure-domains.ts'
 import { changeOf } from './partition-change.ts'
 import { offlineBrokers } from './placement.ts'
-import { startReassignment } from './reassignments.ts'
+import { hasLostLog, startReassignment } from './reassignments.ts'
 
 export interface DrainBroker {
   readonly brokerId: number
@@ -36,7 +36,7 @@ export interface BrokerDrained {
    * unregistered.
    */
   readonly leftCount: number
-  /** The number of partitions in `leftCount` for which no other broker is available. */
+  /** The number of partitions in `leftCount` for which no other broker is available, or whose log is lost. */
   readonly stuckCount: number
 }
 
@@ -66,8 +66,9 @@ export const drainBroker: Operation<DrainBroker, BrokerDrained> = {
         const substitute = findSubstitute(partition, brokerId, image, loads)
         const kept = partition.replicas.filter((id) => !partition.removingReplicas.includes(id))
         const isStuck =
-          substitute === null &&
-          !(isInternalIn(image, topic.name) && shrinksWithCluster(kept, brokerId, image))
+          hasLostLog(partition) ||
+          (substitute === null &&
+            !(isInternalIn(image, topic.name) && shrinksWithCluster(kept, brokerId, image)))
         if (isStuck) stuckCount++
         if (isStuck || records.length >= PARTITIONS_PER_MOVE_MAX) continue
         const replicas = kept.flatMap((id) => (id === brokerId ? (substitute ?? []) : id))

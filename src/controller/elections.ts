@@ -21,6 +21,7 @@ import {
   type PartitionTarget,
 } from './partition-change.ts'
 import { withoutUnreachable, withoutYielding } from './reachable-replicas.ts'
+import { minIsrOriginOf } from '../metadata/replication-defaults.ts'
 
 /** Whether the broker may be given new leaderships and replicas. */
 export function isAvailable(image: ClusterImage, brokerId: number): boolean {
@@ -89,6 +90,7 @@ export function electionRules(
     isResponsive,
     machineOf: (id) => (image.brokers.has(id) ? machineOf(image.brokers.get(id)!) : ''),
   }
+  const isDefault = minIsrOriginOf(image) === 'default'
   const rulesOf = (layers: readonly ConfigLayer[]): ElectionRules => ({
     mayLead,
     awaitsCandidates: context.isNewController?.() === true,
@@ -96,6 +98,7 @@ export function electionRules(
     comparison:
       parseConfig(durability, explainConfig(durability, layers).value) === 'memory' ? undefined : comparison,
     minInsyncReplicas: parseConfig(minInsyncReplicas, explainConfig(minInsyncReplicas, layers).value),
+    isDefaultMinIsr: isDefault && explainConfig(minInsyncReplicas, layers).source !== 'dynamic topic',
     allowsUnclean: parseConfig(
       uncleanLeaderElectionEnable,
       explainConfig(uncleanLeaderElectionEnable, layers).value,

@@ -17,6 +17,7 @@ import { ALL_BROKERS, BROKER_RESOURCE, configsOf, type ClusterImage } from '../m
 import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
 import {
+  DURABLE_DEFAULTS_LEVEL,
   FEATURES,
   finalizedVersion,
   findOlderNodes,
@@ -41,6 +42,7 @@ import {
   type Operation,
   type DecisionContext,
 } from './operation.ts'
+import { minIsrOriginRecord } from '../metadata/replication-defaults.ts'
 
 type FeatureUpdate = RequestOf<'UpdateFeatures'>['featureUpdates'][number]
 
@@ -99,6 +101,7 @@ export const formatCluster: Operation<null, Migration | null> = {
 function migrate(image: ClusterImage): Decision<Migration> {
   const records: MetadataRecordInput[] = [
     { kind: 'featureLevel', name: MILLRACE_VERSION, featureLevel: LATEST_VERSION_LEVEL },
+    minIsrOriginRecord('upgrade'),
     ...dropStaleCandidates(image),
     ...acceptEarlierLosses(image),
   ]
@@ -120,6 +123,12 @@ export const updateFeatures: Operation<RequestOf<'UpdateFeatures'>, ResponseOf<'
       }
       if (FEATURES.has(name) && level !== (context.image.features.get(name) ?? 0))
         records.push({ kind: 'featureLevel', name, featureLevel: level })
+      if (
+        name === MILLRACE_VERSION &&
+        level >= DURABLE_DEFAULTS_LEVEL &&
+        !isVersionFinalized(context.image, DURABLE_DEFAULTS_LEVEL)
+      )
+        records.push(minIsrOriginRecord('upgrade'))
     }
     const results = request.featureUpdates.map(({ feature }) => ({ feature, ...SUCCESS }))
     return {

@@ -2,6 +2,7 @@
  * Grows internal topics. Their replication factor and `min.insync.replicas` are capped at the cluster's size when they are
  * created. This adds the missing replicas as brokers join, and then raises `min.insync.replicas`.
  */
+import { MIN_INSYNC_REPLICAS } from '../base/safe-replication.ts'
 import {
   configsOf,
   liveBrokers,
@@ -20,9 +21,7 @@ import { electionRules } from './elections.ts'
 import { machineOf } from './failure-domains.ts'
 import type { ControllerSettings, DecisionContext, Operation } from './operation.ts'
 import { changeOf } from './partition-change.ts'
-import { startReassignment } from './reassignments.ts'
-
-const MIN_INSYNC_REPLICAS = 'min.insync.replicas'
+import { hasLostLog, startReassignment } from './reassignments.ts'
 
 interface Growth {
   readonly topic: TopicImage
@@ -63,6 +62,7 @@ export function findGrowths(
     const isShort = (partition: PartitionImage): boolean =>
       partition.replicas.length < replicationFactor &&
       partition.leader !== null &&
+      !hasLostLog(partition) &&
       isSettled(partition) &&
       partition.replicas.every(isUsable)
     const partitionIds = [...topic.partitions.keys()].filter((index) => isShort(topic.partitions[index]!))

@@ -66,6 +66,8 @@ export interface ControllerSettings {
   readonly cluster: ClusterConfig
   /** This broker's static configuration. */
   readonly staticEntries: ConfigEntries
+  /** Whether an unset replication factor is 1, as in Kafka. */
+  readonly hasKafkaDefaults?: boolean | undefined
   /** The settings that an internal topic should have once the cluster is large enough. If omitted, internal topics do not grow. */
   readonly internalTopicGoal?: (name: string) => {
     readonly replicationFactor: number

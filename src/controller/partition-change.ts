@@ -31,6 +31,8 @@ import {
   type LogReport,
   type Verdict,
 } from './log-comparison.ts'
+import { SAFE_REPLICA_COUNT } from '../base/safe-replication.ts'
+import { defaultMinIsr } from '../metadata/replication-defaults.ts'
 
 /** The size limit of the last known ELR. One change may touch every partition, and must fit in one batch (MQ-11). */
 export const LAST_KNOWN_MAX = 5
@@ -45,6 +47,8 @@ export interface ElectionRules {
   /** Whether the broker may be elected: registered, unfenced and not in controlled shutdown. */
   readonly mayLead: (brokerId: number) => boolean
   readonly minInsyncReplicas: number
+  /** Whether nobody has chosen the minimum, which then applies only to a partition with three replicas. */
+  readonly isDefaultMinIsr?: boolean
   /** Whether the balancer moves the partition. Its new replicas then do not raise its minimum ISR. */
   readonly isBalancing?: (partition: PartitionImage) => boolean
   /** `unclean.leader.election.enable` of the topic. */
@@ -94,6 +98,18 @@ export interface PartitionTarget {
   readonly reports?: readonly LogReport[]
 }
 
+/** The minimum ISR of a partition once it has `assignment`. Its leader must compute the same (partition-registry.ts). */
+export function minIsrOf(
+  partition: PartitionImage,
+  { minInsyncReplicas, isDefaultMinIsr, isBalancing }: ElectionRules,
+  assignment: Pick<PartitionImage, 'replicas' | 'addingReplicas'> = partition,
+): number {
+  if (isDefaultMinIsr === true) return defaultMinIsr(minInsyncReplicas, assignment)
+  return isBalancing?.(partition) === true
+    ? minIsrWhileBalancing(minInsyncReplicas, assignment)
+    : minInsyncReplicas
+}
+
 /** @returns The changed fields, or null if there are none. */
 export function changeOf(
   before: PartitionImage,
@@ -110,10 +126,9 @@ export function changeOf(
     before.leader,
     topicRules,
   )
+  const minInsyncReplicas = minIsrOf(before, topicRules, assignment)
   const rules =
-    topicRules.isBalancing?.(before) === true
-      ? { ...topicRules, minInsyncReplicas: minIsrWhileBalancing(topicRules.minInsyncReplicas, assignment) }
-      : topicRules
+    minInsyncReplicas === topicRules.minInsyncReplicas ? topicRules : { ...topicRules, minInsyncReplicas }
   const { replicas } = assignment
   const elected = elect(before, assignment, target, rules)
   const { leader, isr, isUnclean } = elected
@@ -185,9 +200,11 @@ function completeReassignment(
   if (addingReplicas.length === 0 && removingReplicas.length === 0) return assignment
   const replicas = assignment.replicas.filter((id) => !removingReplicas.includes(id))
   const isr = assignment.isr.filter((id) => !removingReplicas.includes(id))
+  const isSmall = Math.max(replicas.length, oldReplicas(assignment).length) < SAFE_REPLICA_COUNT
+  const needed = rules.isDefaultMinIsr === true && isSmall ? 1 : rules.minInsyncReplicas
   const isDone =
     addingReplicas.every((id) => isr.includes(id) || removingReplicas.includes(id)) &&
-    isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
+    isr.length >= Math.min(needed, replicas.length)
   if (!isDone || !isr.some((id) => id === leader || rules.mayLead(id))) return assignment
   return { replicas, isr, addingReplicas: [], removingReplicas: [] }
 }

@@ -293,7 +293,7 @@ export function newPartitionRecord(
   partitionId: number,
   replicas: readonly number[],
   restoredEpoch?: number,
-): MetadataRecordInput {
+): Extract<MetadataRecordInput, { kind: 'partition' }> {
   const leaderEpoch = restoredEpoch ?? firstLeaderEpoch(image)
   const isr = replicas.filter((id) => isAvailable(image, id))
   assert(isr.length > 0, 'A new partition must have a live replica')

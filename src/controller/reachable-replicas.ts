@@ -2,11 +2,10 @@
  * Uses the brokers' reachability probes to decide which replicas of a partition could commit as its leader
  * (docs/development/faults.md R23). Pure.
  */
-import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { findProvenReplica, type LogReport } from './log-comparison.ts'
 import type { DecisionContext } from './operation.ts'
-import { candidatesOf, type ElectionRules } from './partition-change.ts'
+import { candidatesOf, minIsrOf, type ElectionRules } from './partition-change.ts'
 
 type ReachContext = Pick<DecisionContext, 'image' | 'reachOf' | 'isMetadataStalled'>
 
@@ -58,11 +57,7 @@ function liveReplicas({ replicas }: PartitionImage, { image }: ReachContext): nu
 }
 
 function countToCommit(partition: PartitionImage, rules: ElectionRules): number {
-  const minIsr =
-    rules.isBalancing?.(partition) === true
-      ? minIsrWhileBalancing(rules.minInsyncReplicas, partition)
-      : rules.minInsyncReplicas
-  return Math.min(minIsr, partition.replicas.length)
+  return Math.min(minIsrOf(partition, rules), partition.replicas.length)
 }
 
 /**

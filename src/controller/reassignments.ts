@@ -13,7 +13,13 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { outcomeOf, Rejection, SUCCESS, type Operation } from './operation.ts'
 import { electionRules } from './elections.ts'
-import { candidatesOf, changeOf, type ElectionRules, type PartitionTarget } from './partition-change.ts'
+import {
+  candidatesOf,
+  changeOf,
+  minIsrOf,
+  type ElectionRules,
+  type PartitionTarget,
+} from './partition-change.ts'
 
 type AlterRequest = RequestOf<'AlterPartitionReassignments'>
 type AlterResponse = ResponseOf<'AlterPartitionReassignments'>
@@ -81,6 +87,22 @@ export const alterPartitionReassignments: Operation<AlterRequest, AlterResponse>
   }),
 }
 
+/** The cause and the remedy, for a move that `copiesLostLog`. */
+export const LOST_LOG =
+  'started without its log, and new replicas would copy that loss. Mount its volume, or accept the loss with `millrace topic elect TOPIC --unclean`'
+
+/**
+ * Whether a move to `replicas` would copy the empty log of a sole replica that has lost its own. If the lost volume returned after
+ * that, its records would only be set aside, and not served again.
+ */
+export function copiesLostLog(partition: PartitionImage, replicas: readonly number[]): boolean {
+  return hasLostLog(partition) && replicas.some((id) => !partition.replicas.includes(id))
+}
+
+export function hasLostLog({ hasUnacceptedLoss, replicas }: PartitionImage): boolean {
+  return hasUnacceptedLoss === true && replicas.length === 1
+}
+
 /**
  * Starts a reassignment to `replicas`, replacing any in progress. A replica that the replaced one added and this one
  * omits is listed as both adding and removing: it may be empty, and was not an original replica.
@@ -103,6 +125,7 @@ export function startReassignment(
   if (new Set(replicas).size < replicas.length) reject('the replica list has a duplicate broker')
   const unknown = replicas.filter((id) => !image.brokers.has(id))
   if (unknown.length > 0) reject(`there is no broker ${unknown.join(', ')}`)
+  if (copiesLostLog(partition, replicas)) reject(`its only replica ${LOST_LOG}`)
   const { addingReplicas: alreadyAdding } = partition
   const factor = partition.replicas.length - alreadyAdding.length
   if (!allowsFactorChange && replicas.length !== factor) {
@@ -132,7 +155,7 @@ export function cancelReassignment(partition: PartitionImage, rules: ElectionRul
   const eligible = [...partition.isr, ...partition.eligibleLeaderReplicas]
   const holders = rules.comparison === undefined ? eligible : candidatesOf(partition)
   const losesCopies = (ids: readonly number[]): boolean =>
-    ids.filter(isOld).length < Math.min(rules.minInsyncReplicas, replicas.length, ids.length)
+    ids.filter(isOld).length < Math.min(minIsrOf(partition, rules), replicas.length, ids.length)
   if (!eligible.some(isOld) || losesCopies(partition.isr) || losesCopies(holders)) {
     throw new Rejection(
       'INVALID_REPLICA_ASSIGNMENT',

@@ -35,6 +35,11 @@ export function countRecoveries({ nextProducerId, bucketClaim }: ClusterImage): 
   return Math.floor(nextProducerId / PRODUCER_ID_STEP) + Math.max(0, generation - 1)
 }
 
+/** Like `countRecoveries`, for the service that stores its numbers in `topic`. It also counts the elections that may have lost some. */
+export function countLosses(image: ClusterImage, topic: string): number {
+  return countRecoveries(image) + (image.topicsByName.get(topic)?.partitions[0]?.lossCount ?? 0)
+}
+
 /**
  * How far a quorum recovery or a restore advances the producer IDs of `image`. With a bucket it is twice `PRODUCER_ID_STEP`: the
  * lost metadata may have recorded one more change of the bucket's owner, which also raises `countRecoveries`. A restore advances

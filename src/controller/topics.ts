@@ -8,7 +8,7 @@
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import { TOPIC_RESOURCE, type ClusterImage } from '../metadata/cluster-image.ts'
 import { describeConfig } from '../metadata/config-codes.ts'
-import { checkTopicConfig, explainConfig } from '../metadata/config-resolution.ts'
+import { asDefault, checkTopicConfig, explainConfig } from '../metadata/config-resolution.ts'
 import { ConfigError, quote, type ConfigEntries } from '../metadata/config-table.ts'
 import {
   ITEMS_PER_REQUEST_MAX,
@@ -31,6 +31,7 @@ import {
   Rejection,
   repeated,
   SUCCESS,
+  type ControllerSettings,
   type Operation,
   type DecisionContext,
   type Outcome,
@@ -46,6 +47,14 @@ import {
 } from './placement.ts'
 import { TopicNames } from './topic-names.ts'
 import { checkRemoteConfigs } from './remote-configs.ts'
+import { MIN_INSYNC_REPLICAS, SAFE_REPLICA_COUNT } from '../base/safe-replication.ts'
+import {
+  defaultFactorOf,
+  fixedFactorOf,
+  machineCountOf,
+  minIsrOriginOf,
+  type FactorSettings,
+} from '../metadata/replication-defaults.ts'
 
 type CreateTopicsRequest = RequestOf<'CreateTopics'>
 type CreateTopicsResponse = ResponseOf<'CreateTopics'>
@@ -115,6 +124,33 @@ function withBrokerDefaults(
   }
 }
 
+function factorSettingsOf({ staticEntries, cluster, hasKafkaDefaults }: ControllerSettings): FactorSettings {
+  return {
+    given: staticEntries,
+    defaultReplicationFactor: cluster.defaultReplicationFactor,
+    hasKafkaDefaults,
+  }
+}
+
+/**
+ * Whether a topic of the request would get fewer replicas by default than it will once every known node has registered. The brokers
+ * of a new cluster register one by one, and the first can already serve.
+ */
+export function awaitsRegistrations(
+  request: CreateTopicsRequest,
+  image: ClusterImage,
+  settings: ControllerSettings,
+): boolean {
+  if (request.defaultReplicationFactor > 0 || fixedFactorOf(factorSettingsOf(settings)) !== null) return false
+  const usesDefault = request.topics.some(
+    (topic) => topic.replicationFactor === USE_DEFAULT && topic.assignments.length === 0,
+  )
+  if (!usesDefault || machineCountOf(image) >= SAFE_REPLICA_COUNT) return false
+  return (settings.nodes?.() ?? []).some(
+    ({ nodeId }) => !image.brokers.has(nodeId) && !image.dedicatedControllers.includes(nodeId),
+  )
+}
+
 /** The names, partitions and replicas that earlier topics of the same request have taken. */
 interface CreationBatch {
   readonly names: TopicNames
@@ -158,7 +194,7 @@ function create(
     topicConfigErrorCode: 0,
     numPartitions: assignments.length,
     replicationFactor: assignments[0]!.length,
-    configs: describe(config, context),
+    configs: describe(config, assignments[0]!, context),
   }
   return { topicRecords, result }
 }
@@ -224,10 +260,12 @@ function placedAssignments(
   tally: LoadTally,
 ): readonly (readonly number[])[] {
   const { image, random, settings } = context
-  const { numPartitions, defaultReplicationFactor } = settings.cluster
+  const { numPartitions } = settings.cluster
   const partitionCount = topic.numPartitions === USE_DEFAULT ? numPartitions : topic.numPartitions
   const replicationFactor =
-    topic.replicationFactor === USE_DEFAULT ? defaultReplicationFactor : topic.replicationFactor
+    topic.replicationFactor === USE_DEFAULT
+      ? defaultFactorOf(image, factorSettingsOf(settings))
+      : topic.replicationFactor
   if (replicationFactor < 1) {
     throw new Rejection(
       'INVALID_REPLICATION_FACTOR',
@@ -266,11 +304,16 @@ function tooManyPartitions(count: number): Rejection {
 
 function describe(
   config: ConfigEntries,
+  replicas: readonly number[],
   context: DecisionContext,
 ): NonNullable<CreateTopicResult['configs']> {
   const layers = [{ source: 'dynamic topic', entries: config } as const, ...layersBelowTopic(context)]
+  const isDefaultMinIsr = minIsrOriginOf(context.image) === 'default' && !config.has(MIN_INSYNC_REPLICAS)
   return topicConfigs.definitions.map((definition) => {
-    const explained = explainConfig(definition, layers)
+    const found = explainConfig(definition, layers)
+    const isSpared =
+      definition.name === MIN_INSYNC_REPLICAS && isDefaultMinIsr && replicas.length < SAFE_REPLICA_COUNT
+    const explained = isSpared ? asDefault(found, 1) : found
     const shown = describeConfig(explained, { withSynonyms: false, withDocumentation: false })
     const { name, value, readOnly, configSource, isSensitive } = shown
     return { name, value, readOnly, configSource, isSensitive }

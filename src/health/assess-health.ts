@@ -4,6 +4,7 @@
  *   unavailable   a partition has no leader or rejects acks=all, or no controller is active
  *   degraded      everything works, with fewer copies or votes than there should be; or a transaction is stuck or a segment corrupt
  */
+import { SAFE_REPLICA_COUNT } from '../base/safe-replication.ts'
 import { millraceCommand } from '../base/shell-command.ts'
 import type {
   BrokerDescription,
@@ -38,12 +39,17 @@ import { findSingleFailures } from './single-failures.ts'
 import { adviseOnSpace, type TopicConfigs } from './space-advice.ts'
 import { findUnreachableBrokers } from './unreachable-brokers.ts'
 import { statusOf, type Finding, type HealthStatus } from './finding.ts'
+import { findUpgradedReplication, type ClusterMinimum } from './upgraded-replication.ts'
 
 export interface HealthFacts {
   readonly cluster: ClusterDescription
   readonly topics: readonly TopicDescription[]
   /** Each topic's `min.insync.replicas`. For a topic that is absent, no finding or note depends on this setting. */
   readonly minInsyncReplicas: ReadonlyMap<string, number>
+  /** The topics that take their minimum from the cluster. */
+  readonly inheritingTopics?: ReadonlySet<string> | undefined
+  /** The cluster's own minimum. Absent or null if it is not known. */
+  readonly clusterMinimum?: ClusterMinimum | null | undefined
   /** Null: no quorum leader responded. Undefined: not known, or not permitted. */
   readonly quorum: QuorumDescription | null | undefined
   readonly reassignments: readonly Reassignment[]
@@ -121,7 +127,10 @@ export function assessHealth(facts: HealthFacts): Health {
       const name = `${topic}-${one.partition}`
       const adding = moving.get(name) ?? []
       const replicaCount = one.replicas.length - (balancing.has(name) ? adding.length : 0)
-      const minInsyncReplicas = Math.min(facts.minInsyncReplicas.get(topic) ?? 1, replicaCount)
+      const isDefault =
+        facts.clusterMinimum?.origin === 'default' && facts.inheritingTopics?.has(topic) === true
+      const isSpared = isDefault && one.replicas.length - adding.length < SAFE_REPLICA_COUNT
+      const minInsyncReplicas = isSpared ? 1 : Math.min(facts.minInsyncReplicas.get(topic) ?? 1, replicaCount)
       const running = one.replicas.filter((id) => runningIds.has(id))
       return { ...one, name, topic, minInsyncReplicas, adding, running }
     }),
@@ -157,6 +166,7 @@ export function assessHealth(facts: HealthFacts): Health {
     ...findRefusedIds(facts.logDirs),
     ...corruptSegments(facts, partitions),
     ...findLostLogs(topics),
+    ...findUpgradedReplication(facts.clusterMinimum, exposed),
     ...findDiskProblems(facts.logDirs, topics, facts.topicConfigs),
     ...findBucketProblems(facts.logDirs),
     ...(facts.mirrors ? findMirrorProblems(facts.mirrors) : []),

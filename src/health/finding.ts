@@ -9,6 +9,7 @@ export type FindingName =
   | 'below-min-isr'
   | 'disk-full'
   | 'under-replicated'
+  | 'low-replication'
   | 'broker-down'
   | 'broker-unreachable'
   | 'voter-silent'

@@ -20,7 +20,12 @@ import {
   type ConfigOf,
 } from './config-table.ts'
 import { throttleRateShape } from './config-throttles.ts'
-import { balancerConfigShape, excludedConfig, runtimeConfigShape } from './config-runtime.ts'
+import {
+  balancerConfigShape,
+  excludedConfig,
+  minIsrOriginConfig,
+  runtimeConfigShape,
+} from './config-runtime.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 import { topicConfigs } from './topic-config.ts'
 
@@ -38,9 +43,10 @@ export const clusterConfigShape = {
     name: 'default.replication.factor',
     min: 1,
     max: 32_767,
-    fallback: '1',
+    fallback: '3',
     update: 'read-only',
-    documentation: 'Default replication factor of new topics.',
+    documentation:
+      'Default replication factor of new topics. Unless set, it is capped at the number of brokers, with those of one `--processes` command as one.',
   }),
   autoCreateTopicsEnable: booleanConfig({
     name: 'auto.create.topics.enable',
@@ -216,6 +222,7 @@ export function brokerConfigTable(
     ...runtimeConfigShape,
     ...balancerConfigShape,
     excludedConfig,
+    minIsrOriginConfig,
     ...own,
   })
 }

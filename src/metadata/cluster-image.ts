@@ -108,6 +108,8 @@ export interface PartitionImage {
   readonly recoveryEpoch?: number
   /** From feature level 4, the leader epoch of the last accepted loss: committed records of earlier epochs may be gone. */
   readonly lossEpoch?: number
+  /** From feature level 10, for the key store and the schemas: how many elections may have lost committed records. @internal */
+  readonly lossCount?: number
   /** Set if the last leader lacked records that a follower knows to be committed, until a new leader is elected. */
   readonly isDisputed?: true
   /**

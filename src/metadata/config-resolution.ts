@@ -75,6 +75,12 @@ export function explainConfig(
   return { definition, value, source, candidates }
 }
 
+/** Reports `value` as the setting's default, where the state of the cluster decides it. */
+export function asDefault({ definition }: ExplainedConfig, value: number): ExplainedConfig {
+  const own = { value: String(value), source: 'default' } as const
+  return { definition, ...own, candidates: [{ name: definition.name, ...own }] }
+}
+
 function namesIn(
   definition: ConfigDefinition<unknown>,
   source: ConfigSource,

@@ -1,4 +1,5 @@
 /** Settings of the log cleaner, producers, tiered storage and the balancer. From feature level 3 they can be changed at run time. */
+import { MIN_ISR_ORIGIN, MIN_ISR_ORIGINS } from '../base/safe-replication.ts'
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf, type ClusterImage } from './cluster-image.ts'
 import { brokerLayers, resolveConfigs } from './config-resolution.ts'
 import {
@@ -7,6 +8,7 @@ import {
   INT64_MAX,
   intConfig,
   longConfig,
+  wordConfig,
   type ConfigEntries,
   type ConfigOf,
 } from './config-table.ts'
@@ -124,6 +126,14 @@ export const excludedConfig = booleanConfig({
   name: 'balancer.exclude',
   fallback: 'false',
   documentation: 'Whether the balancer empties this broker. It can only be set at run time, for one broker.',
+})
+
+export const minIsrOriginConfig = wordConfig({
+  name: MIN_ISR_ORIGIN,
+  words: MIN_ISR_ORIGINS,
+  fallback: 'file',
+  documentation:
+    "Where the cluster's min.insync.replicas came from. The controller maintains it, and raises the minimum only for `file` and `default`. Reset it to undo `operator`.",
 })
 
 export function isExcluded(image: ClusterImage, brokerId: number): boolean {

@@ -19,6 +19,9 @@ export const FLOOR_LEVEL = 9
 /** The level that this release adds: users' topics that have the name of an internal topic. */
 export const LATEST_VERSION_LEVEL = 10
 
+/** The level from which replication follows the size of the cluster (replication-defaults.ts), and partitions have a `lossCount`. */
+export const DURABLE_DEFAULTS_LEVEL = 10
+
 /** The levels below `FLOOR_LEVEL` that change the meaning of stored data. */
 export const FormerLevel = {
   /** Elections compare the logs of the last eligible replicas. */

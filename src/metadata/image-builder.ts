@@ -19,7 +19,13 @@ import {
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
-import { FEATURES, FormerLevel, isVersionFinalized, MILLRACE_VERSION } from './features.ts'
+import {
+  DURABLE_DEFAULTS_LEVEL,
+  FEATURES,
+  FormerLevel,
+  isVersionFinalized,
+  MILLRACE_VERSION,
+} from './features.ts'
 import { makeDelta, type ImageDelta } from './image-delta.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 import { MetadataError } from './metadata-error.ts'
@@ -33,7 +39,13 @@ import {
   type RemoteLogImage,
 } from './remote-logs.ts'
 import type { ShardedMapDraft } from './sharded-map.ts'
-import { findTopicNameProblem, LEVEL_3_TOPICS, topicCollisionKey } from './topic-name.ts'
+import {
+  findTopicNameProblem,
+  LEVEL_3_TOPICS,
+  topicCollisionKey,
+  KEYS_TOPIC,
+  SCHEMAS_TOPIC,
+} from './topic-name.ts'
 import { SecurityBuilder } from './security-image.ts'
 import { MirrorState, type MirroredTopic } from '../protocol/messages/mirrors.ts'
 
@@ -287,7 +299,16 @@ export class ImageBuilder {
     const before = topic.partitions[record.partitionId]
     if (before === undefined) throw invalid(`there is no partition ${record.partitionId} of ${topic.name}`)
     const tracksRecovery = isVersionFinalized({ features: this.#features }, FormerLevel.LOG_COMPARISON)
-    topic.partitions[record.partitionId] = changePartition(topic.name, before, record, tracksRecovery)
+    const countsLosses =
+      (topic.name === KEYS_TOPIC || topic.name === SCHEMAS_TOPIC) &&
+      isVersionFinalized({ features: this.#features }, DURABLE_DEFAULTS_LEVEL)
+    topic.partitions[record.partitionId] = changePartition(
+      topic.name,
+      before,
+      record,
+      tracksRecovery,
+      countsLosses,
+    )
   }
 
   #removeTopic({ topicId }: RecordOfKind<'removeTopic'>): void {

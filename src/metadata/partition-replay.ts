@@ -35,6 +35,7 @@ export function newPartition(topicName: string, record: RecordOfKind<'partition'
     lastKnownEligibleLeaders: record.lastKnownElr ?? [],
     ...(record.recoveryEpoch < 0 ? {} : { recoveryEpoch: record.recoveryEpoch }),
     ...(record.lossEpoch < 0 ? {} : { lossEpoch: record.lossEpoch }),
+    ...(record.lossCount > 0 ? { lossCount: record.lossCount } : {}),
     ...(record.isDisputed ? { isDisputed: true } : {}),
     ...(record.commitPoints[0] === undefined ? {} : { commitPoint: record.commitPoints[0] }),
     ...(record.verifiedReplicas.length === 0 ? {} : { verifiedReplicas: record.verifiedReplicas }),
@@ -45,6 +46,7 @@ export function newPartition(topicName: string, record: RecordOfKind<'partition'
 
 /**
  * @param tracksRecovery - Whether the feature level has `recoveryEpoch`.
+ * @param countsLosses - Whether the partition has a `lossCount`.
  * @throws {MetadataError} `METADATA_RECORD_INVALID`.
  */
 export function changePartition(
@@ -52,6 +54,7 @@ export function changePartition(
   before: PartitionImage,
   change: RecordOfKind<'partitionChange'>,
   tracksRecovery = false,
+  countsLosses = false,
 ): PartitionImage {
   const changesLeader = change.leader !== LEADER_UNCHANGED
   const replicas = change.replicas ?? before.replicas
@@ -62,6 +65,7 @@ export function changePartition(
   const beginsRecovery = tracksRecovery && isRecovering && change.leader >= 0
   const recoveryEpoch = beginsRecovery ? before.leaderEpoch + 1 : before.recoveryEpoch
   const lossEpoch = change.lossEpoch < 0 ? before.lossEpoch : change.lossEpoch
+  const lossCount = (before.lossCount ?? 0) + Number(countsLosses && change.lossEpoch > before.leaderEpoch)
   const isDisputed = change.leader < 0 && (change.isDisputed || before.isDisputed === true)
   const hasUnacceptedLoss =
     change.unacceptedLoss === 0 ? before.hasUnacceptedLoss === true : change.unacceptedLoss > 0
@@ -80,6 +84,7 @@ export function changePartition(
     lastKnownEligibleLeaders: change.lastKnownElr ?? before.lastKnownEligibleLeaders,
     ...(recoveryEpoch === undefined ? {} : { recoveryEpoch }),
     ...(lossEpoch === undefined ? {} : { lossEpoch }),
+    ...(lossCount > 0 ? { lossCount } : {}),
     ...(isDisputed ? { isDisputed } : {}),
     ...proofsAfter(before, change),
     ...(hasUnacceptedLoss ? { hasUnacceptedLoss } : {}),

@@ -116,6 +116,7 @@ export const PartitionRecord = message(
     hasUnacceptedLoss: bool({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: false }),
     verifiedReplicas: array(int32(), { versions: '2+', tag: OWN_TAG_FIRST + 5 }),
     origins: array(copyOriginStruct, { versions: '2+', tag: OWN_TAG_FIRST + 6 }), // at most one
+    lossCount: int32({ versions: '2+', tag: OWN_TAG_FIRST + 7, fallback: 0 }), // from feature level 10
   },
 )
 

@@ -161,6 +161,7 @@ function partitionRecord(
     lastKnownElr: orNull(partition.lastKnownEligibleLeaders),
     recoveryEpoch: partition.recoveryEpoch ?? -1,
     lossEpoch: partition.lossEpoch ?? -1,
+    lossCount: partition.lossCount ?? 0,
     isDisputed: partition.isDisputed === true,
     commitPoints: partition.commitPoint === undefined ? [] : [partition.commitPoint],
     verifiedReplicas: partition.verifiedReplicas ?? [],

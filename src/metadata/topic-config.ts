@@ -130,7 +130,7 @@ export const topicConfigs = new ConfigTable('topic', {
       failSafe: '32767',
       synonyms: ['min.insync.replicas'],
       documentation:
-        'Minimum ISR size for a write with acks=all. A value above the replication factor acts as that factor, and health notes it.',
+        'Minimum ISR size for a write with acks=all. Unless set, it is 2 for a partition with three replicas on three machines. A value above the replication factor acts as that factor, and health notes it.',
     }),
   ),
   messageTimestampType: used(

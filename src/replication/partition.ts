@@ -320,6 +320,11 @@ export class Partition {
     if (align !== null) void this.#runTruncation(() => align().finally(() => this.#clampHighWatermark()))
   }
 
+  /** The minimum ISR that applies to this partition, which can be below its topic's. */
+  get minInsyncReplicas(): number {
+    return this.#minInsyncReplicas
+  }
+
   /** Applies `min.insync.replicas` from an image in which the partition's state is unchanged. */
   updateMinInsyncReplicas(minInsyncReplicas: number): void {
     this.#minInsyncReplicas = minInsyncReplicas

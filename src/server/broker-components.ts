@@ -123,6 +123,7 @@ export class BrokerComponents {
       cluster: config,
       isCaseInsensitive: logs.isCaseInsensitive,
       staticEntries: config.given,
+      hasKafkaDefaults: config.hasKafkaDefaults,
       nodes: () => features.nodes(),
       startsProducerIdsAtRandom: config.startsProducerIdsAtRandom,
       internalTopicGoal: (name) =>

@@ -9,7 +9,7 @@ import { ApiTable } from '../broker/handlers/api-table.ts'
 import { nodeApis } from '../broker/handlers/node-apis.ts'
 import type { ServicePorts } from '../broker/service-ports.ts'
 import type { NodeParts, Service, ServiceDefinition } from '../broker/service.ts'
-import { countRecoveries } from '../controller/recovered-image.ts'
+import { countLosses } from '../controller/recovered-image.ts'
 import type { Env } from '../env/index.ts'
 import type { ClientApiName } from '../protocol/apis.ts'
 
@@ -59,9 +59,10 @@ function setOf(definitions: readonly Listed[]): ServiceSet {
       const parts = {} as ServicePorts
       const services = definitions.map((definition) => {
         const sources = { ...node, ...parts }
+        const topic = definition.topic?.(node.config).name ?? ''
         const service =
           definition.recovery === 'skips a range'
-            ? definition.create(env, sources, () => countRecoveries(node.image()))
+            ? definition.create(env, sources, () => countLosses(node.image(), topic))
             : definition.create(env, sources)
         Object.assign(parts, service.parts)
         return service

@@ -151,6 +151,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
         openedEndOffset: (opened < -1 ? applied : opened) + 1,
         disk: { isStalled: request.isDiskStalled, syncMs: request.diskSyncMs },
         reach: { reachableIds: request.reachableBrokers, unreachableIds: request.unreachableBrokers },
+        minInsyncReplicas: request.minInsyncReplicas,
         wantsFence: request.wantFence,
         wantsShutdown: request.wantShutDown,
       })

@@ -454,6 +454,7 @@ export class Membership {
       openedMetadataOffset: openedEndOffset() - 1,
       isDiskStalled: isStalled,
       diskSyncMs: syncMs,
+      minInsyncReplicas: this.#options.registration.minInsyncReplicas,
       reachableBrokers: [...reachableIds],
       unreachableBrokers: [...unreachableIds],
       wantFence: false,

@@ -27,7 +27,7 @@ const UNANIMOUS_START_MS_MAX = 3000
 
 /**
  * The kinds of metadata records that a cluster writes without any client request, and that therefore do not show that it has been
- * used. The record of the initial `min.insync.replicas` is treated the same way.
+ * used. The records of the initial `min.insync.replicas` and its origin are treated the same way.
  */
 const UNUSED_KINDS: ReadonlySet<MetadataRecordKind> = new Set([
   'featureLevel',
@@ -97,7 +97,7 @@ export function clusterFacts(
 
 function isUnused(image: ClusterImage): boolean {
   for (const record of snapshotRecords(image)) {
-    const isInitial = record.kind === 'config' && record.name === 'min.insync.replicas'
+    const isInitial = record.kind === 'config' && record.name.startsWith('min.insync.replicas')
     if (!isInitial && !UNUSED_KINDS.has(record.kind)) return false
   }
   return true

@@ -10,6 +10,7 @@ import { SECURITY_PROTOCOLS, isEveryAddress, type BoundListener } from '../confi
 import type { Endpoint } from '../../raft/voter-set.ts'
 import type { MembershipOptions } from './membership.ts'
 import type { Address } from './node-address.ts'
+import { fixedMinIsrOf } from '../../metadata/replication-defaults.ts'
 
 /**
  * The endpoints at which other nodes reach this one. A listener on a wildcard address is left out if it
@@ -30,7 +31,7 @@ export function advertisedAddresses(listeners: readonly BoundListener[]): readon
 
 /** @param random - Generates the incarnation ID. */
 export function registrationOf(
-  config: Pick<BrokerConfig, 'nodeId' | 'rack' | 'given' | 'isDedicatedController'>,
+  config: Pick<BrokerConfig, 'nodeId' | 'rack' | 'given' | 'isDedicatedController' | 'hasKafkaDefaults'>,
   { clusterId, directoryId }: Pick<LogManager, 'clusterId' | 'directoryId'>,
   listeners: readonly BoundListener[],
   random: Random,
@@ -39,7 +40,7 @@ export function registrationOf(
   const { isDedicatedController = false } = config
   return {
     isDedicatedController,
-    minInsyncReplicas: Number(config.given.get('min.insync.replicas') ?? 0),
+    minInsyncReplicas: fixedMinIsrOf(config),
     brokerId: config.nodeId,
     clusterId,
     incarnationId: random.uuid(),

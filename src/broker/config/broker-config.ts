@@ -43,7 +43,7 @@ import { checkGateway } from './gateway-settings.ts'
 import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
-import { excludedConfig } from '../../metadata/config-runtime.ts'
+import { excludedConfig, minIsrOriginConfig } from '../../metadata/config-runtime.ts'
 import { containerSettings, reportMountedSettings } from './container-conventions.ts'
 import { isKafkaDirectory, kafkaDirectoryProblem } from './kafka-directory.ts'
 import { findStartProblems } from './start-problems.ts'
@@ -69,7 +69,7 @@ export interface BrokerConfig
   readonly literalDataDirectory: string | null
   /** True if the bootstrap users come from a container image's JAAS file or variables, and not from a setting. @internal */
   readonly hasImageUsers?: boolean
-  /** `--kafka-env`: what Kafka's images leave open by default need not be written out. @internal */
+  /** `--kafka-env`: Kafka's defaults apply, and what they leave open need not be written out. @internal */
   readonly hasKafkaDefaults?: boolean
   /** The reasons to refuse a start that lie in variables and volumes, and not in the settings. @internal */
   readonly sourceRefusals?: readonly string[]
@@ -168,6 +168,8 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   const excluded = given.get(excludedConfig.name)
   if (excluded !== undefined)
     report.reject(excluded, 'it can only be set at run time. Use `millrace broker config`')
+  const origin = given.get(minIsrOriginConfig.name)
+  if (origin !== undefined) report.reject(origin, 'the controller maintains it. Remove it')
   checkScaledDefaults(given, report)
   const lockout = findLockout(typed)
   if (lockout !== null) report.add(new ConfigError('CONFIG_INVALID', 'max.connections.per.ip', lockout))

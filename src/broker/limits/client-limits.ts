@@ -26,6 +26,7 @@ import { excessBytes, largePartitions, memoryPartitions } from './partition-stat
 import { UnsentResponses } from './unsent-responses.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+import { defaultFactorOf } from '../../metadata/replication-defaults.ts'
 
 /** The heap limit to assume if none is reported, as on simulated machines. It is Node's limit on a 64-bit machine with enough memory. */
 const DEFAULT_HEAP_BYTES = 4 * 1024 ** 3
@@ -191,7 +192,7 @@ export class ClientLimits {
     const growth = metadataGrowth[api](request, {
       image: image(),
       defaultCount: config.numPartitions,
-      defaultFactor: config.defaultReplicationFactor,
+      defaultFactor: defaultFactorOf(image(), config),
     })
     const result = this.#metadata.admit(context.principal, access, growth, call)
     if (typeof result !== 'string') return result

@@ -45,6 +45,7 @@ import { ReplicaLogs, type LogFaults } from './replica-logs.ts'
 import { hasSuccessor, isDamaged, isLedWithout, isLossAccepted } from './replica-status.ts'
 import { ReplicationThrottles } from './replication-throttles.ts'
 import { isCopy, mirrorRulesOf } from '../../metadata/mirrored-topics.ts'
+import { defaultMinIsr, hasDefaultMinIsr } from '../../metadata/replication-defaults.ts'
 
 /** The most logs of a deleted topic that are removed concurrently. It is well below the limit of the log manager's queue. */
 const REMOVALS_MAX = 1000
@@ -285,7 +286,7 @@ export class PartitionRegistry {
         partition.log.updateConfig(this.#options.toLogConfig(config))
         this.#options.logs.maintenance.loweredRetention.reconfigured(partition.log, before)
         const state = this.#imageOf(partition)
-        const minIsr = this.#minIsrOf(config, state)
+        const minIsr = this.#minIsrOf(partition.topic, config, state)
         partition.updateMinInsyncReplicas(minIsr)
         if (partition.commitPoints.isDue) this.#options.onLeaderless?.()
         this.#throttles.attach(partition, config, state, minIsr)
@@ -421,14 +422,16 @@ export class PartitionRegistry {
     ]
   }
 
-  #minIsrOf({ minInsyncReplicas }: TopicConfig, state: PartitionImage | undefined): number {
-    return state !== undefined && isBalancing(this.#image, state)
+  #minIsrOf(topic: string, { minInsyncReplicas }: TopicConfig, state: PartitionImage | undefined): number {
+    if (state === undefined) return minInsyncReplicas
+    if (hasDefaultMinIsr(this.#image, topic)) return defaultMinIsr(minInsyncReplicas, state)
+    return isBalancing(this.#image, state)
       ? minIsrWhileBalancing(minInsyncReplicas, state)
       : minInsyncReplicas
   }
 
   #update(partition: Partition, state: PartitionImage, { config }: ServedTopic): void {
-    const minIsr = this.#minIsrOf(config, state)
+    const minIsr = this.#minIsrOf(partition.topic, config, state)
     this.#throttles.attach(partition, config, state, minIsr)
     const whenChanged = partition.update(state, minIsr)
     if (whenChanged === undefined) this.#assign(partition)

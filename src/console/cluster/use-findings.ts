@@ -12,6 +12,8 @@ import { describeEach } from '../session/describe-each.ts'
 import { READ, useSession } from '../session/session.ts'
 import { isUnderReplicated } from './partitions.ts'
 import { useLogDirsQuery, useQuorum } from './queries.ts'
+import { SAFE_REPLICA_COUNT } from '../../base/safe-replication.ts'
+import { readClusterMinimum } from '../../health/upgraded-replication.ts'
 
 const QUEUE_POLL_MS = 10_000
 const MIRROR_POLL_MS = 10_000
@@ -55,6 +57,12 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     placeholderData: keepPreviousData,
     queryFn: () => readMinimums(admin, replicated),
   })
+  const clusterMinimum = useQuery({
+    queryKey: ['health-cluster-minimum'],
+    enabled: cluster.brokers.length >= SAFE_REPLICA_COUNT,
+    refetchInterval: CONFIG_POLL_MS,
+    queryFn: () => readClusterMinimum(admin, cluster.brokers, [], READ).catch(() => null),
+  })
   const queues = useQuery({
     queryKey: ['health-queues'],
     refetchInterval: QUEUE_POLL_MS,
@@ -91,6 +99,7 @@ export function useFindings(cluster: ClusterDescription, topics: readonly TopicD
     topics,
     quorum: hasNoController ? null : quorum.data,
     minInsyncReplicas: new Map([...(allMinimums.data ?? []), ...(replication.data?.minimums ?? [])]),
+    clusterMinimum: clusterMinimum.data,
     reassignments: replication.data?.reassignments ?? [],
     balancerMoves: replication.data?.balancerMoves,
     ...(logDirs.data ?? { logDirs: [] }),

@@ -12,6 +12,7 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import { isAvailable } from '../elections.ts'
 import { machineOf } from '../failure-domains.ts'
 import { Rejection } from '../operation.ts'
+import { copiesLostLog, LOST_LOG } from '../reassignments.ts'
 
 export type BalanceGoal = Pick<BalanceRun, 'excludedBrokers' | 'minReplicationFactor' | 'allowSharedRacks'>
 export type Move = BalanceRun['moves'][number]
@@ -118,6 +119,8 @@ export function planCluster(
     for (const id of to) addLoad(rows.get(id)?.after, id === to[0], sizeBytes)
     const isElectionDue = state.leader !== to[0] && mayElect(image, state, to[0]!) && !isMoving(state)
     if (isSameList(from, to) && !isElectionDue) continue
+    if (copiesLostLog(state, to))
+      throw refusal('INVALID_REPLICA_ASSIGNMENT', `the only replica of ${topic}-${partitionId} ${LOST_LOG}`)
     if (!goal.allowSharedRacks && !isInternalTopic(topic))
       checkRacks(image, `${topic}-${partitionId}`, from, to)
     moves.push({

@@ -26,7 +26,7 @@ import { BALANCE_STATES } from '../../protocol/messages/balance-cluster.ts'
 import { electionRules, isAvailable, isHealthy } from '../elections.ts'
 import { Rejection, type DecisionContext } from '../operation.ts'
 import { changeOf, type PartitionTarget } from '../partition-change.ts'
-import { cancelReassignment, startReassignment } from '../reassignments.ts'
+import { cancelReassignment, copiesLostLog, startReassignment } from '../reassignments.ts'
 import { finalReplicas, isMoving, isSameList, type BalanceGoal, type Move } from './cluster-plan.ts'
 
 const RUNNING = BALANCE_STATES.indexOf('running')
@@ -94,6 +94,7 @@ export function advanceRun(
     const partition = partitionOf(image, move)
     // Drop the move if the partition has been deleted or reassigned since it was planned. The next plan covers the partition.
     if (partition === undefined || !isSameList(finalReplicas(partition), move.from)) return false
+    if (copiesLostLog(partition, move.to)) return false
     if (changes.has(move) || !isReady(image, partition, move)) return true
     changes.add(move, startReassignment(partition, move.to, image))
     slots.take(move)

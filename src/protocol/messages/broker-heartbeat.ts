@@ -26,6 +26,8 @@ export const BrokerHeartbeatRequest = message(
     // Millrace extensions: the results of this broker's probes of the other live brokers, if it is probing.
     reachableBrokers: array(int32(), { versions: '1+', tag: OWN_TAG_FIRST + 3, ignorable: true }),
     unreachableBrokers: array(int32(), { versions: '1+', tag: OWN_TAG_FIRST + 4, ignorable: true }),
+    // The broker's explicit `min.insync.replicas`, or 0. A new controller has not seen the registration.
+    minInsyncReplicas: int32({ versions: '1+', tag: OWN_TAG_FIRST + 5, ignorable: true, fallback: 0 }),
   },
 )
 export type BrokerHeartbeatRequest = Infer<typeof BrokerHeartbeatRequest>

@@ -163,7 +163,8 @@ export class PartitionUploader {
       return () => this.#commit(RemoteLogStep.OPEN, opened)
     }
     if (remote.isLoading) {
-      if (partition.leaderState!.committableOffset(config.minInsyncReplicas) < remote.endOffset) return null
+      if (partition.leaderState!.committableOffset(partition.minInsyncReplicas) < remote.endOffset)
+        return null
       const step = remote.manifest === '' ? RemoteLogStep.REMOVE : RemoteLogStep.UPDATE
       return () => this.#commit(step, { ...remote, version: remote.version + 1, isLoading: false })
     }

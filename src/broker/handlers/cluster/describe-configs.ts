@@ -22,9 +22,11 @@ import { describeConfig } from '../../../metadata/config-codes.ts'
 import { groupConfigs, groupLayers } from '../../../metadata/config-groups.ts'
 import {
   brokerLayers,
+  asDefault,
   explainConfig,
   topicLayers,
   type ConfigLayer,
+  type ExplainedConfig,
 } from '../../../metadata/config-resolution.ts'
 import { quote, type ConfigTable } from '../../../metadata/config-table.ts'
 import { THROTTLE_RATE_KEYS } from '../../../metadata/config-throttles.ts'
@@ -41,6 +43,9 @@ import { BY_STATE, CONFIG_LIST_BYTES } from '../api-limits.ts'
 import { READ_ONLY, type ApiDeclaration } from '../api-declaration.ts'
 import { keystoreDefinition } from '../../../metadata/config-keystores.ts'
 import { storedKeystores } from '../../config/dynamic-keystores.ts'
+import { MIN_INSYNC_REPLICAS, MIN_ISR_ORIGIN } from '../../../base/safe-replication.ts'
+import { DURABLE_DEFAULTS_LEVEL, isVersionFinalized } from '../../../metadata/features.ts'
+import { defaultFactorOf, defaultMinIsr, hasDefaultMinIsr } from '../../../metadata/replication-defaults.ts'
 
 type Request = DescribeConfigsRequest
 type ResourceRequest = Request['resources'][number]
@@ -115,9 +120,15 @@ function describe(
   if ('error' in found) return answer(resource, found.error, found.message)
   const stores =
     resource.resourceType === BROKER_RESOURCE ? storedKeystores(image, services.config.nodeId).keys() : []
+  // The origin describes this cluster alone, so it is left out of the listings from which tools copy settings.
+  const showsOrigin =
+    keys?.includes(MIN_ISR_ORIGIN) === true && isVersionFinalized(image, DURABLE_DEFAULTS_LEVEL)
   const configs = [...found.table.definitions, ...Array.from(stores, keystoreDefinition)]
     .filter(isRequested)
-    .map((definition) => explainConfig(definition, found.layers))
+    .filter(({ name }) => name !== MIN_ISR_ORIGIN || showsOrigin)
+    .map((definition) =>
+      withDerivedDefault(explainConfig(definition, found.layers), services, image, resource),
+    )
     .filter(({ source }) => !found.onlyDynamic || source === 'dynamic default broker')
     .filter(
       ({ source, definition: { name } }) =>
@@ -133,6 +144,29 @@ function describe(
       }),
     )
   return { ...answer(resource, 'NONE', null), configs }
+}
+
+/** Reports the replication that applies where the size of the cluster or of the topic decides it. */
+function withDerivedDefault(
+  explained: ExplainedConfig,
+  { config }: BrokerServices,
+  image: ClusterImage,
+  { resourceType, resourceName }: ResourceRequest,
+): ExplainedConfig {
+  const { name } = explained.definition
+  if (name === 'default.replication.factor' && explained.source === 'default')
+    return asDefault(explained, defaultFactorOf(image, config))
+  if (name !== MIN_INSYNC_REPLICAS) return explained
+  if (resourceType === BROKER_RESOURCE) {
+    // Show the 1 of `--kafka-env` as a setting of this broker, so that health does not ask for more.
+    if (config.hasKafkaDefaults !== true || config.given.has(name)) return explained
+    const own = { name, value: '1', source: 'static broker' } as const
+    return { ...explained, candidates: explained.candidates.toSpliced(-1, 0, own) }
+  }
+  if (!hasDefaultMinIsr(image, resourceName)) return explained
+  const stored = Number(explained.value)
+  const { partitions } = image.topicsByName.get(resourceName)!
+  return partitions.some((one) => defaultMinIsr(stored, one) === stored) ? explained : asDefault(explained, 1)
 }
 
 type Located =

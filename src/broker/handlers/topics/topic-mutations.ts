@@ -5,6 +5,7 @@ import { PARTITIONS_PER_TOPIC_MAX } from '../../../metadata/limits.ts'
 import type { BrokerServices, Handler, RequestContext } from '../../services.ts'
 import { askController, askControllerToGrow } from '../controller-requests.ts'
 import { topicCollisionKey } from '../../../metadata/topic-name.ts'
+import { fixedFactorOf } from '../../../metadata/replication-defaults.ts'
 
 const THROTTLED = outcomeOf(
   'THROTTLING_QUOTA_EXCEEDED',
@@ -15,7 +16,7 @@ const THROTTLED = outcomeOf(
 export const STRICT_SINCE_VERSION = { CreateTopics: 6, CreatePartitions: 3, DeleteTopics: 5 } as const
 
 export const handleCreateTopics: Handler<'CreateTopics'> = async (services, request, context) => {
-  const { given, numPartitions, defaultReplicationFactor } = services.config
+  const { given, numPartitions } = services.config
   const charges = new Charges(services, context, 'CreateTopics')
   const topics = request.topics.filter(
     (topic) =>
@@ -28,7 +29,7 @@ export const handleCreateTopics: Handler<'CreateTopics'> = async (services, requ
   )
   const defaults = {
     defaultPartitions: given.has('num.partitions') ? numPartitions : 0,
-    defaultReplicationFactor: given.has('default.replication.factor') ? defaultReplicationFactor : 0,
+    defaultReplicationFactor: fixedFactorOf(services.config) ?? 0,
   }
   const response = await askControllerToGrow('CreateTopics')(
     services,
