@@ -1,5 +1,5 @@
 /**
- * Raises the cluster's stored `min.insync.replicas` to the value that the nodes' settings ask for (faults.md R27).
+ * Raises the cluster's stored `min.insync.replicas` to the value that the nodes' settings ask for.
  *
  * Invariants:
  * - It never lowers the minimum of a partition, so no ELR changes.

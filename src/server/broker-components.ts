@@ -74,6 +74,8 @@ export interface BrokerResources {
   readonly features: FeatureSupport
   /** Null for a standalone broker. */
   readonly peers: Peers | null
+  /** Whether the cluster's brokers share this process. */
+  readonly isInProcess: boolean
 }
 
 export class BrokerComponents {

@@ -57,7 +57,7 @@ import type { ScrapeSample } from '../broker/http/scrape-sampler.ts'
 import { mayHaveLost } from '../broker/partitions/kept-data.ts'
 import { describeReplicasBehind } from '../broker/partitions/replicas-behind.ts'
 import { clusterFacts, quorumOptions } from '../broker/cluster/quorum-options.ts'
-import { awaitObserver } from '../broker/cluster/sole-voter.ts'
+import { awaitFormerQuorum, awaitObserver } from '../broker/cluster/sole-voter.ts'
 import { removeDeletedLogs, setStraysAside } from '../broker/partitions/stray-logs.ts'
 import { SERVICES } from './services.ts'
 import type { GatedHttpService, HttpService } from '../broker/service.ts'
@@ -283,6 +283,7 @@ export class Broker {
         listeners,
         counters,
         peers,
+        isInProcess,
         features,
       })
       broker = started
@@ -476,6 +477,8 @@ export class Broker {
     await controller.start()
     if (peers !== null)
       await awaitObserver(this.#env.clock, quorum, controller.image, this.#config.quorumFetchTimeoutMs)
+    if (peers !== null && !this.#resources.isInProcess)
+      await awaitFormerQuorum(this.#env.clock, quorum, controller.image, this.#config)
     await membership.join()
     const checkAcls = (): void => {
       if (refusesOpenStart === true) checkStoredAcls(this.#config, controller.image.acls.byPattern.size > 0)

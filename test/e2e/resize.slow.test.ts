@@ -94,7 +94,7 @@ it(
       for (const [, id] of line.matchAll(/Stop broker (\d) now/g)) void nodes.get(Number(id))!.stop()
     })
     expect(await loads()).toEqual([2, 3, 4].map((id) => [id, 15, 5]))
-    await run('cluster config -c min.insync.replicas=2')
+    expect((await run('cluster config')).out).toMatch(/^min.insync.replicas\t2\t/m)
     expect(await run('cluster health')).toMatchObject({ err: '' })
     for (const id of [2, 3, 4]) {
       await nodes.get(id)!.kill()

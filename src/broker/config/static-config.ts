@@ -378,7 +378,7 @@ export const staticConfigShape = {
     fallback: 'false',
     update: 'read-only',
     documentation:
-      'Whether voters without metadata found a new, empty cluster although another node holds metadata. That node keeps it and does not join.',
+      'Whether voters without metadata found a new, empty cluster although another node holds metadata. That node keeps it and does not join. A sole voter then does not wait for a former quorum either.',
   }),
   metadataSnapshotBytes: longConfig({
     name: 'metadata.log.max.record.bytes.between.snapshots',
