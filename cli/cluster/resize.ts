@@ -18,7 +18,6 @@ import { getBroker } from './cluster-view.ts'
 import { votersLeft } from './quorum-voters.ts'
 import { countMachines, MIN_ISR_ORIGIN, SAFE_REPLICA_COUNT } from '../../src/base/safe-replication.ts'
 import { readClusterMinimum } from '../../src/health/upgraded-replication.ts'
-import { PARTITIONS_PER_REQUEST } from '../topic/topic-elect.ts'
 
 interface GrowOptions extends RunOptions {
   readonly yes?: boolean
@@ -28,6 +27,7 @@ interface GrowOptions extends RunOptions {
 /** How long `grow` waits for the controller to raise the minimum, in ms. It checks twice a second. */
 const MINIMUM_WAIT_MS = 10_000
 const POLL_MS = 100
+const PARTITIONS_PER_REQUEST = 1000
 
 export function growCommand(context: Context): Command {
   const command = new Command('grow')

@@ -25,7 +25,7 @@ interface ElectedRow extends ElectionResult {
   readonly leader: number | null
 }
 
-export const PARTITIONS_PER_REQUEST = 1000
+const PARTITIONS_PER_REQUEST = 1000
 /** How long an elected replica may take to open its log. A broker retries a corrupt one every 5 s. */
 const LEADER_WAIT_MS = 15_000
 const POLL_MS = 250

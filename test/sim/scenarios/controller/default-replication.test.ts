@@ -69,11 +69,11 @@ it('creates with one of three down, and needs two in sync only of three replicas
   await cluster.createTopic('one', { assignments: [[1]] })
   await cluster.createTopic('two', { assignments: [[1, 2]] })
   await cluster.createTopic('strict', { assignments: [[1, 2]], configs: { [MINIMUM]: '2' } })
-  await cluster.end(cluster.host(3), 'close')
+  await cluster.run(cluster.end(cluster.host(3), 'close'))
   await cluster.createTopic('three')
   expect(cluster.partition('three').replicas).toHaveLength(3)
   expect(await isWritable('three')).toBe(true)
-  await cluster.end(cluster.host(2), 'close')
+  await cluster.run(cluster.end(cluster.host(2), 'close'))
   for (const [topic, minimum] of Object.entries({ one: 1, two: 1, strict: 2, three: 2 })) {
     expect(await read('topic', topic), topic).toBe(minimum)
     expect(await isWritable(topic), topic).toBe(minimum === 1)
