@@ -74,7 +74,7 @@ export function findMinIsrChange(
 /** @returns Null while a running broker has not reported its setting. A broker that has stayed down has no say. */
 function findGoal(
   image: ClusterImage,
-  { staticEntries, hasKafkaDefaults }: ControllerSettings,
+  { staticEntries }: ControllerSettings,
   given: GivenMinimums,
 ): MinIsrGoal | null {
   const brokers = [...image.brokers.values()]
@@ -82,10 +82,8 @@ function findGoal(
   const values = brokers.flatMap(({ id }) => given.get(id) ?? [])
   if (values.length === 0) return null
   // A dedicated controller without the setting follows its brokers.
-  const own = staticEntries.has(MIN_INSYNC_REPLICAS)
-    ? [fixedMinIsrOf({ given: staticEntries, hasKafkaDefaults })]
-    : []
-  return minIsrGoalOf([...values, ...own], machineCountOf(image))
+  const own = fixedMinIsrOf({ given: staticEntries })
+  return minIsrGoalOf(own > 0 ? [...values, own] : values, machineCountOf(image))
 }
 
 function isReplicated(image: ClusterImage): boolean {

@@ -149,7 +149,7 @@ it('runs Kafka’s layout with a dedicated controller, and its plan files with a
     })
   }
   const { run, attempt } = commandAt(`127.0.0.1:${ports[1]}`)
-  await run('topic create orders --partitions 2')
+  await run('topic create orders --partitions 2 --replication-factor 1')
   await run('consume orders --group billing --exit-at-end')
   expect(JSON.parse((await run('cluster describe -o json')).out)).toMatchObject({
     controllerId: 1,

@@ -37,6 +37,12 @@ const ELSEWHERE: Readonly<Record<string, readonly Test[]>> = {
     'Full disk with a compacted topic: the last resort frees the disks',
   ),
   'no-controller': [QUORUM],
+  'low-replication': [
+    [
+      'sim/scenarios/controller/default-replication.test.ts',
+      'an upgraded cluster keeps its minimum until its origin is set to $choice',
+    ],
+  ],
   'broker-down': [
     [
       'sim/scenarios/raft/restored-volumes.test.ts',

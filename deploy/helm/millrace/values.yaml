@@ -165,6 +165,7 @@ networkPolicy:
 
 httpGateway:
   # Produce by HTTP POST, and server-sent events, on the client port. List your pages in `settings`, as websocket.origins.
+  # Without logins, also list its topics there, as http.gateway.post.topics and http.gateway.stream.topics.
   enabled: false
 
 # Broker settings by name, such as log.retention.hours: 72. They appear in the pod spec, so secrets are refused: pass those in extraEnv.

@@ -36,11 +36,11 @@ export async function awaitFormerQuorum(
   image: ClusterImage,
   config: BrokerConfig,
 ): Promise<void> {
-  const { nodeId, quorumVoters, given, forcesQuorumBootstrap, keepsKafkaDefaults } = config
+  const { nodeId, quorumVoters, given, forcesQuorumBootstrap, hasKafkaDefaults } = config
   const isAlone = quorumVoters.length === 1 && quorumVoters[0]!.nodeId === nodeId
   // Judge by the registrations and not by the log, which is no longer empty after a start that was stopped in this way.
   const isNew = image.brokers.size + image.dedicatedControllers.length === 0
-  if (!isAlone || !isNew || !given.has('cluster.id') || forcesQuorumBootstrap || keepsKafkaDefaults === true)
+  if (!isAlone || !isNew || !given.has('cluster.id') || forcesQuorumBootstrap || hasKafkaDefaults === true)
     return
   const deadlineMs = clock.monotonicMs() + REDIAL_MS + config.quorumFetchTimeoutMs
   while (quorum.leaderId === nodeId && clock.monotonicMs() < deadlineMs) await sleep(clock, POLL_MS)

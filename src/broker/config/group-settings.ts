@@ -66,7 +66,7 @@ export const groupSettingsShape = {
     fallback: String(DEFAULTS.offsetsRetentionMs / MINUTE_MS),
     update: 'read-only',
     documentation:
-      'How long the offsets of an empty group are kept. If it is not set, they also stay while their records do, for up to a year.',
+      'How long the offsets of an empty group are kept. If it is not set, and without --kafka-env, they also stay while their records do, for up to a year.',
   }),
   offsetsRetentionCheckMs: intConfig({
     name: 'offsets.retention.check.interval.ms',
@@ -207,7 +207,9 @@ export const groupSettingsShape = {
 export type GroupSettings = ConfigOf<typeof groupSettingsShape>
 
 /** Extracts the settings that the group state machines use. */
-export function toGroupConfig(settings: GroupSettings & { readonly given: ConfigEntries }): GroupConfig {
+export function toGroupConfig(
+  settings: GroupSettings & { readonly given: ConfigEntries; readonly hasKafkaDefaults?: boolean },
+): GroupConfig {
   return {
     sessionTimeoutMsMin: Math.max(1, settings.sessionTimeoutMsMin),
     sessionTimeoutMsMax: settings.sessionTimeoutMsMax,
@@ -224,7 +226,9 @@ export function toGroupConfig(settings: GroupSettings & { readonly given: Config
     shareGroupSizeMax: settings.shareGroupSizeMax,
     offsetMetadataBytesMax: settings.offsetMetadataBytesMax,
     offsetsRetentionMs: settings.offsetsRetentionMinutes * MINUTE_MS,
-    keepsOffsetsWithRecords: !settings.given.has(groupSettingsShape.offsetsRetentionMinutes.name),
+    keepsOffsetsWithRecords:
+      settings.hasKafkaDefaults !== true &&
+      !settings.given.has(groupSettingsShape.offsetsRetentionMinutes.name),
     offsetsRetentionCheckMs: settings.offsetsRetentionCheckMs,
   }
 }

@@ -81,10 +81,12 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect(JSON.stringify((await render())('StatefulSet'))).not.toMatch(/remote/i)
   })
 
-  it('turns the HTTP gateway on by one value', async () => {
+  it('turns the HTTP gateway on, for listed topics', async () => {
     const argsOf = async (values) =>
       (await render(values))('StatefulSet').spec.template.spec.containers[0].args
-    expect(await argsOf({ httpGateway: { enabled: true } })).toContain('--set=http.gateway.enable=true')
+    await expect(argsOf({ httpGateway: { enabled: true } })).rejects.toThrow('no topics are listed')
+const settings = { 'http.gateway.post.topics': 'hooks' }
+expect(await argsOf({ httpGateway: { enabled: true }, settings })).toContain('--set=http.gateway.enable=true')
     expect((await argsOf({})).join()).not.toContain('gateway')
   })
 

@@ -66,6 +66,9 @@
 {{- if and (not .external) .isAnonymous (eq (toString $.Values.auth.anonymousAccess) "full") (has (toString $serviceType) (list "NodePort" "LoadBalancer")) -}}
 {{- fail (printf "Cannot open listener %s to the outside by service.type: with auth.anonymousAccess=full its clients would be super users" .key) -}}
 {{- end -}}
+{{- if and ($.Values.httpGateway).enabled .isAnonymous (not (regexMatch "(?i)http.gateway.(post|stream).topics" (toJson (list $.Values.settings $.Values.extraEnv)))) -}}
+{{- fail (printf "Cannot serve the HTTP gateway on listener %s: it has no logins, and no topics are listed. Add http.gateway.post.topics or http.gateway.stream.topics to settings" .key) -}}
+{{- end -}}
 {{- $written := get ($.Values.listeners | default dict) .key | default dict -}}
 {{- $isOutside := or (not (empty .external)) (has (toString $serviceType) (list "NodePort" "LoadBalancer")) -}}
 {{- if and $isOutside .isAnonymous (not (hasKey $written "auth")) -}}

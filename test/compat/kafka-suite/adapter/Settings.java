@@ -39,7 +39,6 @@ final class Settings {
     // Kafka's behaviours that are opt-in.
     values.put("controller.listener.clients.enable", "true");
     values.put("group.coordinator.rebalance.protocols.enforce", "true");
-    values.put("controller.quorum.bootstrap.force", "true");
     values.put("producer.id.random.start.enable", "false");
     values.put("dynamic.keystore.directories", "/tmp,/temp");
     if (Worker.currentTest.startsWith("Fetch")) values.put("follower.fetch.without.rack.enable", "true");

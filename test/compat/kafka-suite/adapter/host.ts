@@ -52,7 +52,7 @@ async function serve(request: Request): Promise<unknown> {
 async function start(node: string, { settings, logins, test }: Start): Promise<void> {
   const broker = await startBroker({
     flags: acceptedFlags(settings, test),
-    kafkaEnvironment: true, // For Kafka's defaults, such as logins without an authorizer.
+    kafkaEnvironment: true, // For Kafka's defaults, of replication and for logins without an authorizer.
     logLevel: 'warn',
     logTo: (line) => {
       if (!line.includes('config.warning')) appendFileSync('brokers.log', `${test} ${node} ${line}\n`)

@@ -165,8 +165,8 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'offsets-of-the-living-expire',
     file: 'src/services/groups/state/offset-store.ts',
-    find: 'if (!isOf(current, offset) || (!isRead && !isPermanent && isOld(offset)))',
-    replace: 'if (!isOf(current, offset) || (!isPermanent && isOld(offset)))',
+    find: '(group !== null && !group.isEmpty && group.isSubscribedTo(topic))',
+    replace: '(group !== null && topic === groupId)',
     what: 'offsets expire although the group has members that read the topic',
     breaks: ['G7'],
     scenarios: ['CG-5'],
