@@ -78,7 +78,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
   {
     id: 'balancer-min-isr-disagrees',
     file: 'src/controller/partition-change.ts',
-    find: 'topicRules.isBalancing?.(before) === true',
+    find: 'isBalancing?.(partition) === true',
     replace: 'false',
     what: 'the controller keeps a new replica eligible while the leader commits without it',
     ...caughtBy('B8', 'does not keep a new replica eligible'),
