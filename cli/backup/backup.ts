@@ -3,7 +3,8 @@ import { Command, InvalidArgumentError } from 'commander'
 import { parseDuration } from '../arguments.ts'
 import { addConnectOptions, withClient, withTopic, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { codeOf } from '../errors.ts'
+import { codeOf, CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type OutputFormat } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
@@ -12,7 +13,8 @@ import { describeSections } from '../../src/transfer/backup/section-steps.ts'
 import { TOPIC_COLUMNS, totalsText } from './summary.ts'
 import { interruptible, reporterOf } from './transfer.ts'
 import { backUp, type BackupOptions } from '../../src/transfer/backup/back-up.ts'
-import { skipOption } from './section-flags.ts'
+import { describeLeftOut } from '../../src/transfer/state/topic-scope.ts'
+import { includeOption, skipOption } from './section-flags.ts'
 import { diskDirectory } from './disk-directory.ts'
 
 const TIMEOUT_MS_MAX = 86_400_000
@@ -27,15 +29,23 @@ export function backupCommand(context: Context): Command {
       'Save one consistent state of a running cluster: committed records, configs, group positions, users, ACLs and quotas',
     )
     .argument('<directory>', 'a new or empty directory')
-    .option('-t, --topic <name...>', 'only these topics (default: all)')
+    .option(
+      '-t, --topic <name...>',
+      'only these topics, the other topics of their queues, and their groups, schemas, schedules and ACLs (default: all)',
+    )
+    .option('--exclude <name...>', 'not these topics')
+    .addOption(includeOption('with --topic: save these sections whole'))
     .option('--no-groups', 'do not save group positions')
-    .option('--allow-partial', 'leave out group positions that are unavailable, instead of failing')
+    .option(
+      '--allow-partial',
+      'accept a backup without what this user may not read, or without unavailable group positions',
+    )
     .addOption(skipOption())
     .option('--timeout <duration>', 'how long a partition may be unavailable (default: 2m)', parseTimeout)
   addOutputOption(command)
   return addConnectOptions(command).action((directory: string, options: BackupFlags) =>
     withClient(context, options, async (client) => {
-      const { topics, groups, sections } = await interruptible(context, (signal) =>
+      const { topics, groups, sections, omissions, leftOut } = await interruptible(context, (signal) =>
         backUp(reporterOf(context), client, diskDirectory(directory), options, signal),
       ).catch(async (error: unknown) => {
         // Describe the topics one at a time, so that the error names the missing topic and suggests a similar name.
@@ -53,8 +63,16 @@ export function backupCommand(context: Context): Command {
             `${counted(missedCount, 'offset')} of ${topic.name} were deleted before the backup reached them`,
           )
       }
+      if (leftOut.length > 0)
+        await err.note(`The backup leaves out ${describeLeftOut(leftOut)}; --include adds a section`)
       if (sections.length > 0) await err.line(`Also saved ${describeSections(sections)}`)
       await err.line(`Saved ${totalsText(topics, groups.length)} to ${printable(directory)}`)
+      if (omissions.length > 0 && options.topic === undefined && options.allowPartial !== true)
+        throw new CommandError(
+          EXIT.failed,
+          `Cannot back up the whole cluster: ${omissions[0]}`,
+          'The partial backup was kept. Grant the missing permissions, or say that less is meant with --topic or --allow-partial',
+        )
     }),
   )
 }

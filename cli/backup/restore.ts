@@ -10,12 +10,14 @@ import { isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type OutputFormat } from '../terminal/output.ts'
 import { BackupReader } from '../../src/transfer/backup/backup-reader.ts'
 import { restoreFromBucket, type BucketRestoreOptions } from './bucket-restore.ts'
-import type { Manifest, SavedTopic } from '../../src/transfer/backup/manifest.ts'
+import type { Manifest } from '../../src/transfer/backup/manifest.ts'
+import { describeLeftOut } from '../../src/transfer/state/topic-scope.ts'
 import { describeSections } from '../../src/transfer/backup/section-steps.ts'
 import { TOPIC_COLUMNS, totalsText } from './summary.ts'
 import { interruptible, reporterOf, rethrow } from './transfer.ts'
 import {
   restore,
+  selectSaved,
   verify,
   type RestoreOptions,
   type RestoreOutcome,
@@ -27,7 +29,7 @@ const BUCKET_ONLY = ['force', 'point', 'at', 'rehearse', 'allowPartial'] as cons
 const BACKUP_ONLY = [
   'clusterConfigs',
   'security',
-
+  'exclude',
   'include',
   'config',
   'applyRetention',
@@ -35,6 +37,7 @@ const BACKUP_ONLY = [
   'resume',
   'verifyOnly',
   'keepOffsets',
+  'renumber',
 ]
 
 interface RestoreFlags
@@ -43,6 +46,8 @@ interface RestoreFlags
     ConnectOptions,
     RestoreOptions {
   readonly topic?: readonly string[]
+  readonly exclude?: readonly string[]
+  readonly renumber?: boolean
   readonly verifyOnly?: boolean
   readonly output?: OutputFormat
 }
@@ -51,7 +56,7 @@ export function restoreCommand(context: Context): Command {
   const command = new Command('restore')
     .description(
       'Create topics from a backup and set group positions. The backup is verified before anything is written. ' +
-        'Without --keep-offsets, offsets start at 0 and have no gaps, and group positions are translated to match.',
+        'Records keep their offsets.',
     )
     .argument('[directory]', 'a directory written by `millrace backup`')
     .addOption(
@@ -62,7 +67,7 @@ export function restoreCommand(context: Context): Command {
     )
     .option(
       '--force',
-      'with --from-bucket: take the bucket from a running cluster, and replace internal topics',
+      'with --from-bucket: replace the internal topics that are in the way; if there are none, take the bucket from a running cluster',
     )
     .addOption(new Option('--point <id>', 'with --from-bucket: use this restore point').conflicts('at'))
     .option(
@@ -77,20 +82,27 @@ export function restoreCommand(context: Context): Command {
       ).conflicts('force'),
     )
     .option('--allow-partial', 'with --from-bucket: take the newest records, even of partial transactions')
-    .option('-t, --topic <name...>', 'only these topics (default: all)')
+    .option(
+      '-t, --topic <name...>',
+      'only these topics, the other topics of their queues, and their groups, schemas, schedules and ACLs (default: all)',
+    )
+    .option('--exclude <name...>', 'not these topics')
     .option('--prefix <text>', 'put this before each topic name')
     .option(
       '-r, --replication-factor <count>',
-      'replicas per partition (default: as saved)',
+      'replicas per partition (default: as saved, or the cluster’s default if that is more)',
       parseReplicationFactor,
     )
-    .option('--keep-offsets', 'keep the original offsets and compression')
+    .option('--renumber', 'start each partition at offset 0 without gaps, and translate group positions')
+    .addOption(new Option('--keep-offsets', 'keep the original offsets (the default)').conflicts('renumber'))
     .option('--no-groups', 'do not set group positions')
     .option('--cluster-configs', 'also apply the saved cluster-wide configs')
     .option('--security', 'also add the saved users, ACLs and quotas that the cluster lacks')
     .option('--copy-super-users', "also restore passwords for this cluster's super users and bootstrap users")
     .addOption(skipOption())
-    .addOption(includeOption())
+    .addOption(
+      includeOption('restore these sections whole, despite --topic, and even if the cluster has its own'),
+    )
     .option(
       '--config <key=value>',
       'set this topic config in place of the saved one; empty for the default',
@@ -98,7 +110,7 @@ export function restoreCommand(context: Context): Command {
     )
     .option('--apply-retention', 'apply retention limits even if they delete restored records')
     .addOption(
-      new Option('--compression <codec>', 'codec of the restored batches')
+      new Option('--compression <codec>', 'with --renumber: codec of the restored batches')
         .choices(['none', 'gzip', 'snappy', 'lz4', 'zstd'])
         .default('none'),
     )
@@ -106,7 +118,8 @@ export function restoreCommand(context: Context): Command {
     .option('--dry-run', 'verify the backup and check the cluster, without writing')
     .option('--verify-only', 'verify the backup without connecting to a cluster')
   addOutputOption(command)
-  return addConnectOptions(command).action(async (directory: string | undefined, options: RestoreFlags) => {
+  return addConnectOptions(command).action(async (directory: string | undefined, flags: RestoreFlags) => {
+    const options = { ...flags, keepOffsets: flags.renumber !== true }
     const isFromBucket = options.fromBucket !== undefined
     if (
       isFromBucket === (directory !== undefined) ||
@@ -118,9 +131,11 @@ export function restoreCommand(context: Context): Command {
       )
     if (directory === undefined) return restoreFromBucket(context, options)
     const reader = await BackupReader.open(diskDirectory(directory)).catch(rethrow)
-    const selected = selectTopics(reader.manifest, options.topic)
-    for (const omission of reader.manifest.omissions ?? [])
-      await context.err.note(`This backup was saved as partial: ${omission}`)
+    checkNames(reader.manifest, [...(options.topic ?? []), ...(options.exclude ?? [])])
+    const selected = await selectSaved(reader.manifest, options.topic, options.exclude)
+    const { omissions = [], leftOut = [] } = reader.manifest
+    for (const omission of omissions) await context.err.note(`This backup was saved as partial: ${omission}`)
+    if (leftOut.length > 0) await context.err.note(`This backup leaves out ${describeLeftOut(leftOut)}`)
     const verb =
       options.verifyOnly === true
         ? 'Verified'
@@ -159,11 +174,10 @@ function cancellable(
   )
 }
 
-function selectTopics({ topics }: Manifest, names: readonly string[] | undefined): readonly SavedTopic[] {
-  if (names === undefined) return topics
+function checkNames({ topics }: Manifest, names: readonly string[]): void {
   const saved = topics.map(({ name }) => name)
   const missing = names.find((name) => !saved.includes(name))
-  if (missing === undefined) return topics.filter(({ name }) => names.includes(name))
+  if (missing === undefined) return
   const nearest = nearestName(missing, saved)
   throw new CommandError(
     EXIT.notFound,

@@ -8,9 +8,6 @@ export function skipOption(): Option {
   )
 }
 
-export function includeOption(): Option {
-  return new Option(
-    '--include <section...>',
-    'restore these sections even if the cluster has its own',
-  ).choices(SECTIONS.filter((section) => 'isUsed' in section).map(({ name }) => name))
+export function includeOption(description: string): Option {
+  return new Option('--include <section...>', description).choices(SECTIONS.map(({ name }) => name))
 }

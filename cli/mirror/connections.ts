@@ -37,7 +37,7 @@ export function topicsCommand(name: string, description: string): Command {
       .addArgument(nameArgument())
       .option(
         '--topic <pattern>',
-        'only these topics; * stands for any characters; repeatable (default: all)',
+        'only these topics and the other topics of their queues; * stands for any characters; repeatable (default: all)',
         collect,
       )
       .option('--exclude <pattern>', 'not these topics; repeatable', collect),

@@ -1,4 +1,4 @@
-/** Copies salvaged batches to a new topic with one partition, with the request that `restore --keep-offsets` uses. */
+/** Copies salvaged batches to a new topic with one partition, with the request that `restore` uses. */
 import { BackupClient, salvageBatches, type Client } from '../../src/index.ts'
 import { isMillrace } from '../../src/transfer/cluster-queries.ts'
 import { TransferProgress } from '../backup/transfer.ts'

@@ -16,6 +16,7 @@ import {
   type TopicImage,
 } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
+import { withoutLowerMinimum } from '../metadata/copied-durability.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
 import {
   encodeMetadataRecord,
@@ -74,7 +75,9 @@ export interface BucketRestore {
   readonly groupIds: ReadonlySet<string>
   /** The users whose saved passwords are left out. */
   readonly withheldUsers: readonly string[]
-  /** The replication factor of the restored topics, or -1 to keep the saved one. */
+  /** The cluster-wide configs that are left out. */
+  readonly withheldConfigs: readonly string[]
+  /** The replication factor of the restored topics, or -1 for the larger of the saved one and this cluster's default. */
   readonly replicationFactor: number
   /** Whether existing internal topics are replaced. */
   readonly isForced: boolean
@@ -147,7 +150,16 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     else if (isInternal(existing) && request.isForced) yield { kind: 'removeTopic', topicId: existing.id }
     else throw existsAlready(existing, request)
     names.add(name)
-    const replicationFactor = replicationFactorOf(saved, request)
+    const usual =
+      request.replicationFactor > 0 || isInternal(saved) ? 1 : settings.cluster.defaultReplicationFactor
+    const replicationFactor = Math.max(replicationFactorOf(saved, request), usual)
+    const configs =
+      replicationFactor > saved.partitions[0]!.replicas.length
+        ? withoutLowerMinimum(
+            topic.configs,
+            Math.min(replicationFactor, minInsyncReplicasOf(name, new Map(), context)),
+          )
+        : topic.configs
     const { live, offline } = getCandidates(
       image,
       replicationFactor,
@@ -156,10 +168,10 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     )
     const topicId = topic.keepsId && !image.topicsById.has(saved.id) ? saved.id : random.uuid()
     yield { kind: 'topic', name, topicId, isUserTopic: saved.isUserTopic === true && name === saved.name }
-    for (const [key, value] of Object.entries(topic.configs))
+    for (const [key, value] of Object.entries(configs))
       yield { kind: 'config', resourceType: TOPIC_RESOURCE, resourceName: name, name: key, value }
     const start = tally.pickLeader(live, random)
-    const minInsyncReplicas = minInsyncReplicasOf(name, new Map(Object.entries(topic.configs)), context)
+    const minInsyncReplicas = minInsyncReplicasOf(name, new Map(Object.entries(configs)), context)
     const layout = {
       start,
       firstIndex: 0,
@@ -254,13 +266,14 @@ type RecordRule<Kind> =
   | 'in no snapshot'
 
 function recordRules(
-  { saved, withheldUsers }: BucketRestore,
+  { saved, withheldUsers, withheldConfigs }: BucketRestore,
   image: ClusterImage,
 ): { readonly [Kind in MetadataRecordKind]: RecordRule<Kind> } {
   const acls = new Set(Array.from(image.acls.byId.values(), (acl) => JSON.stringify(acl)))
   return {
-    config: ({ resourceType, resourceName }) =>
-      resourceType === GROUP_RESOURCE || (resourceType === BROKER_RESOURCE && resourceName === ALL_BROKERS),
+    config: ({ resourceType, resourceName, name }) =>
+      resourceType === GROUP_RESOURCE ||
+      (resourceType === BROKER_RESOURCE && resourceName === ALL_BROKERS && !withheldConfigs.includes(name)),
     accessControlEntry: ({ id }) =>
       !image.acls.byId.has(id) && !acls.has(JSON.stringify(saved.acls.byId.get(id))),
     clientQuota: ({ entity }) => !image.quotas.has(entityKey(entity)),

@@ -23,11 +23,12 @@ import { findSplitRisk, modeOf } from './link-mode.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { findLateWrites } from './late-writes.ts'
 import { exclusively } from './locks.ts'
+import { narrowParts, widenParts } from './narrowed-parts.ts'
 import { readPositions, UNKNOWN_POSITIONS, writePositions, type Positions } from './positions.ts'
 import type { Link, Sides } from './side.ts'
-import { copyState, type StateCopier } from './state-copier.ts'
+import { copyState, includedIn, type StateCopier } from './state-copier.ts'
 import { buildStatus, readStatus } from './status.ts'
-import type { TopicFilter } from './topic-filter.ts'
+import { selectsAll, type TopicFilter } from './topic-filter.ts'
 import { linkTopics, type LinkedTopics } from './topic-links.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { updateSwitchedTopics } from './switched-topics.ts'
@@ -103,7 +104,7 @@ export class ActiveMirror {
     this.#cutMs = this.#status?.cutMs ?? null
     await this.#followTarget()
     await Promise.all([
-      this.#repeat('topics', TOPICS_INTERVAL_MS, () => this.#linkTopics()),
+      this.#repeat('topics', TOPICS_INTERVAL_MS, () => this.#linkTopics(copiers)),
       this.#repeat('positions', POSITIONS_INTERVAL_MS, () =>
         this.#usesCuts ? this.#copyCut(copiers) : this.#copyPositions(),
       ),
@@ -195,7 +196,12 @@ export class ActiveMirror {
     this.#copier.follow(this.#followed, this.#status)
   }
 
-  async #linkTopics(): Promise<readonly MirrorFinding[]> {
+  async #linkTopics(copiers: readonly StateCopier[]): Promise<readonly MirrorFinding[]> {
+    if (this.#linked === null && copiers.length > 0) {
+      const isWhole = selectsAll(this.#options.filter)
+      if (!isWhole) await narrowParts(this.#sides)
+      await widenParts(this.#sides, isWhole ? copiers.map(({ name }) => name) : includedIn(copiers))
+    }
     // After an error, always compare the topics of both clusters again, because that step also checks which cluster is at the
     // source's address.
     const isSound = this.#findings.get('topics')?.some(isError) === false

@@ -12,7 +12,7 @@ import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirror
 import { finding, MirrorError, throwIfAny } from './findings.ts'
 import { UNKNOWN_POSITIONS, writePositions } from './positions.ts'
 import { exclusively } from './locks.ts'
-import { linkedPartitions, selectLinks } from './select-links.ts'
+import { linkedPartitions, selectLinks, withQueues } from './select-links.ts'
 import { nameOf, partitionOf, type Link, type LogEnd, type Sides, type Topic } from './side.ts'
 import type { StateCopier } from './state-copier.ts'
 import { dropFromStatus, findGaps, readStatus } from './status.ts'
@@ -72,7 +72,11 @@ async function run(
   const own = [...(await target.listLinks(signal)).values()].filter(
     (link) => link.mirror === mirror && link.state !== READ_ONLY,
   )
-  let links = selectLinks(own, filter, `the topics of mirror ${mirror}`).filter(isCopy)
+  let links = selectLinks(
+    own,
+    await withQueues(filter, target, signal),
+    `the topics of mirror ${mirror}`,
+  ).filter(isCopy)
   const rewinds = ({ isConsistent, state }: Link): boolean =>
     isConsistent && !keepsAll && (state === FOLLOWING || state === SEALED || state === RETURNING)
   if (links.some(rewinds) && own.every(({ cutMs }) => cutMs < 0)) throw new MirrorError([NO_CUT])
@@ -203,7 +207,11 @@ export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boole
     const fenced = [...(await target.listLinks(signal)).values()].filter(
       (link) => link.mirror === mirror && link.state === READ_ONLY,
     )
-    const links = selectLinks(fenced, filter, `the topics that mirror ${mirror} has made read-only`)
+    const links = selectLinks(
+      fenced,
+      await withQueues(filter, target, signal),
+      `the topics that mirror ${mirror} has made read-only`,
+    )
     const topics = await target.listTopics(signal)
     const ends = await target.getEnds(linkedPartitions(links, topics), signal)
     // Raise the topic's term, the number that orders its takeovers, by 2. The lost cluster's term is at most 1 higher than the

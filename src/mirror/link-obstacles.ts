@@ -62,6 +62,14 @@ export function findObstacle(
   return findChainObstacle(name, upstream, isConsistent === true)
 }
 
+export function findUnselected(name: string): MirrorFinding {
+  const note = finding('not-selected', name, `Topic ${name} is not mirrored`)
+  if (!RESERVED_TOPIC_NAMES.includes(name)) return note
+  const remedy =
+    'Its name is reserved. If you need it, copy it with "millrace backup" and "millrace restore --prefix"'
+  return { ...note, remedy }
+}
+
 /**
  * Rejects consistent mirroring of a source topic that is itself a mirrored copy. Its partitions end at arbitrary offsets, so
  * their end offsets could split a transaction.

@@ -14,7 +14,7 @@ import {
   type RejoinReport,
   type Tail,
 } from './rejoin.ts'
-import { linkedPartitions, selectLinks } from './select-links.ts'
+import { linkedPartitions, selectLinks, withQueues } from './select-links.ts'
 import { historyOf, nameOf, partitionOf, sinceMsOf, type Link, type LogEnd, type Sides } from './side.ts'
 import { survey, type Survey } from './survey.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
@@ -47,7 +47,8 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
     // switched. If it selects both switched and still mirrored topics, the switched ones are left alone.
     if (undoesSwitch || (!options.isFromStart && !own.some(isNamed) && opened.some(isNamed))) {
       const copies = own.filter(({ clusterIds }) => clusterIds[0] === seen.sourceId)
-      const named = selectLinks([...opened, ...copies], filter, `the topics of mirror ${mirror}`)
+      const whole = await withQueues(filter, target, signal)
+      const named = selectLinks([...opened, ...copies], whole, `the topics of mirror ${mirror}`)
       if (!undoesSwitch) {
         throwIfAny(named.flatMap((link) => findPlannedSwitch(seen, link)))
         if (!options.isDryRun) await options.beforeUndo?.(named.map(({ name }) => name))

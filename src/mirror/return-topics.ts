@@ -8,7 +8,7 @@ import { chosenMode } from './link-mode.ts'
 import { exclusively } from './locks.ts'
 import { rejoinPrimary } from './rejoin-primary.ts'
 import { setTailsAside, type PrefixBound, type RejoinOptions, type RejoinReport } from './rejoin.ts'
-import { linkedPartitions, selectLinks } from './select-links.ts'
+import { linkedPartitions, selectLinks, withQueues } from './select-links.ts'
 import { nameOf, partitionOf, partitionsOf, type Link, type Side, type Sides } from './side.ts'
 import { survey, type Survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
@@ -35,7 +35,7 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
     // A topic that the old primary lacks is simply copied.
     const successors = selectLinks(
       switched,
-      options.filter,
+      await atSource(withQueues(options.filter, held.source, signal)),
       'the topics that the source took over from the target',
     ).filter(({ name }) => seen.targetTopics.has(name))
     throwIfAny(successors.flatMap((successor) => findObstacle(seen, successor)))

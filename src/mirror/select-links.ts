@@ -1,7 +1,23 @@
 /** The topics that a command acts on. */
+import { readImpliedTopics } from '../transfer/queue-selection.ts'
 import { finding, MirrorError } from './findings.ts'
-import { partitionsOf, type Link, type LinkedPartition, type Topic } from './side.ts'
-import { isSelected, type TopicFilter } from './topic-filter.ts'
+import { partitionsOf, type Link, type LinkedPartition, type Side, type Topic } from './side.ts'
+import { isSelected, selectsAll, type TopicFilter } from './topic-filter.ts'
+
+/** Limits how long a hanging broker can delay the selection. */
+const QUEUES_TIMEOUT_MS = 10_000
+
+/** Extends a filter to all topics of the queues whose topic it selects, as `side` knows them. */
+export async function withQueues(filter: TopicFilter, side: Side, signal: AbortSignal): Promise<TopicFilter> {
+  if (selectsAll(filter)) return filter
+  const implied = await readImpliedTopics(
+    side.client,
+    (name) => isSelected(filter, name),
+    (name) => !isSelected({ topics: [], excluded: filter.excluded }, name),
+    { signal, timeoutMs: QUEUES_TIMEOUT_MS },
+  )
+  return { ...filter, implied: new Set(implied) }
+}
 
 /** @throws {MirrorError} If a pattern matches none, because a misspelled name must not pass for success. */
 export function selectLinks(links: Iterable<Link>, filter: TopicFilter, what: string): Link[] {

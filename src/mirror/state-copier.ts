@@ -1,10 +1,19 @@
 /** What a mirror copies besides topics, such as ACLs or schemas. */
 import { pushAll } from '../base/arrays.ts'
+import { readGroupPositions } from '../client/backup/read-group-positions.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { finding } from './findings.ts'
+import { copiesNarrowed, readNarrowedParts } from './narrowed-parts.ts'
 import type { Sides } from './side.ts'
 import type { KindCopier, Round } from '../transfer/state/round.ts'
+import { stateCopiers, STATE_NAMES } from '../transfer/state/copiers.ts'
+import { keyKind } from '../transfer/state/keys.ts'
+import { notCopied } from '../transfer/state/follow.ts'
+import { describeLeftOut, scopeOf, type TopicScope } from '../transfer/state/topic-scope.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
+
+/** Limits how long a hanging broker can delay a round. */
+const SCOPE_TIMEOUT_MS = 10_000
 
 export type StateCopier = KindCopier
 
@@ -13,17 +22,28 @@ export async function copyState(
   sides: Sides,
   copiers: readonly StateCopier[],
   isSourceMillrace: boolean,
-  step: 'copy' | 'compare' = 'copy',
+  step: 'copy' | 'compare' | 'findLeftOut' = 'copy',
 ): Promise<MirrorFinding[]> {
   const round = roundOf(sides, isSourceMillrace)
+  const narrowed = await findNarrowed(sides, copiers)
   const findings: MirrorFinding[] = []
-  for (const copier of copiers) {
+  if (narrowed.length > 0 && step !== 'findLeftOut') {
+    const message = `This mirror leaves out ${describeLeftOut(narrowed.map(({ name }) => name))}`
+    findings.push(notCopied('parts', message, 'Add a part with --include if you need it'))
+  }
+  let scope: Promise<TopicScope> | undefined
+  for (const copier of step === 'findLeftOut' ? narrowed : copiers) {
     try {
-      pushAll(findings, await copier[step](round))
+      const own = narrowed.includes(copier) ? await (scope ??= readScope(sides)) : undefined
+      pushAll(findings, (await copier[step]?.({ ...round, scope: own })) ?? [])
     } catch (error) {
       if (sides.signal.aborted || !(error instanceof Error)) throw error
       findings.push(
-        finding('state-failed', copier.name, `Cannot ${step} the ${copier.name}: ${error.message}`),
+        finding(
+          'state-failed',
+          copier.name,
+          `Cannot ${step === 'copy' ? step : 'compare'} the ${copier.name}: ${error.message}`,
+        ),
       )
     }
   }
@@ -43,7 +63,9 @@ export async function copyBeforeCut(
 ): Promise<string | null> {
   for (const copier of copiers.filter(({ precedesRecords }) => precedesRecords)) {
     try {
-      const findings = await copier.copy({ ...roundOf(sides, true), cutTopics })
+      const isNarrowed = (await findNarrowed(sides, [copier])).length > 0
+      const scope = isNarrowed ? scopeOf([...(await listOwnTopics(sides)), ...cutTopics], []) : undefined
+      const findings = await copier.copy({ ...roundOf(sides, true), cutTopics, scope })
       const denial = findings.find(({ code }) => code === 'state-denied')
       if (denial !== undefined) return `access to its ${copier.name} is denied. ${denial.remedy}`
     } catch (error) {
@@ -52,6 +74,42 @@ export async function copyBeforeCut(
     }
   }
   return null
+}
+
+/**
+ * Skipping the keys in the switch of a mirror of selected topics gives up the keys that it never copied. The schedules that it
+ * follows still need their last ticks, and the lock tokens their jump.
+ */
+export async function withSchedules(
+  sides: Sides,
+  copiers: readonly StateCopier[],
+): Promise<readonly StateCopier[]> {
+  if (copiers.some(({ name }) => name === keyKind.name) || !(await copiesNarrowed(sides, keyKind.name)))
+    return copiers
+  const [keys] = stateCopiers({ skip: STATE_NAMES.filter((name) => name !== keyKind.name), registry: null })
+  return [...copiers, { ...keys!, findLeftOut: () => Promise.resolve([]) }]
+}
+
+export function includedIn(copiers: readonly StateCopier[]): string[] {
+  return copiers.filter(({ isIncluded }) => isIncluded).map(({ name }) => name)
+}
+
+async function findNarrowed(sides: Sides, copiers: readonly StateCopier[]): Promise<StateCopier[]> {
+  const names = copiers.length === 0 ? [] : ((await readNarrowedParts(sides)) ?? [])
+  return copiers.filter(({ name, isIncluded }) => names.includes(name) && isIncluded !== true)
+}
+
+async function listOwnTopics({ mirror, target, signal }: Sides): Promise<string[]> {
+  return [...(await target.listLinks(signal)).values()]
+    .filter((link) => link.mirror === mirror && link.state !== MirrorState.READ_ONLY)
+    .map(({ name }) => name)
+}
+
+/** A group whose positions cannot be read joins the scope in a later round. The copying of positions reports it. */
+async function readScope(sides: Sides): Promise<TopicScope> {
+  const query = { types: ['consumer', 'share'], signal: sides.signal, timeoutMs: SCOPE_TIMEOUT_MS } as const
+  const { groups } = await readGroupPositions(sides.source.requests, query)
+  return scopeOf(await listOwnTopics(sides), groups)
 }
 
 function roundOf({ mirror, source, target, signal }: Sides, isSourceMillrace: boolean): Round {

@@ -10,8 +10,9 @@ import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, findingsOf, MirrorError, throwIfAny } from './findings.ts'
 import { exclusively } from './locks.ts'
 import { reopen } from './read-only.ts'
-import { selectLinks } from './select-links.ts'
+import { selectLinks, withQueues } from './select-links.ts'
 import type { Sides } from './side.ts'
+import { withSchedules } from './state-copier.ts'
 import { survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { linkTopics } from './topic-links.ts'
@@ -22,15 +23,17 @@ import { Switch, type SwitchOptions, type SwitchReport } from './switch-steps.ts
 export function switchOver(sides: Sides, options: SwitchOptions): Promise<SwitchReport> {
   return exclusively(sides, async (held) => {
     const linked = await linkTopics(held, { filter: null, isDryRun: options.isDryRun })
+    const filter = await atSource(withQueues(options.filter, held.source, held.signal))
     const own = [...linked.links.values()].filter(
       ({ mirror, state }) => mirror === sides.mirror && state !== MirrorState.READ_ONLY,
     )
     const names = new Set(
-      selectLinks(own, options.filter, `the topics of mirror ${sides.mirror}`)
+      selectLinks(own, filter, `the topics of mirror ${sides.mirror}`)
         .filter(isCopy)
         .map(({ name }) => name),
     )
-    const run = new Switch(held, options, linked, names)
+    const stateCopiers = await withSchedules(held, options.stateCopiers)
+    const run = new Switch(held, { ...options, filter, stateCopiers }, linked, names)
     const report = await run.check()
     if (options.isDryRun) return report
     throwIfAny(report.findings)
@@ -52,8 +55,9 @@ export function switchOver(sides: Sides, options: SwitchOptions): Promise<Switch
 }
 
 /** Undoes a switch that has not opened its topics. @returns The topics that it changed at either side. */
-export function cancelSwitch(sides: Sides, filter: TopicFilter): Promise<string[]> {
+export function cancelSwitch(sides: Sides, given: TopicFilter): Promise<string[]> {
   return exclusively(sides, async (held) => {
+    const filter = await atSource(withQueues(given, held.source, held.signal))
     const own = [...(await held.target.listLinks(held.signal)).values()].filter(
       (link) => link.mirror === sides.mirror && isCopy(link),
     )

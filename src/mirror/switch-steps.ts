@@ -14,10 +14,11 @@ import {
   writePositions,
   type Positions,
 } from './positions.ts'
+import { widenParts } from './narrowed-parts.ts'
 import { awaitFinalEnds, makeReadOnly } from './read-only.ts'
 import { linkedPartitions } from './select-links.ts'
 import { nameOf, partitionOf, partitionsOf, type Link, type Sides } from './side.ts'
-import { copyState, type StateCopier } from './state-copier.ts'
+import { copyState, includedIn, type StateCopier } from './state-copier.ts'
 import { dropFromStatus, findGaps, readStatus } from './status.ts'
 import { survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
@@ -125,6 +126,7 @@ export class Switch {
     const { stateCopiers, copiesPositions } = this.#options
     if (this.#topics.length === 0)
       return { ...checked, findings: await findLateWrites(this.#sides, this.#linked) }
+    await widenParts(this.#sides, includedIn(stateCopiers))
     const sealed = await target.enter(MirrorState.SEALED, this.#topics, signal)
     const { ends, leaderEpochs } = await this.#copyAll(
       sealed,
@@ -285,12 +287,9 @@ export class Switch {
    * switch before the source becomes read-only. Mere differences are ignored, because the switch copies them.
    */
   async #checkState(): Promise<MirrorFinding[]> {
-    const findings = await copyState(
-      this.#sides,
-      this.#options.stateCopiers,
-      this.#linked.isSourceMillrace,
-      'compare',
-    )
+    const run = (step: 'compare' | 'findLeftOut'): Promise<MirrorFinding[]> =>
+      copyState(this.#sides, this.#options.stateCopiers, this.#linked.isSourceMillrace, step)
+    const findings = [...(await run('compare')), ...(await run('findLeftOut'))]
     return findings.filter(({ code }) => code !== 'state-differs')
   }
 

@@ -4,11 +4,19 @@ export interface TopicFilter {
   /** The patterns to include; empty selects all topics. */
   readonly topics: readonly string[]
   readonly excluded: readonly string[]
+  /** The other topics of the queues that `topics` selects. See `withQueues`. */
+  readonly implied?: ReadonlySet<string>
 }
 
-export function isSelected({ topics, excluded }: TopicFilter, name: string): boolean {
+export function isSelected({ topics, excluded, implied }: TopicFilter, name: string): boolean {
   const isMatch = (pattern: string): boolean => matches(pattern, name)
-  return (topics.length === 0 || topics.some(isMatch)) && !excluded.some(isMatch)
+  return (
+    (topics.length === 0 || topics.some(isMatch) || implied?.has(name) === true) && !excluded.some(isMatch)
+  )
+}
+
+export function selectsAll({ topics }: TopicFilter): boolean {
+  return topics.length === 0 || topics.includes('*')
 }
 
 function matches(pattern: string, name: string): boolean {

@@ -13,7 +13,8 @@ import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirror
 import type { FollowedTopic } from './cursor.ts'
 import { atSource, failureAt, findExtraPartitions, finding } from './findings.ts'
 import { modeOfNew } from './link-mode.ts'
-import { findObstacle } from './link-obstacles.ts'
+import { findObstacle, findUnselected } from './link-obstacles.ts'
+import { withQueues } from './select-links.ts'
 import { partitionsOf, type Link, type Side, type Sides, type Topic } from './side.ts'
 import { newLink, survey, type Survey } from './survey.ts'
 import { planConfigs, tombstoneMsOf } from './topic-configs.ts'
@@ -42,15 +43,14 @@ export interface LinkedTopics extends Survey {
 
 export async function linkTopics(sides: Sides, options: LinkOptions): Promise<LinkedTopics> {
   const seen = await survey(sides)
-  const { filter } = options
+  const filter = options.filter && (await atSource(withQueues(options.filter, sides.source, sides.signal)))
   const findings: MirrorFinding[] = []
   const candidates: Topic[] = []
   const named = filter?.topics.filter((pattern) => !pattern.includes('*')) ?? []
   for (const name of new Set([...seen.links.keys(), ...seen.sourceTopics.keys(), ...named])) {
     const isOwn = seen.links.get(name)?.mirror === sides.mirror
     if (!isOwn && (filter === null || !isSelected(filter, name))) {
-      if (seen.sourceTopics.has(name) && !seen.links.has(name))
-        findings.push(finding('not-selected', name, `Topic ${name} is not mirrored`))
+      if (seen.sourceTopics.has(name) && !seen.links.has(name)) findings.push(findUnselected(name))
       continue
     }
     const obstacle = findObstacle(seen, name, options.isConsistent, named.includes(name))

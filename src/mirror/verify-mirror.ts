@@ -8,7 +8,7 @@ import { findLateWrites } from './late-writes.ts'
 import { findLeftBehind, isWithoutCopy } from './left-behind.ts'
 import { mapConcurrently } from '../base/map-concurrently.ts'
 import { comparePositions } from './positions.ts'
-import { selectLinks } from './select-links.ts'
+import { selectLinks, withQueues } from './select-links.ts'
 import { nameOf, partitionOf, partitionsOf, type Link, type Side, type Sides } from './side.ts'
 import { copyState, type StateCopier } from './state-copier.ts'
 import { findGaps, readStatus } from './status.ts'
@@ -40,13 +40,14 @@ export interface VerifyOptions {
 
 export async function verifyMirror(
   sides: Sides,
-  { filter, comparesPositions, stateCopiers }: VerifyOptions,
+  { filter: given, comparesPositions, stateCopiers }: VerifyOptions,
 ): Promise<{
   readonly partitions: readonly VerifiedPartition[]
   readonly findings: readonly MirrorFinding[]
 }> {
   const { mirror, source, target, signal } = sides
   const seen = await linkTopics(sides, { filter: null, isDryRun: true })
+  const filter = await atSource(withQueues(given, source, signal))
   const own = [...seen.links.values()].filter(
     (link) => link.mirror === mirror && link.state !== MirrorState.READ_ONLY,
   )

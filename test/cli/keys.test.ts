@@ -127,8 +127,8 @@ it('restores permanent keys and a fenced, conditional topic, with tokens above a
   expect(entries.map(({ key, value }) => [key, [...value]])).toEqual([['config', [0, 0xff]]])
   const stale = restored.producer().send({ topic: 'ledger', value: 'zombie' }, { token: lastToken })
   await expect(stale).rejects.toMatchObject({ token: lastToken })
-  await expect(write(restored, 0)).rejects.toMatchObject({ currentOffset: 2 })
-  expect(await write(restored, 2)).toBeGreaterThan(lastToken)
+  await expect(write(restored, 0)).rejects.toMatchObject({ currentOffset: 3 })
+  expect(await write(restored, 3)).toBeGreaterThan(lastToken)
 })
 
 it('restores a topic whose key conditions were true only at their original offsets', async () => {

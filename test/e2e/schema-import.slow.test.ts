@@ -141,7 +141,8 @@ it('imports every subject that it can, as its dry run predicts, and catches up',
   await run(`backup ${directory}`)
   expect(JSON.parse(readFileSync(join(directory, 'manifest.json'), 'utf8')).version).toBe(FORMAT_VERSION)
   expect(await restored.run(`restore ${directory}`)).toMatchObject({ code: 0 })
-  expect(await restored.schemas.export()).toEqual(await schemas.export())
+  const jumped = { highestId: expect.toSatisfy((id) => id > 100_000) }
+  expect(await restored.schemas.export()).toEqual({ ...(await schemas.export()), ...jumped })
 }, 60_000)
 
 it('reads all pages of a registry that limits its lists', async () => {

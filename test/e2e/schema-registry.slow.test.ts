@@ -426,8 +426,10 @@ describe('the command', () => {
     expect((await source.run(`backup ${join(directory, 'backup')}`)).code).toBe(0)
     expect(await restored.run(`restore ${join(directory, 'backup')}`)).toMatchObject({ code: 0 })
     for (const { client } of [target, restored]) {
-      expect(await client.schemas().export()).toEqual(await schemas.export())
-      expect(await client.schemas().register('new', { schema: '"long"' })).toBe(5)
+      const exported = await client.schemas().export()
+      const highestId = client === target.client ? 4 : expect.toSatisfy((id) => id > 100_000)
+      expect(exported).toEqual({ ...(await schemas.export()), highestId })
+      expect(await client.schemas().register('new', { schema: '"long"' })).toBe(exported.highestId + 1)
     }
     expect((await restored.run('consume o -e --decode')).out).toBe('{"id":7}\n')
     await busy.client.schemas().register('x', { schema: V1 })

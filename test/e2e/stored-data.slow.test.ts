@@ -99,7 +99,7 @@ describe.each(levelsFrom(2))('the backup of level %i', (level) => {
       '1',
       '--config',
       'min.insync.replicas=1',
-      ...(isRenumbered ? [] : ['--keep-offsets']),
+      ...(isRenumbered ? ['--renumber'] : []),
     ]
     await restore(join(root, 'backup'), ...flags)
     // Format 1 has no users, ACLs and quotas.

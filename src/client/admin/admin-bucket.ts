@@ -20,13 +20,13 @@ const RESTORE_TIMEOUT_MS = 120_000
 const TAKEOVER_MS = 15_000
 
 export interface BucketRestoreOptions extends AdminOptions {
-  /** The topics to restore. Default: the whole cluster, with its configs, users, ACLs, quotas and internal topics. */
+  /** The topics to restore, with the other topics of their queues. Default: the whole cluster, with its configs, users, ACLs, quotas and internal topics. */
   readonly topics?: readonly string[] | undefined
   /** A prefix for the restored name of each of `topics`. */
   readonly prefix?: string | undefined
   /** The expected URL of the bucket. The restore fails unless the brokers use this bucket. */
   readonly url?: string | undefined
-  /** Default: the replication factor that was saved. */
+  /** Default: the saved replication factor, or the cluster's default if that is larger. */
   readonly replicationFactor?: number | undefined
   /** Whether group positions are restored. Default true. */
   readonly groups?: boolean | undefined
@@ -35,7 +35,10 @@ export interface BucketRestoreOptions extends AdminOptions {
    * schemas. Default true.
    */
   readonly schemas?: boolean | undefined
-  /** Takes the bucket from a running cluster, replaces existing internal topics, and accepts losses if no point is intact. */
+  /**
+   * Replaces existing internal topics or, if there are none, takes the bucket from a running cluster. It also accepts losses if no
+   * point is intact.
+   */
   readonly force?: boolean | undefined
   /** The `id` of a restore point. Default: the newest that is intact. */
   readonly point?: string | undefined

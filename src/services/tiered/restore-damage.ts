@@ -15,6 +15,7 @@ import { logKey, ObjectNames, parseVersion } from './store/layout.ts'
 import { cutOf, marksAfter } from './store/lineage.ts'
 import { EMPTY_MANIFEST, partsOf, totalOf, type Manifests, type Part } from './store/manifests.ts'
 import { isObjectLost, unlessLost } from './store/object-format.ts'
+import { withQueueTopics } from './restore-queues.ts'
 import { findSource, listNames, type RestoreSource, type SavedCopy, type Target } from './restore-source.ts'
 
 /** The most earlier restore points to consider. An older point would lose more data in all partitions than the damage does in a few. */
@@ -45,7 +46,7 @@ export async function chooseSource(
   target: Target & { readonly nowMs: number },
   checked?: RestoreSource,
 ): Promise<RestoreSource> {
-  const newest = await findSource(manifests.store, request, target)
+  const newest = await findWithQueues(manifests, request, target)
   if (newest.key === checked?.key && newest.leavesNewer === checked.leavesNewer) return checked
   const findings = await inspectAll(manifests, newest, target.nowMs)
   const damaged = findings.find(({ damage }) => damage !== null)
@@ -79,13 +80,23 @@ export async function chooseSource(
   )
 }
 
+async function findWithQueues(
+  manifests: Manifests,
+  request: Request,
+  target: Target,
+  before?: RestoreSource,
+): Promise<RestoreSource> {
+  const source = await findSource(manifests.store, request, target, before)
+  return withQueueTopics(manifests, source, request, target.image)
+}
+
 function findEarlier(
   manifests: Manifests,
   request: Request,
   target: Target,
   before: RestoreSource,
 ): Promise<RestoreSource | null> {
-  return findSource(manifests.store, request, target, before).catch((error: unknown) => {
+  return findWithQueues(manifests, request, target, before).catch((error: unknown) => {
     if (error instanceof Rejection) return null
     throw error
   })

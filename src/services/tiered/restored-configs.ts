@@ -12,7 +12,7 @@ import {
   TOPIC_RESOURCE,
   type ClusterImage,
 } from '../../metadata/cluster-image.ts'
-import { brokerLayers } from '../../metadata/config-resolution.ts'
+import { brokerLayers, explainConfig } from '../../metadata/config-resolution.ts'
 import {
   acceptConfigs,
   clusterDefaults,
@@ -24,6 +24,8 @@ import {
   type Configs,
   type SourceConfigs,
 } from '../../metadata/copied-configs.ts'
+import { describeKept, DURABILITY_CONFIGS, findLowering } from '../../metadata/copied-durability.ts'
+import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternal } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import type { RestoreSource, SavedTopic } from './restore-source.ts'
@@ -38,17 +40,33 @@ export interface ConfigTarget {
   readonly nowMs: number
 }
 
-/** @returns The configs by saved topic ID. @throws {ObjectStoreError} */
+/** @returns The configs by saved topic ID, and the cluster-wide configs to leave out. @throws {ObjectStoreError} */
 export async function planConfigs(
   manifests: Manifests,
   source: RestoreSource,
   request: RequestOf<'RestoreFromBucket'>,
   { image, config, nowMs }: ConfigTarget,
-): Promise<{ readonly configs: ReadonlyMap<string, Configs>; readonly notes: readonly string[] }> {
+): Promise<{
+  readonly configs: ReadonlyMap<string, Configs>
+  readonly withheldConfigs: readonly string[]
+  readonly notes: readonly string[]
+}> {
   const clusterWide = configsOf(source.image, { type: BROKER_RESOURCE, name: ALL_BROKERS })
+  const layers = brokerLayers(image, config.nodeId, config.given)
+  const saved = request.topics === null ? Object.fromEntries(clusterWide) : {}
+  const durability = Object.fromEntries(
+    Array.from(DURABILITY_CONFIGS, ([name, { topicConfig }]) => [
+      name,
+      explainConfig(
+        TOPIC_CONFIGS.find((one) => one.name === topicConfig)!,
+        layers,
+      ).value,
+    ]),
+  )
+  const withheldConfigs = findLowering(saved, durability)
   // Restoring a whole cluster also restores its cluster-wide configs.
   const defaults = effectiveConfigs(
-    brokerLayers(image, config.nodeId, config.given).map((layer) =>
+    layers.map((layer) =>
       request.topics === null && layer.source === 'dynamic default broker'
         ? { ...layer, entries: new Map([...layer.entries, ...clusterWide]) }
         : layer,
@@ -93,7 +111,8 @@ export async function planConfigs(
   })
   return {
     configs: new Map(plans.map(({ id, configs }) => [id, configs])),
-    notes: plans.flatMap(({ notes }) => notes),
+    withheldConfigs,
+    notes: [...describeKept(withheldConfigs, saved, durability), ...plans.flatMap(({ notes }) => notes)],
   }
 }
 

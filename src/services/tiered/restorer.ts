@@ -49,7 +49,7 @@ export interface RestorerParts {
 }
 
 /** What a dry run and the restore both derive from a restore point. */
-interface Plan extends Pick<BucketRestore, 'groupIds' | 'withheldUsers'> {
+interface Plan extends Pick<BucketRestore, 'groupIds' | 'withheldUsers' | 'withheldConfigs'> {
   /** The configs of the restored topics, by saved topic ID. */
   readonly configs: ReadonlyMap<string, Configs>
   readonly positions: SavedPositions
@@ -111,12 +111,17 @@ export class Restorer {
     let plan = await this.#plan(source, request)
     await this.#decide(source, plan, { ...request, validateOnly: true })
     const isProbe = request.validateOnly && request.withSchemas
-    if (!isOwner && !request.isRehearsal && !request.isForced && !isProbe) await this.#checkStopped(owner)
+    // Force consents to one loss. If it is needed to replace internal topics, it does not also take the bucket from a running cluster.
+    const isInTheWay = source.topics.some(
+      ({ saved }) => isInternal(saved) && controller.image.topicsByName.has(saved.name),
+    )
+    const seizes = request.isForced && !isInTheWay
+    if (!isOwner && !request.isRehearsal && !seizes && !isProbe) await this.#checkStopped(owner, isInTheWay)
     if (!request.validateOnly && (!isOwner || (request.isForced && !source.isOwn))) {
       // If this cluster already owns the bucket, wait until the previous owner's permission to write has expired. An earlier
       // attempt may have taken over the bucket without completing that wait.
       if (isOwner) await sleep(clock, silenceMsFor(await readHeartbeat(bucket.store)))
-      else await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
+      else await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, seizes))
       // Choose the restore point again: the previous owner may have stored a newer one, and deleted objects of the older one.
       const checked = source
       source = await choose(source)
@@ -205,7 +210,7 @@ export class Restorer {
   async #plan(source: RestoreSource, request: Request): Promise<Plan> {
     const { bucket, clock, config, controller } = this.#parts
     const { image } = controller
-    const { configs, notes } = await planConfigs(bucket.manifests, source, request, {
+    const { configs, withheldConfigs, notes } = await planConfigs(bucket.manifests, source, request, {
       image,
       config,
       nowMs: clock.wallTimeMs(),
@@ -226,6 +231,7 @@ export class Restorer {
       configs,
       positions,
       withheldUsers,
+      withheldConfigs,
       groupIds: new Set(positioned.map(({ groupId }) => groupId)),
       notes: withheldUsers.length === 0 ? notes : [...notes, onUsers],
     }
@@ -233,7 +239,7 @@ export class Restorer {
 
   async #decide(
     { image: saved, id: pointId, topics, mayHaveUsedIds }: RestoreSource,
-    { configs, groupIds, withheldUsers }: Plan,
+    { configs, groupIds, withheldUsers, withheldConfigs }: Plan,
     request: Request,
   ): Promise<void> {
     const restore: BucketRestore = {
@@ -242,6 +248,7 @@ export class Restorer {
       pointId,
       groupIds,
       withheldUsers,
+      withheldConfigs,
       isWholeCluster: request.topics === null,
       topics: topics.map((topic) => ({
         saved: topic.saved,
@@ -255,7 +262,7 @@ export class Restorer {
     if (errorCode !== 0) throw new Rejection(errorByCode(errorCode).name, errorMessage ?? 'Cannot restore')
   }
 
-  async #checkStopped(owner: Owner | null): Promise<void> {
+  async #checkStopped(owner: Owner | null, isUsed: boolean): Promise<void> {
     const { bucket, clock } = this.#parts
     const { url } = bucket.store
     const heartbeat = await readHeartbeat(bucket.store)
@@ -263,7 +270,7 @@ export class Restorer {
     if ((await readHeartbeat(bucket.store))?.id !== heartbeat?.id)
       throw new Rejection(
         'INVALID_REQUEST',
-        `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster, or read the bucket beside it with --rehearse; --force takes the bucket from it permanently`,
+        `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster, or read the bucket beside it with --rehearse; --force takes the bucket from it permanently${isUsed ? ', but only into a cluster that no client has used' : ''}`,
       )
   }
 

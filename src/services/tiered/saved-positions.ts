@@ -21,6 +21,7 @@ export async function readSavedPositions(
   offsetsTopic: readonly PartitionCopy[],
   topicIds: ReadonlyMap<string, string>,
   image: ClusterImage,
+  withConsumers = true,
 ): Promise<SavedPositions> {
   const shareGroups = new Map<string, ShareGroup>()
   const positions = new Map<string, Position>()
@@ -32,7 +33,7 @@ export async function readSavedPositions(
       shareGroups.set(group.groupId, group)
       group.replay(record)
     }
-    if (record?.kind !== 'OffsetCommit' || !topicIds.has(record.key.topic)) return
+    if (!withConsumers || record?.kind !== 'OffsetCommit' || !topicIds.has(record.key.topic)) return
     const { group: groupId, topic, partition } = record.key
     const id = `${topic} ${partition} ${groupId}`
     const commit = record.value

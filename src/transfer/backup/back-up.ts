@@ -2,20 +2,27 @@
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { CutRange } from '../../client/backup/take-cut.ts'
 import type { Client } from '../../client/client.ts'
+import { schemaIdIn } from '../../schemas/core/used-schemas.ts'
 import { clockOf, isMillrace } from '../cluster-queries.ts'
 import { inParallel } from '../in-parallel.ts'
+import { readImpliedTopics } from '../queue-selection.ts'
 import type { Reporter } from '../reporter.ts'
+import { schemaKind } from '../state/schemas.ts'
+import { scopeOf } from '../state/topic-scope.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupDirectory } from './backup-directory.ts'
 import { BackupWriter } from './backup-writer.ts'
+import { readBatchRecords } from './batch-records.ts'
 import {
   checkSameTopics,
   choosePoint,
   findNewlyCompacted,
+  leaderWaitOf,
   snapshotCluster,
   type ClusterSnapshot,
 } from './cluster-snapshot.ts'
 import { CutLease, CutLost } from './cut-lease.ts'
+import { findHidden } from './hidden-resources.ts'
 import {
   FORMAT,
   FORMAT_VERSION,
@@ -24,7 +31,14 @@ import {
   type SavedPartition,
   type SavedTopic,
 } from './manifest.ts'
-import { saveSections, type SavedSection, type SectionOptions } from './section-steps.ts'
+import {
+  findLeftOut,
+  narrowSections,
+  saveSections,
+  versionsIn,
+  type SavedSection,
+  type SectionOptions,
+} from './section-steps.ts'
 
 /** The default timeout, which is longer than a broker restart usually takes. */
 const TIMEOUT_MS = 120_000
@@ -32,7 +46,7 @@ const TIMEOUT_MS = 120_000
 const ATTEMPTS_MAX = 3
 
 export interface BackupOptions extends SectionOptions {
-  readonly topic?: readonly string[]
+  readonly exclude?: readonly string[]
   readonly groups: boolean
   readonly allowPartial?: boolean
   readonly timeout?: number
@@ -40,6 +54,9 @@ export interface BackupOptions extends SectionOptions {
 
 export interface BackupOutcome extends Pick<Manifest, 'topics' | 'groups'> {
   readonly sections: readonly SavedSection[]
+  /** Why the backup lacks something that the options select. */
+  readonly omissions: readonly string[]
+  readonly leftOut: readonly string[]
 }
 
 export async function backUp(
@@ -74,7 +91,18 @@ async function backUpOnce(
   signal: AbortSignal,
 ): Promise<BackupOutcome> {
   const call = { timeoutMs: options.timeout ?? TIMEOUT_MS, signal }
-  const selection = { ...options, ...call }
+  const { exclude = [], skip = [] } = options
+  const isExcluded = (name: string): boolean => exclude.includes(name)
+  const named = options.topic?.filter((name) => !isExcluded(name))
+  if (named?.length === 0) throw new TransferError('usage', 'Cannot back up: --exclude leaves no topic')
+  const implied =
+    named === undefined
+      ? []
+      : await readImpliedTopics(client, (name) => named.includes(name), isExcluded, {
+          ...call,
+          leaderWaitMs: leaderWaitOf(options),
+        })
+  const selection = { ...options, ...call, topic: named && [...named, ...implied] }
   const writer = await BackupWriter.create(directory).catch((error: unknown) => {
     throw withDirectory(error, directory)
   })
@@ -83,15 +111,50 @@ async function backUpOnce(
   try {
     const point = await choosePoint(reporter, client, selection)
     lease = new CutLease(clockOf(client), backups, point.cut)
-    const snapshot = await snapshotCluster(reporter, client, point, selection)
-    const sections = await saveSections(reporter, client, options, call)
-    const topics = await saveTopics(reporter, snapshot, { backups, writer, lease }, call)
+    const snapshot = await snapshotCluster(client, point, selection)
+    const read = await saveSections(reporter, client, options, call)
+    const wanted = ['topics', ...(options.groups ? ['groups'] : []), 'keys', 'schemas']
+    const omissions = [
+      ...(named === undefined
+        ? await findHidden(
+            client,
+            wanted.filter((kind) => !skip.includes(kind)),
+            call,
+          )
+        : []),
+      ...snapshot.omissions,
+      ...read.denied.map((name) => `this user may not read the ${name}`),
+    ]
+    for (const omission of omissions) await reporter.note(`The backup is partial: ${omission}`)
+    const leftOut = findLeftOut(options)
+    const schemaIds = new Set<number>()
+    const known = new Set(
+      leftOut.includes(schemaKind.name) ? versionsIn(read.sections).map(({ id }) => id) : [],
+    )
+    const onBatch = async (batch: Uint8Array): Promise<void> => {
+      if (schemaIds.size === known.size) return
+      for (const { key, value } of await readBatchRecords(batch))
+        for (const id of [schemaIdIn(key), schemaIdIn(value)]) if (known.has(id)) schemaIds.add(id)
+    }
+    const topics = (await saveTopics(reporter, snapshot, { backups, writer, lease, onBatch }, call)).map(
+      (topic) => (implied.includes(topic.name) ? { ...topic, isImplied: true } : topic),
+    )
+    const scope = scopeOf(selection.topic ?? [], snapshot.groups)
+    const sections = narrowSections(read.sections, leftOut, { ...scope, schemaIds })
     await checkSameTopics(client, snapshot, call)
     const compacted = snapshot.isExact ? await findNewlyCompacted(client, snapshot, call) : null
     if (compacted !== null) throw new CutLost(`${compacted} became a compacted topic`)
     const values = Object.fromEntries(sections.map(({ section, saved }) => [section.name, saved]))
-    await writer.finish({ format: FORMAT, version: FORMAT_VERSION, ...snapshot, topics, sections: values })
-    return { topics, groups: snapshot.groups, sections }
+    await writer.finish({
+      format: FORMAT,
+      version: FORMAT_VERSION,
+      ...snapshot,
+      topics,
+      omissions: omissions.length > 0 ? omissions : undefined,
+      ...(named !== undefined && { leftOut }),
+      sections: values,
+    })
+    return { topics, groups: snapshot.groups, sections, omissions, leftOut }
   } catch (error) {
     // Ignore a failed cleanup and report the original error. A restore rejects any files that remain.
     await directory.discard().catch(() => undefined)
@@ -125,7 +188,13 @@ async function saveTopics(
     backups,
     writer,
     lease,
-  }: { readonly backups: BackupClient; readonly writer: BackupWriter; readonly lease: CutLease },
+    onBatch,
+  }: {
+    readonly backups: BackupClient
+    readonly writer: BackupWriter
+    readonly lease: CutLease
+    readonly onBatch: (batch: Uint8Array) => Promise<void>
+  },
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
 ): Promise<SavedTopic[]> {
   const files = topics.flatMap(({ ranges }, index) =>
@@ -141,6 +210,7 @@ async function saveTopics(
     async function* encode(): AsyncGenerator<Buffer> {
       for await (const chunk of backups.readBatches(range, { timeoutMs, signal: aborted })) {
         const encoded = Buffer.concat(chunk.batches)
+        for (const batch of chunk.batches) await onBatch(batch)
         counts.recordCount += chunk.recordCount
         counts.missedCount += chunk.missedCount
         progress.advance(chunk.offsetCount, chunk.recordCount, encoded.length)

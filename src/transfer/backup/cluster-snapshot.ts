@@ -24,11 +24,13 @@ export interface TopicSnapshot extends Omit<SavedTopic, 'partitions'> {
 
 export interface ClusterSnapshot extends Omit<Manifest, 'format' | 'version' | 'topics' | 'sections'> {
   readonly topics: readonly TopicSnapshot[]
+  readonly omissions: readonly string[]
 }
 
 export interface SnapshotOptions {
   /** Default: all user topics. */
-  readonly topic?: readonly string[]
+  readonly topic?: readonly string[] | undefined
+  readonly exclude?: readonly string[]
   readonly groups: boolean
   /** Leave out the positions that are unavailable, instead of failing. */
   readonly allowPartial?: boolean
@@ -48,6 +50,15 @@ export interface SnapshotPoint {
 
 type PositionsOfType = Awaited<ReturnType<BackupClient['readAvailablePositions']>>
 
+/** How long to wait for a group coordinator without a leader. */
+export function leaderWaitOf({
+  groups,
+  allowPartial,
+  timeout,
+}: Pick<SnapshotOptions, 'groups' | 'allowPartial' | 'timeout'>): number {
+  return !groups || allowPartial === true ? 0 : (timeout ?? LEADER_WAIT_MS)
+}
+
 export async function choosePoint(
   reporter: Reporter,
   client: Client,
@@ -55,7 +66,7 @@ export async function choosePoint(
 ): Promise<SnapshotPoint> {
   const call = { timeoutMs: options.timeoutMs, signal: options.signal }
   const backups = new BackupClient(client)
-  const leaderWaitMs = options.allowPartial === true ? 0 : (options.timeout ?? LEADER_WAIT_MS)
+  const leaderWaitMs = leaderWaitOf(options)
   async function read(type: GroupPositions['type'], limits: AdminOptions): Promise<PositionsOfType[]> {
     if (!options.groups) return []
     const found = await backups.readAvailablePositions(type, { ...limits, leaderWaitMs })
@@ -68,7 +79,7 @@ export async function choosePoint(
   }
   const sources = {
     topics: async (limits: AdminOptions) =>
-      (await selectTopics(client, options.topic, limits)).map(({ name }) => name),
+      (await selectTopics(client, options, limits)).map(({ name }) => name),
     positions: (limits: AdminOptions) => read('consumer', limits),
   }
   // Read the queues' positions before taking the cut (the backup's consistent end offsets), which blocks transaction commits
@@ -92,12 +103,11 @@ export async function choosePoint(
   )
   const positions = [...(await sources.positions(call)), ...queues]
   const timestampMs = clockOf(client).wallTimeMs()
-  const ranges = await listStableRanges(client, await selectTopics(client, options.topic, call), call)
+  const ranges = await listStableRanges(client, await selectTopics(client, options, call), call)
   return { cut, timestampMs, ranges, positions }
 }
 
 export async function snapshotCluster(
-  reporter: Reporter,
   client: Client,
   point: SnapshotPoint,
   options: SnapshotOptions,
@@ -110,14 +120,13 @@ export async function snapshotCluster(
   // Start the backup over if it would be incomplete. Only a queue's state can be missing at this point, and its partition has a
   // leader again by now, so another attempt may succeed.
   if (omissions.length > 0 && options.allowPartial !== true) throw new CutLost(omissions[0])
-  for (const omission of omissions) await reporter.note(`The backup is partial: ${omission}`)
   const positions = point.positions.flatMap(({ groups }) => groups)
   const { clusterId } = await admin.describeCluster(call)
   const described = names.length === 0 ? [] : await admin.describeTopics(names, call)
   const configs = await describeTopicConfigs(client, names, call)
   const clusterConfigs = await readClusterConfigs(client, call)
   if (clusterConfigs === null)
-    await reporter.note('Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster')
+    omissions.push('this user lacks DESCRIBE_CONFIGS on the cluster, to read the cluster-wide configs')
   const topics = described.map(({ name, topicId, partitions }, index) => ({
     name,
     // Use the smallest replica count, because a partition that is being reassigned lists both old and new replicas.
@@ -128,14 +137,17 @@ export async function snapshotCluster(
     ranges: rangesByTopic.get(name)!.sort((a, b) => a.partition - b.partition),
   }))
   const partitionCounts = new Map(topics.map(({ name, ranges }) => [name, ranges.length]))
+  const saved = options.groups
+    ? await withConfigs(client, positions, partitionCounts, options.topic === undefined, call)
+    : { groups: [], omissions: [] }
   return {
     clusterId,
     createdAtMs: point.timestampMs,
     isExact: point.cut !== null,
     clusterConfigs: clusterConfigs ?? {},
     topics,
-    groups: options.groups ? await withConfigs(reporter, client, positions, partitionCounts, call) : [],
-    ...(omissions.length > 0 ? { omissions } : {}),
+    groups: saved.groups,
+    omissions: [...omissions, ...saved.omissions],
   }
 }
 
@@ -194,14 +206,15 @@ async function describeTopicConfigs(
 
 async function selectTopics(
   client: Client,
-  selected: readonly string[] | undefined,
+  { topic: selected, exclude = [] }: SnapshotOptions,
   options: AdminOptions,
 ): Promise<TopicDescription[]> {
   const describe = (names: string[] | null): Promise<TopicDescription[]> =>
     client.admin().describeTopics(names, options)
   const isUserTopic = ({ name, isInternal }: TopicDescription): boolean =>
     !isInternal && !isInternalTopic(name)
-  if (selected === undefined) return (await describe(null)).filter(isUserTopic)
+  if (selected === undefined)
+    return (await describe(null)).filter((topic) => isUserTopic(topic) && !exclude.includes(topic.name))
   const names = [...new Set(selected)]
   const topics = await describe(names)
   const internal = topics.find((topic) => !isUserTopic(topic))

@@ -1,4 +1,4 @@
-/** `restore --keep-offsets`: writes the saved batches at their original offsets. */
+/** Writes the saved batches at their original offsets, which a restore does unless it renumbers. */
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Client } from '../../client/client.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
@@ -35,13 +35,14 @@ export async function checkKeptOffsets(
   if (version > 1 && compression !== 'none')
     throw new TransferError(
       'usage',
-      'Cannot use --compression with --keep-offsets: the batches keep their own codec',
+      'Cannot use --compression: batches that keep their offsets also keep their codec',
+      'Add --renumber to write the records anew',
     )
   const failure = (cause: string): TransferError =>
     new TransferError(
       'failed',
       `Cannot keep the offsets: ${cause}`,
-      'Nothing was written. Restore without --keep-offsets',
+      'Nothing was written. With --renumber, each partition starts at offset 0, so offsets that applications have stored become wrong',
     )
   const large = topics.find(({ partitions }) =>
     partitions.some(({ endOffset }) => endOffset > BackupClient.offsetMax),

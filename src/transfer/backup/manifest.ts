@@ -28,7 +28,9 @@ export interface Manifest {
   readonly topics: readonly SavedTopic[]
   readonly groups: readonly SavedGroup[]
   /** Human-readable descriptions of what a partial backup lacks. Earlier releases ignore this field. */
-  readonly omissions?: readonly string[]
+  readonly omissions?: readonly string[] | undefined
+  /** Set if topics were selected: the sections that are missing, or have only what belongs to those topics. */
+  readonly leftOut?: readonly string[]
   /** The saved sections, by name. Each section validates its own value. */
   readonly sections: Readonly<Record<string, unknown>>
 }
@@ -44,6 +46,8 @@ export interface SavedTopic {
    */
   readonly inheritedConfigs: Configs
   readonly topicId?: string | undefined
+  /** True if the topic was selected only as a part of a queue. A restore skips it if it exists. */
+  readonly isImplied?: boolean
   readonly partitions: readonly SavedPartition[]
 }
 
@@ -129,6 +133,7 @@ export function parseManifest(directory: string, text: string): Manifest {
       topics,
       groups,
       ...(root['omissions'] === undefined ? {} : { omissions: list(root['omissions'], 'omissions', string) }),
+      ...(root['leftOut'] === undefined ? {} : { leftOut: list(root['leftOut'], 'leftOut', string) }),
       sections: object(root['sections'] ?? {}, 'sections'),
     }
   } catch (error) {
@@ -155,6 +160,7 @@ function parseTopic(value: unknown, at: string): SavedTopic {
     configs: own,
     inheritedConfigs: configs(topic['inheritedConfigs'] ?? {}, `${at}.inheritedConfigs`),
     topicId,
+    ...(topic['isImplied'] === true && { isImplied: true }),
     partitions,
   }
 }

@@ -16,6 +16,8 @@ import {
   withInherited,
   type Configs,
 } from '../../metadata/copied-configs.ts'
+import { withoutLowerMinimum } from '../../metadata/copied-durability.ts'
+import { describeSkipped } from '../../metadata/implied-topics.ts'
 import { LEVEL_3_TOPICS } from '../../metadata/topic-name.ts'
 import { clockOf, isMillrace } from '../cluster-queries.ts'
 import { readGroupConfigs } from '../described-configs.ts'
@@ -31,13 +33,15 @@ import { isInternalTopic, type Manifest, type SavedGroup, type SavedTopic } from
 import { encodeRecords, type SavedRecord } from './record-codec.ts'
 import { loadingConfigs, withoutTiering, withOverrides } from './restored-configs.ts'
 import { markStaleReference } from './stale-references.ts'
-import { readTargetDefaults } from './target-defaults.ts'
+import { readReplication, readTargetDefaults, type Replication } from './target-defaults.ts'
 import { isSendableTimestamp, type VerifiedBackup, type VerifiedTopic } from './verification.ts'
 
 const READ_TIMEOUT_MS = 120_000
 const TIERED = 'remote.storage.enable'
 
 export interface PlanOptions {
+  /** The topics that the operator named. Any other was selected as a part of a queue. */
+  readonly topic?: readonly string[] | undefined
   readonly prefix?: string
   readonly replicationFactor?: number
   readonly config?: ReadonlyMap<string, string>
@@ -86,11 +90,29 @@ export async function planRestore(
   const notes: string[] = []
   const clusterConfigs = options.clusterConfigs === true ? reader.manifest.clusterConfigs : {}
   let defaults: Configs | undefined
+  /** By whether the topic exists. */
+  const replication = new Map<boolean, Replication>()
   for (const topic of backup.topics) {
     const name = prefix + topic.saved.name
     const found = existing.get(name)
+    const exists = found !== undefined
+    const isImplied =
+      options.topic === undefined ? topic.saved.isImplied : !options.topic.includes(topic.saved.name)
+    if (
+      exists &&
+      isImplied === true &&
+      !(options.resume === true && (await isLoading(client, name, topic, signal)))
+    ) {
+      if (options.resume !== true) await reporter.note(describeSkipped(name))
+      else await reporter.note(`Leaving ${name}, a topic of a selected queue, as it is`)
+      continue
+    }
+    const usual = replication.get(exists) ?? (await readReplication(client, name, exists, signal))
+    replication.set(exists, usual)
     const replicationFactor =
-      found?.replicationFactor ?? options.replicationFactor ?? topic.saved.replicationFactor
+      found?.replicationFactor ??
+      options.replicationFactor ??
+      Math.max(topic.saved.replicationFactor, usual.replicationFactor)
     checkTarget(name, found === undefined ? replicationFactor : 0, brokerCount)
     if (found !== undefined && options.resume !== true) {
       throw new TransferError(
@@ -100,8 +122,12 @@ export async function planRestore(
       )
     }
     defaults ??= await readTargetDefaults(client, name, found !== undefined, clusterConfigs, signal)
+    const own =
+      replicationFactor > topic.saved.replicationFactor
+        ? withoutLowerMinimum(topic.saved.configs, Math.min(usual.minInsyncReplicas, replicationFactor))
+        : topic.saved.configs
     const accepted = acceptConfigs(
-      { own: topic.saved.configs, inherited: inheritedBy(topic.saved, reader.manifest) },
+      { own, inherited: inheritedBy(topic.saved, reader.manifest) },
       replicationFactor,
     )
     const wanted = withOverrides(withInherited(accepted, defaults), options.config ?? new Map())
@@ -329,15 +355,13 @@ async function findRestoredEnds(
     new TransferError(
       'failed',
       `Cannot resume the restore of ${name}: ${cause}`,
-      'Nothing was written. Delete the topic, or restore under another name with --prefix',
+      'Nothing was written. Pass --renumber only if the first attempt did. Or delete the topic, or restore under another name with --prefix',
     )
   if (partitionCount !== saved.partitions.length)
     throw mismatch(
       `it has ${counted(partitionCount, 'partition')}, and the backup has ${saved.partitions.length}`,
     )
-  const [described] = await client.admin().describeConfigs([{ type: 'topic', name }], { signal })
-  const current = new Map(described!.configs.map((entry) => [entry.name, entry.value]))
-  const isLoading = Object.entries(loadingConfigs(topic)).every(([key, value]) => current.get(key) === value)
+  const isUnfinished = await isLoading(client, name, topic, signal)
   const partitions = saved.partitions.map((_, partition) => ({ topic: name, partition }))
   const ranges = await listRanges(client, partitions, { signal })
   await inParallel(ranges, signal, async (range, aborted) => {
@@ -346,14 +370,28 @@ async function findRestoredEnds(
     const [finalStart, finalEnd] = keepsOffsets
       ? [original.startOffset, original.endOffset]
       : [0, original.recordCount]
-    const hasValidRange = isLoading
+    const hasValidRange = isUnfinished
       ? startOffset <= finalStart && endOffset <= finalEnd
       : endOffset === finalEnd
     const isPrefix =
       hasValidRange && (await endsLikeBackup(client, range, reader, saved, keepsOffsets, aborted))
     if (!isPrefix) throw mismatch(`partition ${partition} is not a partial restore of this backup`)
   })
-  return isLoading ? ranges.map(({ endOffset }) => endOffset) : null
+  return isUnfinished ? ranges.map(({ endOffset }) => endOffset) : null
+}
+
+/** Whether the topic has the configs that mark an unfinished restore. */
+async function isLoading(
+  client: Client,
+  name: string,
+  topic: VerifiedTopic & Partial<Pick<TopicPlan, 'configs'>>,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const [described] = await client.admin().describeConfigs([{ type: 'topic', name }], { signal })
+  const current = new Map(described!.configs.map((entry) => [entry.name, entry.value]))
+  return Object.entries(loadingConfigs({ configs: {}, ...topic })).every(
+    ([key, value]) => current.get(key) === value,
+  )
 }
 
 /** Whether the partition's last record equals the record that a restore of this backup would have written at that offset. */

@@ -1,14 +1,16 @@
 /** Verifies a backup, checks it against the target cluster, and only then writes to it. */
 import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { Client } from '../../client/client.ts'
-import type { SchemaExport } from '../../client/schemas/schema-types.ts'
+import { describeKept, findLowering } from '../../metadata/copied-durability.ts'
+import { findImpliedTopics } from '../../metadata/implied-topics.ts'
 import { withReferences } from '../../schemas/core/used-schemas.ts'
-import { isMillrace } from '../cluster-queries.ts'
+import { clockOf, isMillrace } from '../cluster-queries.ts'
 import { counted, type Reporter } from '../reporter.ts'
 import { describeNeeded } from '../../client/schemas/missing-versions.ts'
 import { planNeededSchemas } from '../state/needed-schemas.ts'
 import { schemaKind } from '../state/schemas.ts'
 import { emptyIfAbsent } from '../state/state-kind.ts'
+import { describeLeftOut, scopeOf } from '../state/topic-scope.ts'
 import { TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { readClusterConfigs } from './cluster-snapshot.ts'
@@ -17,13 +19,18 @@ import { total, type Manifest, type SavedTopic } from './manifest.ts'
 import { planRestore, type PlanOptions, type RestorePlan } from './restore-plan.ts'
 import { continueEpochs, runRestore, type StepOptions } from './restore-steps.ts'
 import {
+  findLeftOut,
+  narrowSections,
   planSections,
   readSections,
   restoreSections,
+  skipUnsavedNumbers,
+  versionsIn,
   type SavedSection,
   type SectionOptions,
 } from './section-steps.ts'
-import { verifyBackup } from './verification.ts'
+import { readDurability } from './target-defaults.ts'
+import { verifyBackup, type VerifiedBackup } from './verification.ts'
 
 const PERMISSIONS_PER_REQUEST = 500
 
@@ -33,6 +40,28 @@ export interface RestoreOutcome {
   readonly topics: readonly SavedTopic[]
   readonly groupCount: number
   readonly sections: readonly SavedSection[]
+}
+
+/** The saved topics that have these names, and the other topics of their queues. Default: all. */
+export async function selectSaved(
+  { topics, groups }: Manifest,
+  names: readonly string[] | undefined,
+  excluded: readonly string[] = [],
+): Promise<SavedTopic[]> {
+  const available = topics.filter(({ name }) => !excluded.includes(name))
+  if (names === undefined) return available
+  const queues = groups.filter(({ type, offsets }) => type === 'share' || offsets.length === 0)
+  const configs = new Map(queues.map((group) => [group.groupId, group.configs]))
+  const named = names.filter((name) => !excluded.includes(name))
+  const implied = await findImpliedTopics(
+    {
+      topics: new Set(available.map(({ name }) => name)),
+      queues: new Map(queues.map(({ groupId, offsets }) => [groupId, offsets])),
+      configsOf: (groupId) => configs.get(groupId)!,
+    },
+    named,
+  )
+  return available.filter(({ name }) => named.includes(name) || implied.includes(name))
 }
 
 export async function verify(
@@ -57,11 +86,10 @@ export async function restore(
 ): Promise<RestoreOutcome> {
   // Connect first, so that a wrong address or password is reported before the long verification.
   await client.connect({ signal })
-  await isMillrace(client, 'Cannot restore the backup', { signal })
+  const isOwnProduct = await isMillrace(client, 'Cannot restore the backup', { signal })
   if (options.keepOffsets === true) await checkKeptOffsets(client, reader.manifest, selected, options, signal)
   const saved = await readSections(reporter, reader, options)
-  const schemas = saved.find(({ section }) => section.name === schemaKind.name)
-  const versions = (schemas?.saved as SchemaExport | undefined)?.versions ?? []
+  const versions = versionsIn(saved)
   const verified = await verifyBackup(
     reporter,
     reader,
@@ -70,9 +98,22 @@ export async function restore(
     signal,
     new Set(versions.map(({ id }) => id)),
   )
-  const plan = await planRestore(reporter, client, reader, verified, options, signal)
-  const sections = await planSections(reporter, client, saved, reader.manifest.clusterId, options, { signal })
-  const used = sections.some(({ section }) => section === schemas?.section)
+  const { manifest } = reader
+  const isWhole = options.topic === undefined && manifest.leftOut === undefined
+  const groups = verified.groups.filter(
+    ({ groupId, offsets }) => isWhole || offsets.length > 0 || selected.some(({ name }) => name === groupId),
+  )
+  const plan = await planRestore(reporter, client, reader, { ...verified, groups }, options, signal)
+  const run = {
+    isResumed: options.resume ?? false,
+    sourceClusterId: manifest.clusterId,
+    createdAtMs: manifest.createdAtMs,
+    nowMs: clockOf(client).wallTimeMs(),
+    copySuperUsers: options.copySuperUsers,
+  }
+  const narrowed = await selectSections(reporter, manifest, saved, verified, options)
+  const sections = await planSections(reporter, client, narrowed, run, options, { signal })
+  const used = sections.some(({ section }) => section.name === schemaKind.name)
     ? []
     : withReferences(versions, ({ id }) => verified.usedSchemaIds.has(id))
   const needed = await planNeededSchemas(client, used, { signal })
@@ -86,9 +127,12 @@ export async function restore(
   try {
     if (!dryRun) {
       if (needed.length > 0) await schemaKind.write(client, needed, { signal })
-      await restoreSections(client, sections, false, { signal }, options)
+      await restoreSections(client, sections, false, { signal }, run)
+      // A backup without a consistent cut is of another product, which issues no such numbers.
+      if (isWhole && manifest.isExact && options.prefix === undefined && isOwnProduct)
+        await skipUnsavedNumbers(reporter, client, manifest, options, run, signal)
       await runRestore(reporter, client, reader, plan, options, signal)
-      await restoreSections(client, sections, true, { signal }, options)
+      await restoreSections(client, sections, true, { signal }, run)
     }
   } catch (error) {
     await reporter.note('The restore is incomplete. Continue it by repeating the command with --resume')
@@ -100,6 +144,39 @@ export async function restore(
     groupCount: plan.groups.length,
     sections,
   }
+}
+
+/** Reduces the sections to what belongs to the topics, if the backup or the restore has selected some. */
+async function selectSections(
+  reporter: Reporter,
+  { leftOut: unsaved = [] }: Manifest,
+  saved: readonly SavedSection[],
+  { topics, groups, usedSchemaIds: schemaIds }: VerifiedBackup,
+  options: RestoreOptions,
+): Promise<SavedSection[]> {
+  const missing = unsaved.find((name) => options.include?.includes(name))
+  if (missing !== undefined)
+    throw new TransferError(
+      'notFound',
+      `Cannot restore all ${missing}: the backup left them out`,
+      `Nothing was written. Use a whole backup, or one that was taken with --include ${missing}`,
+    )
+  const leftOut = findLeftOut(options).filter((name) => !unsaved.includes(name))
+  const scope = scopeOf(
+    topics.map((topic) => topic.saved.name),
+    groups,
+  )
+  const narrowed = narrowSections(saved, [...unsaved, ...leftOut], { ...scope, schemaIds })
+  const kept = new Map(narrowed.map((one) => [one.section.name, one.section.describe(one.saved)]))
+  const reduced = saved
+    .filter(
+      ({ section, saved }) =>
+        leftOut.includes(section.name) && kept.get(section.name) !== section.describe(saved),
+    )
+    .map(({ section }) => section.name)
+  if (reduced.length > 0)
+    await reporter.note(`The restore leaves out ${describeLeftOut(reduced)}; --include adds a section`)
+  return narrowed
 }
 
 /** Checks the permissions that the restore's writes need and that no validation request has covered. */
@@ -155,7 +232,13 @@ async function restoreClusterConfigs(
   signal: AbortSignal,
 ): Promise<void> {
   const current = await readClusterConfigs(client, { signal })
-  const changes = Object.entries(clusterConfigs).filter(([key, value]) => current?.[key] !== value)
+  const differing = Object.entries(clusterConfigs).filter(([key, value]) => current?.[key] !== value)
+  if (differing.length === 0) return
+  const durability = await readDurability(client, signal)
+  const kept = findLowering(Object.fromEntries(differing), durability)
+  if (options.clusterConfigs === true)
+    for (const note of describeKept(kept, clusterConfigs, durability)) await reporter.note(note)
+  const changes = differing.filter(([key]) => !kept.includes(key))
   if (changes.length === 0) return
   if (options.clusterConfigs === true) {
     for (const [key, value] of changes) {

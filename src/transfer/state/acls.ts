@@ -24,6 +24,7 @@ import { concernsMirror, ownIdentity } from './own-identity.ts'
 import type { Round } from './round.ts'
 import { applyChange, emptyIfAbsent, itemsOf, nullIfEmpty, type FollowedKind } from './state-kind.ts'
 import type { Switched } from './switched.ts'
+import { selectAcls } from './topic-scope.ts'
 
 const ACLS_PER_REQUEST = 1000
 const RESOURCE_TYPES = ['TOPIC', 'GROUP', 'CLUSTER', 'TRANSACTIONAL_ID', 'DELEGATION_TOKEN', 'USER'] as const
@@ -85,6 +86,7 @@ export const aclKind: FollowedKind<Acl, readonly Acl[]> = {
     async restore(client, saved, options) {
       await aclKind.write(client, saved, options)
     },
+    ofTopics: { select: (saved, scope) => nullIfEmpty(selectAcls(saved, scope)) },
   },
   mirror: {
     permissions: 'DESCRIBE on the source cluster, and ALTER and DESCRIBE_CONFIGS on the target cluster',
@@ -100,8 +102,12 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
   if (source === null) return []
   const target = await listAcls(round.target, signal)
   if (target === null) return source.size === 0 ? [] : [NO_AUTHORIZER]
+  const own = new Set(
+    round.scope && [source, target].flatMap((acls) => selectAcls([...acls.values()], round.scope!)),
+  )
   return reconcile<Acl>({
     ...itemsOf(aclKind, round, [...source.values()], [...target.values()]),
+    isInScope: (acl) => own.has(acl),
     screen: (changes, _isCopied, left) => screen(round, changes, [...target.values()], left),
     async confirmGone(ids) {
       const again = await listAcls(round.source, signal)
@@ -131,6 +137,23 @@ const NO_AUTHORIZER: MirrorFinding = {
   subject: 'acls',
   message: "Cannot copy the source's ACLs: the target has no authorizer",
   remedy: 'Set authorizer.class.name on the target, or pass --skip acls',
+}
+
+/** Whether the source limits its users with ACLs, while the target would let them do anything. */
+export async function losesAcls({ source, target, signal }: Round): Promise<boolean> {
+  const hasAuthorizer = (client: Client): Promise<boolean> =>
+    client
+      .admin()
+      .describeAcls({ resourceType: 'CLUSTER' }, { signal })
+      .then(
+        () => true,
+        (error: unknown) => {
+          if (codeOf(error) === 'SECURITY_DISABLED') return false
+          if (codeOf(error) === 'CLUSTER_AUTHORIZATION_FAILED') return true
+          throw error
+        },
+      )
+  return !(await hasAuthorizer(target)) && hasAuthorizer(source)
 }
 
 /** @returns Null if the cluster has no authorizer. */

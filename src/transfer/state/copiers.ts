@@ -6,10 +6,11 @@ import { codeOf } from '../transfer-error.ts'
 import { compare, follow } from './follow.ts'
 import { FOLLOWED_KINDS } from './kinds.ts'
 import type { KindCopier, OpeningRound, Round } from './round.ts'
-import type { FollowedKind, FollowOptions } from './state-kind.ts'
+import type { FollowedKind, Follower, FollowOptions } from './state-kind.ts'
 
 export interface StateOptions extends FollowOptions {
-  readonly skip: readonly string[]
+  /** The kinds to copy whole, although topics are selected. */
+  readonly include?: readonly string[] | undefined
   /**
    * The tokens that the operator passed to `--accept`. Each comes from a finding, and allows the mirror to copy from a different
    * source cluster or to remove many items at once.
@@ -39,6 +40,8 @@ export function stateCopiers(options: StateOptions): KindCopier[] {
 function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCopier {
   const { accept = [] } = options
   const follower = mirror.open(options)
+  const run: Follower['run'] = async (round, ...rest) =>
+    mirror.isClusterWide === true && round.scope !== undefined ? [] : follower.run(round, ...rest)
   // Run rounds one at a time, because concurrent rounds would overwrite each other's changes to the ledger (the record of what
   // the mirror has copied).
   const rounds = new SerialQueue(ROUNDS_MAX)
@@ -62,17 +65,27 @@ function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCo
   return {
     name,
     precedesRecords: follower.precedesRecords,
+    isIncluded: options.include?.includes(name) ?? false,
     copy: (round: Round) =>
-      rounds
-        .run(() => follower.run(round, (items) => follow(round, items, inherited, accept), true))
-        .catch(explain),
+      rounds.run(() => run(round, (items) => follow(round, items, inherited, accept), true)).catch(explain),
     async compare(round: Round) {
       const once = (): Promise<MirrorFinding[]> =>
-        follower.run(round, (items) => compare(round, items, accept), false).catch(explain)
+        run(round, (items) => compare(round, items, accept), false).catch(explain)
       const findings = await once()
       // If the comparison finds a conflict, repeat it once. The running mirror may have replaced a value between the read of the
       // target and the read of the ledger (the record of copied values), which looks like a conflict.
       return findings.some(({ code }) => code === 'state-conflict') ? once() : findings
+    },
+    async findLeftOut(round: Round) {
+      try {
+        const count = (await mirror.countLeftOut?.(round)) ?? 0
+        if (count === 0) return []
+        const message = `The source has ${name} that this mirror of selected topics does not copy: ${count}`
+        const remedy = `Pass --include ${name} to copy them, or --skip ${name} if the applications need none`
+        return [{ code: 'state-left-out', severity: 'error', subject: name, message, remedy }]
+      } catch (error) {
+        return explain(error)
+      }
     },
     beforeOpening: async (round: OpeningRound) => follower.beforeOpening?.(round),
   }

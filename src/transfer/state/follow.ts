@@ -45,6 +45,8 @@ export interface Items<Item> {
    * random ID from its first start) then cannot show whether missing items were deleted or lost.
    */
   readonly isOutsideSource?: boolean
+  /** Whether an item belongs to the topics of the round's scope. Default: every item does. */
+  isInScope?(item: Item): boolean
   isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
   /** Describes the item in a finding, such as `user "alice"`. */
   subjectOf(item: Item): string
@@ -87,13 +89,15 @@ const FINDINGS_MAX = 100
  */
 export async function follow<Item>(
   round: Round,
-  items: Items<Item>,
+  all: Items<Item>,
   inherited: Set<string>,
   accepted: readonly string[],
 ): Promise<MirrorFinding[]> {
-  const { section, source, target } = items
+  const { section } = all
   const ledger = await MirrorLedger.read(round, section, true)
-  const evidence = await readEvidence(round, items, ledger, !inherited.has(section), accepted)
+  const evidence = await readEvidence(round, all, ledger, !inherited.has(section), accepted)
+  const items = narrow(round, all, ledger)
+  const { source, target } = items
   const otherSource = findOtherSource(evidence)
   if (otherSource !== null) return [otherSource]
   for (const [id, item] of source) {
@@ -138,11 +142,12 @@ export async function follow<Item>(
 
 export async function compare<Item>(
   round: Round,
-  items: Items<Item>,
+  all: Items<Item>,
   accepted: readonly string[],
 ): Promise<MirrorFinding[]> {
-  const ledger = await MirrorLedger.read(round, items.section, false)
-  const evidence = await readEvidence(round, items, ledger, true, accepted)
+  const ledger = await MirrorLedger.read(round, all.section, false)
+  const evidence = await readEvidence(round, all, ledger, true, accepted)
+  const items = narrow(round, all, ledger)
   const otherSource = findOtherSource(evidence)
   if (otherSource !== null) return [otherSource]
   const isCopied = (id: string): boolean => {
@@ -194,6 +199,19 @@ export async function compare<Item>(
   )
   const { hold } = judgeRemovals(evidence, removalsIn(items, allowed, ledger))
   return bounded(items.section, hold === null ? findings : [hold, ...findings])
+}
+
+/** Leaves out the items that are outside the round's scope. One that was ever copied stays in, so that its copy does not go stale. */
+function narrow<Item>({ scope }: Round, items: Items<Item>, ledger: MirrorLedger): Items<Item> {
+  if (scope === undefined) return items
+  const select = (side: ReadonlyMap<string, Item>): Map<string, Item> =>
+    new Map(
+      [...side].filter(
+        ([id, item]) => items.isInScope?.(items.source.get(id) ?? item) !== false || ledger.has(id),
+      ),
+    )
+  const isEmptyTrusted = items.isEmptyTrusted === true || items.source.size > 0
+  return { ...items, source: select(items.source), target: select(items.target), isEmptyTrusted }
 }
 
 /** Returns a function that decides which side's value wins a change. That function returns null for a conflict. */

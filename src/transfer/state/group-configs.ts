@@ -96,6 +96,7 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
   const findings = await reconcile<GroupConfig>({
     ...items,
     isPartial: denied.size > 0,
+    isInScope: ({ groupId }) => round.scope!.groups.has(groupId),
     async confirmGone(ids) {
       const again = await describe(
         round.source,

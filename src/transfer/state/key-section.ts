@@ -15,7 +15,9 @@ import { hasKeyStore, isMillrace, readFounding } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import { TransferError } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
+import { restoredRevision, REVISION_GRAIN } from './restored-numbers.ts'
 import type { BackupRules } from './state-kind.ts'
+import { isScheduleOf } from './topic-scope.ts'
 
 interface SavedKey {
   readonly key: string
@@ -41,14 +43,7 @@ const CONFLICTS_NAMED_MAX = 10
 const UNSAVED_PREFIXES = ['status/', 'switched/'].map((part) => MIRROR_KEY_PREFIX + part)
 
 export const keySection: BackupRules<SavedKeys> = {
-  permissionsFor: ({ keys }) => [
-    { operation: 'ALTER', resourceType: 'CLUSTER' },
-    ...keys.map(({ key }): PermissionQuery => ({
-      operation: 'WRITE',
-      resourceType: 'TOPIC',
-      resourceName: KEY_RESOURCE_PREFIX + key,
-    })),
-  ],
+  permissionsFor: (saved) => [{ operation: 'ALTER', resourceType: 'CLUSTER' }, ...permissionsToWrite(saved)],
 
   async save(client, options) {
     if (!(await hasKeyStore(client, options))) return null
@@ -88,11 +83,7 @@ export const keySection: BackupRules<SavedKeys> = {
   async isUsed(client, saved, { isResumed, sourceClusterId }, options) {
     if (!(await hasKeyStore(client, options))) return false
     const { revision, entries } = await client.keys().list('', callOptions(options))
-    // An interrupted restore has raised the key store's revision by `REVISION_MARGIN`. Count the writes since then, to see
-    // whether that restore explains them: each restored key adds one, and so does a later deletion of a key.
-    const writeCount = revision - saved.revision - REVISION_MARGIN
-    if (isResumed && writeCount >= 0 && writeCount <= Math.max(entries.length, saved.keys.length))
-      return false
+    if (isResumed && isPartlyRestored(saved, revision, entries)) return false
     if (entries.some((entry) => isPermanent(entry) && parseScheduleKey(entry.key) === null)) return true
     // An empty key store still counts as used if its revision shows that it continues another store, or if it is the store that
     // the backup was taken from. It may have deleted the saved keys on purpose.
@@ -116,17 +107,56 @@ export const keySection: BackupRules<SavedKeys> = {
     ]
   },
 
-  async restore(client, saved, options) {
+  async restore(client, saved, options, run) {
     const keys = client.keys()
     const call = callOptions(options)
-    // Raise the revision by a margin, because the original cluster may have issued more tokens since the backup.
-    await keys.raiseRevision(saved.revision + REVISION_MARGIN, call)
-    await writeKeys(
-      client,
-      saved.keys.map(({ key, value }) => ({ key, value: Buffer.from(value, 'base64') })),
-      call,
-    )
+    const current = run.isResumed ? await keys.list('', call) : null
+    if (current === null || !isPartlyRestored(saved, current.revision, current.entries))
+      await keys.raiseRevision(restoredRevision(saved.revision, run), call)
+    await restoreKeys(client, saved, options)
   },
+
+  unused: { revision: 0, keys: [] },
+
+  ofTopics: {
+    select(saved, scope) {
+      const keys = saved.keys.filter(({ key }) => isScheduleOf(scope, key))
+      return keys.length === 0 ? null : { ...saved, keys }
+    },
+    // Schedules join any key store, whose revision does not jump for them.
+    rules: { permissionsFor: permissionsToWrite, isUsed: () => Promise.resolve(false), restore: restoreKeys },
+  },
+}
+
+function permissionsToWrite({ keys }: SavedKeys): PermissionQuery[] {
+  return keys.map(({ key }) => ({
+    operation: 'WRITE',
+    resourceType: 'TOPIC',
+    resourceName: KEY_RESOURCE_PREFIX + key,
+  }))
+}
+
+async function restoreKeys(client: Client, { keys }: SavedKeys, options: AdminOptions): Promise<void> {
+  const entries = keys.map(({ key, value }) => ({ key, value: Buffer.from(value, 'base64') }))
+  await writeKeys(client, entries, options)
+}
+
+/**
+ * Whether an interrupted restore explains the store. It has raised the revision to a multiple of `REVISION_GRAIN`. Each restored key
+ * has added one since, and so has each deletion.
+ */
+function isPartlyRestored(
+  saved: SavedKeys,
+  revision: number,
+  entries: readonly KeyEntry<unknown>[],
+): boolean {
+  const raisedMin = saved.revision + REVISION_MARGIN
+  const beforeFirst = entries.reduce(
+    (least, entry) => (entry.revision > raisedMin ? Math.min(least, entry.revision - 1) : least),
+    revision,
+  )
+  const raised = beforeFirst - (beforeFirst % REVISION_GRAIN)
+  return raised >= raisedMin && revision - raised <= Math.max(entries.length, saved.keys.length)
 }
 
 /**

@@ -24,6 +24,7 @@ import { LastPass } from './last-pass.ts'
 import { digestOf } from './mirror-ledger.ts'
 import type { Round } from './round.ts'
 import { applyChange, itemsOf, type FollowedKind, type Follower } from './state-kind.ts'
+import { isScheduleOf, signOf } from './topic-scope.ts'
 
 type Entry = KeyEntry<Buffer>
 
@@ -60,6 +61,13 @@ export const keyKind: FollowedKind<Entry> = {
       if (schedule === null || !switched.hasTopic(schedule.topic)) return false
       return !(timeOf(change.to) > timeOf(change.from))
     },
+    async countLeftOut({ source, target, isSourceMillrace, signal }) {
+      if (!isSourceMillrace) return 0
+      const copies = byId(await keyKind.list(target, { signal }), ({ key }) => key)
+      return (await keyKind.list(source, { signal })).filter(
+        ({ key, value }) => parseScheduleKey(key) === null && copies.get(key)?.value.equals(value) !== true,
+      ).length
+    },
     open,
   },
 }
@@ -80,11 +88,12 @@ function open(): Follower {
       if (mayDescribe !== true) return [DENIED]
       const revision = await findRevision(source, signal)
       if (isCopy) await storeContinuation(round, REVISIONS, revision ?? 0)
-      const skipped = isCopy ? last.skip(String(revision)) : null
+      const sign = `${revision} ${signOf(round.scope)}`
+      const skipped = isCopy ? last.skip(sign) : null
       if (skipped !== null) return skipped
       const { findings, bytes } = await pass(round, reconcile, revision, isCopy)
       if (mayReadAll !== true && revision !== null) findings.unshift(DENIED)
-      if (isCopy) last.store(String(revision), findings, bytes / BYTES_PER_ROUND)
+      if (isCopy) last.store(sign, findings, bytes / BYTES_PER_ROUND)
       return findings
     },
     async beforeOpening(round) {
@@ -142,6 +151,7 @@ async function pass(
       copies.filter((entry) => isPermanent(entry) || source.has(entry.key)),
     ),
     subjectOf,
+    isInScope: ({ key }) => isScheduleOf(round.scope!, key),
     findWinner,
     // Copy deletions from an empty source key store only if its revision shows that it has had writes. A store that lost its
     // contents starts again at revision 0, or at a multiple of `REVISION_MARGIN`.

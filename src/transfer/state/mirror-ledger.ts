@@ -14,6 +14,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_LEDGER_PREFIX } from '../../base/mirror-keys.ts'
+import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import { hasKeyStore } from '../cluster-queries.ts'
 import { codeOf } from '../transfer-error.ts'
@@ -201,6 +202,20 @@ export class MirrorLedger {
     await write(SOURCE, this.source)
     await write(INHERITED, this.#inherited)
   }
+}
+
+/** The kinds of state for which the mirror has a ledger. */
+export async function listCopiedSections(
+  target: Client,
+  sourceClusterId: string | null,
+  mirror: string,
+  signal: AbortSignal,
+): Promise<Set<string>> {
+  const prefix = prefixOf(sourceClusterId, '').slice(0, -1)
+  const { entries } = await target.keys().list(prefix, { signal })
+  const places = entries.map(({ key }) => key.slice(prefix.length).split('/'))
+  const own = places.filter(([, name]) => name === encodeURIComponent(mirror))
+  return new Set(own.map(([section]) => section!.split('@')[0]!))
 }
 
 function prefixOf(sourceClusterId: string | null, section: string): string {

@@ -54,6 +54,7 @@ export const quotaKind: FollowedKind<Quota, readonly Quota[]> = {
       from !== null &&
       removesLimit(from, to) &&
       (typeof from.user !== 'string' || switched.hasPrincipal(`User:${from.user}`)),
+    isClusterWide: true,
     open: () => ({ run }),
   },
 }

@@ -1,6 +1,7 @@
 /** One round of a mirror: a pass that copies or compares the state other than topics. */
 import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
+import type { TopicScope } from './topic-scope.ts'
 
 export interface Round {
   readonly mirror: string
@@ -16,6 +17,8 @@ export interface Round {
    * the round, so it copies only what those records need, and fails if it cannot.
    */
   readonly cutTopics?: ReadonlySet<string>
+  /** Set if the mirror copies only the items that belong to its topics, and those that it has copied before. */
+  readonly scope?: TopicScope | undefined
 }
 
 /** Copies one kind of state. It keeps nothing in memory that another mirror instance would need in order to take over. */
@@ -24,6 +27,8 @@ export interface KindCopier {
   readonly name: string
   /** True if this state must be copied before the records, which cannot be read without it. */
   readonly precedesRecords?: boolean | undefined
+  /** True if the operator has asked for all items of this kind, whichever topics are selected. */
+  readonly isIncluded?: boolean
   /**
    * Brings the target up to date. Repeating it is harmless.
    *
@@ -32,6 +37,8 @@ export interface KindCopier {
   copy(round: Round): Promise<MirrorFinding[]>
   /** Writes nothing. @returns The differences. */
   compare(round: Round): Promise<MirrorFinding[]>
+  /** For a round with a scope. @returns An error if applications may need items that the scope leaves at the source. */
+  findLeftOut?(round: Round): Promise<MirrorFinding[]>
   /**
    * Called before a switch or a failover makes the target's topics writable. It ensures that the target issues no number, such as
    * a lock token or schema ID, that the source may have issued.

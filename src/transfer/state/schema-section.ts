@@ -1,10 +1,14 @@
 /** The schema registry in a backup: every version with its ID, the settings, and the highest ID. */
 import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-types.ts'
 import type { SchemaType } from '../../schemas/core/schema-types.ts'
+import { withReferences } from '../../schemas/core/used-schemas.ts'
 import { counted } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
-import type { BackupRules } from './state-kind.ts'
+import { isRefusal } from './follow.ts'
+import { restoredSchemaId } from './restored-numbers.ts'
+import type { BackupRules, SavedScope } from './state-kind.ts'
+import { topicOfSubject } from './topic-scope.ts'
 
 const ID_MAX = 2 ** 31 - 1
 const TYPES: readonly SchemaType[] = ['AVRO', 'PROTOBUF', 'JSON']
@@ -61,9 +65,48 @@ export const schemaSection: BackupRules<SchemaExport> = {
     await client.schemas().import(saved, { ...options, validateOnly: true })
   },
 
-  async restore(client, saved, options) {
-    await client.schemas().import(saved, options)
+  async restore(client, saved, options, run) {
+    await client.schemas().import({ ...saved, highestId: restoredSchemaId(saved.highestId, run) }, options)
   },
+
+  unused: { highestId: 0, settings: {}, subjects: [], versions: [] },
+
+  ofTopics: {
+    select: selectSchemas,
+    // The topics' subjects join a registry that is in use, unless it has one of them or of their IDs.
+    rules: {
+      async isUsed(client, saved, _run, options) {
+        const current = await schemaSection.save(client, options)
+        if (current === null) return false
+        const subjects = new Set(current.versions.map(({ subject }) => subject))
+        if (saved.versions.some(({ subject }) => subjects.has(subject))) return true
+        try {
+          await schemaSection.check(client, saved, options)
+          return false
+        } catch (error) {
+          if (isRefusal(error)) return true
+          throw error
+        }
+      },
+      async restore(client, saved, options, run) {
+        if ((await schemaSection.save(client, options)) === null)
+          await schemaSection.restore(client, saved, options, run)
+        else await client.schemas().import({ ...saved, highestId: 0 }, options)
+      },
+    },
+  },
+}
+
+/** The subjects that are named after the topics, the versions that their records use, and all that those reference. */
+function selectSchemas(saved: SchemaExport, { topics, schemaIds }: SavedScope): SchemaExport | null {
+  const isOwn = ({ subject }: { readonly subject: string }): boolean =>
+    topics.has(topicOfSubject(subject) ?? '')
+  const ownIds = new Set(saved.versions.filter(isOwn).map(({ id }) => id))
+  const isUsed = (id: number): boolean => schemaIds.has(id) && !ownIds.has(id)
+  const selected = new Set(withReferences(saved.versions, (one) => isOwn(one) || isUsed(one.id)))
+  if (selected.size === 0) return null
+  const versions = saved.versions.filter((one) => selected.has(one))
+  return { highestId: saved.highestId, settings: {}, subjects: saved.subjects.filter(isOwn), versions }
 }
 
 export function lacksRegistry(error: unknown): boolean {

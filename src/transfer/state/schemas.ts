@@ -2,7 +2,6 @@
  * Copies a schema registry with its IDs, versions and settings. The source is a Millrace cluster's registry or a
  * Confluent-compatible one.
  */
-import { findTopicOfSubject } from '../../base/subject-names.ts'
 import { ClientError } from '../../client/client-error.ts'
 import type { Client } from '../../client/client.ts'
 import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
@@ -28,6 +27,7 @@ import {
   type Version,
 } from './schema-versions.ts'
 import type { FollowedKind, Follower, FollowOptions } from './state-kind.ts'
+import { mayUseSubject, signOf } from './topic-scope.ts'
 
 const IDS: Series = { section: 'schemas', step: 100_000, max: 2 ** 31 - 1 }
 /**
@@ -69,11 +69,12 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
     async run(round, reconcile, isCopy) {
       if (remote === null && !round.isSourceMillrace) return []
       const registry = open(round.source)
-      const sign = !isCopy
+      const changes = !isCopy
         ? null
         : remote === null
           ? await readLogEnds(round)
           : await probe(registry, highestId, round.signal)
+      const sign = changes === null ? null : `${changes} ${signOf(round.scope)}`
       const skipped = isCopy ? last.skip(sign) : null
       if (skipped !== null) {
         checkCut(round, incomplete)
@@ -134,10 +135,7 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
  */
 function checkCut({ cutTopics }: Round, incomplete: readonly string[]): void {
   if (cutTopics === undefined) return
-  const needed = incomplete.filter((subject) => {
-    const topic = findTopicOfSubject(subject.replace(/^:[^:]*:/, ''))
-    return topic === null || cutTopics.has(topic)
-  })
+  const needed = incomplete.filter((subject) => mayUseSubject(cutTopics, subject))
   if (needed.length > 0)
     throw new TransferError(
       'failed',

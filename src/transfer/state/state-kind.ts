@@ -6,8 +6,10 @@ import type { SchemaRegistryOptions } from '../../client/schemas/schema-types.ts
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { codeOf } from '../transfer-error.ts'
 import { applyEach, byId, type Change, type Items, type Reconcile } from './follow.ts'
+import type { RestoreTimes } from './restored-numbers.ts'
 import type { OpeningRound, Round } from './round.ts'
 import type { Switched } from './switched.ts'
+import type { TopicScope } from './topic-scope.ts'
 
 export interface StateKind<Item = unknown, Saved = unknown> {
   /** The key in a backup's manifest, the name of a mirror's ledger, and the name that `--skip` accepts. */
@@ -45,6 +47,8 @@ export interface CopyOptions {
 export interface FollowOptions extends CopyOptions {
   /** The external registry to copy. If null, a Millrace source's own registry is copied, and no registry for any other source. */
   readonly registry: SchemaRegistryOptions | null
+  /** The kinds that the operator has left out. */
+  readonly skip: readonly string[]
 }
 
 /** How a mirror copies changes and removals of this kind. It overwrites or removes only items that its ledger lists. */
@@ -55,6 +59,10 @@ export interface MirrorRules<Item> {
   remove(client: Client, item: Item, options: AdminOptions): Promise<unknown>
   /** Whether this change must not be mirrored, because topics that depend on the item were switched to the target. */
   isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
+  /** True if no item belongs to a topic, so that a mirror of selected topics copies none. */
+  readonly isClusterWide?: boolean
+  /** Counts the items that a mirror of selected topics leaves at the source. A switch is refused while there are any. */
+  countLeftOut?(round: Round): Promise<number>
   /** Creates the follower. Called once for each mirror instance or command. */
   open(options: FollowOptions): Follower
 }
@@ -66,11 +74,16 @@ export interface Follower {
   readonly precedesRecords?: boolean
 }
 
-export interface RestoreRun {
+export interface RestoreRun extends RestoreTimes, CopyOptions {
   /** True for `--resume`. State that an interrupted restore of the same backup wrote then does not count as the cluster's own. */
   readonly isResumed: boolean
   /** The ID of the cluster that was backed up. */
   readonly sourceClusterId: string
+}
+
+export interface SavedScope extends TopicScope {
+  /** The schema IDs that start a key or a value of the topics' records. */
+  readonly schemaIds: ReadonlySet<number>
 }
 
 /** How a backup saves and restores this kind. It is saved as one JSON value under `sections`, and a restore adds the missing items. */
@@ -97,7 +110,16 @@ export interface BackupRules<Saved = unknown> {
   /** Returns notes on the existing items that `restore` will leave unchanged. */
   findConflicts?(client: Client, saved: Saved, options: AdminOptions, copy: CopyOptions): Promise<string[]>
   /** Called before records are written. Repeating it is harmless. */
-  restore(client: Client, saved: Saved, options: AdminOptions, copy: CopyOptions): Promise<void>
+  restore(client: Client, saved: Saved, options: AdminOptions, run: RestoreRun): Promise<void>
+  /** For a kind that issues numbers: what to restore if the cluster had issued none at the backup, because it may have since. */
+  readonly unused?: Saved
+  /** What a selection of topics takes of this kind. Without it, a selection takes nothing. */
+  readonly ofTopics?: {
+    /** @returns Null if nothing belongs to the topics. */
+    select(saved: Saved, scope: SavedScope): Saved | null
+    /** The rules that differ for the selected items. */
+    readonly rules?: Partial<Pick<BackupRules<Saved>, 'permissionsFor' | 'isUsed' | 'restore'>>
+  }
 }
 
 /** Builds the default `Items` from a kind's declaration. Kinds with special needs override single members. */

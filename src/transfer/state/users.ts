@@ -16,12 +16,20 @@ import { deriveKeys, SCRAM, SCRAM_VARIANTS, type ScramMechanism } from '../../se
 import { requestsOf } from '../cluster-queries.ts'
 import { counted, keptNote, someNames } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
+import { aclKind, losesAcls } from './acls.ts'
 import { base64, choice, count, list, object, string } from './fields.ts'
 import { byId, conflict, notCopied, type Reconcile, type Refusals } from './follow.ts'
 import { digestOf } from './mirror-ledger.ts'
 import { concernsMirror, ownIdentity } from './own-identity.ts'
 import type { Round } from './round.ts'
-import { emptyIfAbsent, itemsOf, nullIfEmpty, type CopyOptions, type FollowedKind } from './state-kind.ts'
+import {
+  emptyIfAbsent,
+  itemsOf,
+  nullIfEmpty,
+  type CopyOptions,
+  type FollowedKind,
+  type FollowOptions,
+} from './state-kind.ts'
 
 const KEY_BYTES: Readonly<Record<ScramMechanism, number>> = { 'SCRAM-SHA-256': 32, 'SCRAM-SHA-512': 64 }
 
@@ -75,6 +83,8 @@ export const userKind: FollowedKind<SavedCredential, readonly SavedCredential[]>
     remove: (client, { name, mechanism }, options) =>
       client.admin().deleteUser(name, { ...options, mechanism }),
     isUpToTarget: ({ from, to }, switched) => to === null && switched.hasPrincipal(`User:${from!.name}`),
+    isClusterWide: true,
+    countLeftOut: async (round) => (await findMissing(round)).length,
     open: (options) => ({
       run: (round, reconcile) =>
         round.isSourceMillrace ? followUsers(round, reconcile, options) : listMissing(round),
@@ -84,10 +94,19 @@ export const userKind: FollowedKind<SavedCredential, readonly SavedCredential[]>
 
 const CONFIGURED = "the target's settings have a super user or a login of that name"
 
+const NO_AUTHORIZER: MirrorFinding = {
+  code: 'state-refused',
+  severity: 'error',
+  subject: 'users',
+  message: "Cannot copy the source's users: the target has no authorizer, so each could do anything there",
+  remedy:
+    'Set authorizer.class.name on the target. Or pass --skip users, or --skip acls to copy them regardless',
+}
+
 async function followUsers(
   round: Round,
   reconcile: Reconcile,
-  options: CopyOptions,
+  options: FollowOptions,
 ): Promise<MirrorFinding[]> {
   const { signal } = round
   const [source, target] = await Promise.all([
@@ -103,6 +122,10 @@ async function followUsers(
       const stored = new Set(target.map(({ name }) => name))
       // A user with a password of its own on the target must not get a second one through the other mechanism.
       const foreign = new Set(target.filter((one) => !isCopied(userKind.idOf(one))).map(({ name }) => name))
+      const isUnlimited =
+        !options.skip.includes(aclKind.name) &&
+        changes.some(({ from }) => from === null) &&
+        (await losesAcls(round))
       const refusals: Refusals = new Map()
       for (const change of changes) {
         const credential = (change.to ?? change.from)!
@@ -121,6 +144,7 @@ async function followUsers(
           )
         else if (change.from === null && foreign.has(name))
           refusals.set(change.id, conflict(userKind, change))
+        else if (isUnlimited && !stored.has(name)) refusals.set(change.id, NO_AUTHORIZER)
       }
       return refusals
     },
@@ -167,7 +191,8 @@ function subjectOf({ name }: SavedCredential): string {
   return `user ${JSON.stringify(name)}`
 }
 
-async function listMissing({ source, target, signal }: Round): Promise<MirrorFinding[]> {
+/** The names of the source's users that the target lacks. */
+async function findMissing({ source, target, signal }: Round): Promise<string[]> {
   const namesOf = async (client: Client): Promise<string[]> =>
     (await client.admin().listUsers({ signal })).map(({ name }) => name)
   const names = await namesOf(source).catch((error: unknown) => {
@@ -175,7 +200,11 @@ async function listMissing({ source, target, signal }: Round): Promise<MirrorFin
     throw error
   })
   const existing = new Set(names.length === 0 ? [] : await namesOf(target))
-  const missing = names.filter((name) => !existing.has(name))
+  return names.filter((name) => !existing.has(name))
+}
+
+async function listMissing(round: Round): Promise<MirrorFinding[]> {
+  const missing = await findMissing(round)
   if (missing.length === 0) return []
   const message = `Cannot copy ${counted(missing.length, 'SCRAM user')}, because Kafka does not export credentials: ${someNames(missing)}`
   return [

@@ -72,7 +72,7 @@ async function expectSamePositions(topic) {
       source.admin().alterGroupOffsets(groupId, [{ topic, partition: 0, offset, metadata: `m${offset}` }]),
     ),
   )
-  await roundTrip(topic)
+  await roundTrip(topic, '--renumber')
   const [before, after] = [await committed(source, topic), await committed(target, topic)]
   const restored = await target.admin().listGroupOffsets(groupIds)
   for (const [offset, { offsets }] of restored.entries()) {
@@ -102,7 +102,7 @@ describe('A restore', () => {
     ]
     const configs = { 'retention.ms': '-1', 'segment.bytes': '5000' }
     await fill('__proto__', records, { partitions: 3, configs })
-    const { out, err } = await roundTrip('__proto__', '-o json --compression gzip')
+    const { out, err } = await roundTrip('__proto__', '-o json --renumber --compression gzip')
     expect(JSON.parse(out)).toMatchObject([{ topic: '__proto__', partitions: 3, records: 3 }])
     expect(err).toMatch(/Restoring: .*Restored 1 topic, 3 records/s)
     expect(await committed(target, '__proto__')).toHaveLength(3)
@@ -143,7 +143,7 @@ describe('A restore', () => {
     await target.admin().alterGroupOffsets('workers', [{ topic: 'other', partition: 0, offset: 0 }])
     expect((await restore(topic)).err).toContain('it is a classic group here')
     await target.admin().deleteGroups(['workers'])
-    expect(await restore(topic)).toMatchObject({ code: 0 })
+    expect(await restore(topic, '--renumber')).toMatchObject({ code: 0 })
     expect(await target.admin().describeQueues(['workers'])).toMatchObject([
       { partitions: [{ topic, startOffset: 2 }], settings: { deadLetterTopic: 'dlq.jobs' } },
     ])
@@ -264,13 +264,16 @@ describe('A restore', () => {
       process.emit('SIGHUP', 'SIGHUP')
       return sendAll.call(this, records.slice(3), options)
     })
-    expect(await restore('resumed')).toMatchObject({ code: 130, err: expect.stringContaining('--resume') })
+    expect(await restore('resumed', '--renumber')).toMatchObject({
+      code: 130,
+      err: expect.stringContaining('--resume'),
+    })
     expect(await committed(target, 'resumed')).toHaveLength(3)
-    expect(await restore('resumed', '--resume')).toMatchObject({ code: 0 })
+    expect(await restore('resumed', '--renumber --resume')).toMatchObject({ code: 0 })
     expect(await committed(target, 'resumed')).toEqual(await committed(source, 'resumed'))
     expect(await overridesOf(target, 'resumed')).toEqual({ 'retention.ms': '99999999' })
     expect(await target.admin().listGroupOffsets(['resumer'])).toMatchObject([{ offsets: [{ offset: 25 }] }])
-    expect((await restore('resumed', '--resume')).err).toContain('Restored 0 topics')
+    expect((await restore('resumed', '--renumber --resume')).err).toContain('Restored 0 topics')
   })
 
   it('fails if another producer writes to the topic', async () => {
@@ -281,11 +284,11 @@ describe('A restore', () => {
       await target.producer().send({ topic: 'shared', value: 'foreign' })
       return sendAll.apply(this, args)
     })
-    expect((await restore('shared')).err).toContain('another producer is writing')
+    expect((await restore('shared', '--renumber')).err).toContain('another producer is writing')
   })
 })
 
-describe('A restore with --keep-offsets', () => {
+describe('A restore at the original offsets', () => {
   const rangesOf = (client, topic) => client.admin().listOffsetRanges([{ topic, partition: 0 }])
 
   async function batchesOf(client, topic) {
@@ -317,8 +320,8 @@ describe('A restore with --keep-offsets', () => {
     await source.admin().deleteRecords([{ topic, partition: 0, before: 2 }])
     await source.admin().alterGroupOffsets('keeper', [{ topic, partition: 0, offset: 26 }])
     await backup(topic)
-    expect(await restore(topic, '--keep-offsets --compression gzip')).toMatchObject({ code: 2 })
-    expect(await restore(topic, '--keep-offsets')).toMatchObject({ code: 0 })
+    expect(await restore(topic, '--compression gzip')).toMatchObject({ code: 2 })
+    expect(await restore(topic)).toMatchObject({ code: 0 })
     await expectIdentical(topic)
     expect(await target.admin().listGroupOffsets(['keeper'])).toMatchObject([{ offsets: [{ offset: 26 }] }])
     expect(await target.producer().send({ topic, value: 'next' })).toMatchObject({ offset: 31 })
@@ -335,11 +338,11 @@ describe('A restore with --keep-offsets', () => {
       await restoreBatches.call(this, range)
       process.emit('SIGHUP', 'SIGHUP')
     })
-    expect(await restore(topic, '--keep-offsets')).toMatchObject({ code: 130 })
-    expect((await restore(topic, '--resume')).err).toContain('not a partial restore')
-    expect(await restore(topic, '--keep-offsets --resume')).toMatchObject({ code: 0 })
+    expect(await restore(topic)).toMatchObject({ code: 130 })
+    expect((await restore(topic, '--renumber --resume')).err).toContain('not a partial restore')
+    expect(await restore(topic, '--resume')).toMatchObject({ code: 0 })
     await expectIdentical(topic)
-    expect((await restore(topic, '--keep-offsets --resume')).err).toContain('Restored 0 topics')
+    expect((await restore(topic, '--resume')).err).toContain('Restored 0 topics')
   })
 
   it('fails if another producer writes to the topic', async () => {
@@ -351,7 +354,7 @@ describe('A restore with --keep-offsets', () => {
       await target.producer().send({ topic, value: 'foreign' })
       return restoreBatches.apply(this, args)
     })
-    expect((await restore(topic, '--keep-offsets')).err).toContain('another producer is writing')
+    expect((await restore(topic)).err).toContain('another producer is writing')
   })
 
   it('fills a gap of more than 2^31 offsets, and rejects batches that do not fit', async () => {
@@ -402,7 +405,7 @@ describe('A backup of format 1, written by release 1c2432e', () => {
   const directory = join(import.meta.dirname, '../../golden/backup/format-1')
 
   it.each([
-    ['renumbered.', [], [0, 1, 2, 3], 3],
+    ['renumbered.', ['--renumber'], [0, 1, 2, 3], 3],
     ['original.', ['--keep-offsets', '--compression', 'lz4'], [2, 3, 4, 7], 5],
   ])('is restored as %s', async (prefix, flags, offsets, position) => {
     const result = await run(targetBroker, ['restore', directory, '--prefix', prefix, ...flags])
@@ -592,11 +595,14 @@ describe('A backup', () => {
   })
 
   it('keeps the configs of a queue that has no worker yet, and replaces none', async () => {
-    await fill('mails', numbered(1))
-    for (const groupId of ['mailer', 'tuned'])
-      await source.admin().configureQueue(groupId, { from: 'beginning' })
+    for (const name of ['mailer', 'tuned', 'unrelated']) {
+      await fill(name, numbered(1))
+      await source.admin().configureQueue(name, { from: 'beginning' })
+    }
     await target.admin().configureQueue('tuned', { deadLetterTopic: 'dlq.tuned' })
-    expect((await roundTrip('mails')).err).toContain('Skipping the configs of group "tuned"')
+    await backup('mails', '-t mailer tuned')
+    expect((await restore('mails')).err).toContain('Skipping the configs of group "tuned"')
+    expect(await overridesOf(target, 'unrelated', 'group')).toEqual({})
     expect(await overridesOf(target, 'mailer', 'group')).toEqual({ 'share.auto.offset.reset': 'earliest' })
     expect(Object.values(await overridesOf(target, 'tuned', 'group'))).toEqual(['dlq.tuned'])
   })

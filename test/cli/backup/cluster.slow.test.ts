@@ -53,7 +53,9 @@ it('backup and restore each survive the loss of a leader', async () => {
     const [ranges] = await Promise.all([sendAll.apply(this, args), victim.kill()])
     return ranges
   })
-  expect(await millrace('restore', join(directory, 'backup'), '--prefix', 'copy.')).toMatchObject({ code: 0 })
+  expect(
+    await millrace('restore', join(directory, 'backup'), '--prefix', 'copy.', '--renumber'),
+  ).toMatchObject({ code: 0 })
   const restored = await committed(client, 'copy.orders')
   expect(restored.map(({ value }) => Number(value))).toEqual(
     Array.from({ length: 1000 }, (_, index) => index),
@@ -99,7 +101,7 @@ it('a backup under transactions is exact although the leader of a compacted topi
     const victim = cluster.broker(await leader(range.topic))
     await Promise.all([restoreBatches.call(this, range, options), victim.kill()])
   })
-  const restored = await millrace('restore', join(directory, 'backup'), '--prefix', 'copy.', '--keep-offsets')
+  const restored = await millrace('restore', join(directory, 'backup'), '--prefix', 'copy.')
   expect(restored).toMatchObject({ code: 0 })
   const [{ offsets }] = await client.admin().listGroupOffsets(['teller'])
   const position = offsets.find(({ topic }) => topic === 'copy.orders').offset
@@ -163,7 +165,10 @@ it('works on a secured cluster with the documented ACLs, and fails without them'
   expect(await millrace('backup')).toMatchObject({ code: 4 })
   await allow('TOPIC', ['READ'])
   await allow('GROUP', ['DESCRIBE'])
-  expect(await millrace('backup')).toMatchObject({ code: 0, err: expect.stringContaining('3 records') })
+  expect(await millrace('backup', '--allow-partial')).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('3 records'),
+  })
   if (process.platform !== 'win32')
     expect(statSync(join(directory, 'backup/manifest.json')).mode & 0o077).toBe(0)
 
@@ -176,7 +181,7 @@ it('works on a secured cluster with the documented ACLs, and fails without them'
   expect(offsets).toMatchObject([{ topic: 'copy.orders', offset: 2 }, { topic: 'orders' }])
   expect(manifestOf(join(directory, 'backup'))).toMatchObject({ isExact: true })
   expect(manifestOf(join(directory, 'backup')).sections).toEqual({})
-  expect(await millrace('restore', '--prefix', 'kept.', '--keep-offsets')).toMatchObject({ code: 0 })
+  expect(await millrace('restore', '--prefix', 'renumbered.', '--renumber')).toMatchObject({ code: 0 })
 })
 
 it('adds users, ACLs and quotas only with --security, and replaces none', async () => {

@@ -54,9 +54,7 @@ it('changes keys and schemas only on request, unless the cluster never had any',
   const unused = await start()
   await unused.client.keys().get('flag')
   for (const flags of [[], ['--resume']])
-    expect((await unused.run('restore', directory, '--topic', 'orders', ...flags)).err).not.toContain(
-      '--include',
-    )
+    expect((await unused.run('restore', directory, ...flags)).err).not.toContain('--include')
   expect(await stateOf(unused)).toEqual([true, 'NONE'])
 })
 

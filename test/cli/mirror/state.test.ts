@@ -443,3 +443,15 @@ it('CP3: names no key in the findings of a copy', async () => {
     'hidden',
   )
 })
+
+it('copies no user to a target without an authorizer, unless the ACLs are skipped', async () => {
+  const [source, target] = await Promise.all([start(), start({})])
+  await source.admin().setUser('alice', { password: 'secret' })
+  const names = async () => (await target.admin().listUsers()).map(({ name }) => name)
+  expect(await mirror(source, target, { only: ['users', 'acls'] }).copy()).toContain(
+    'error state-refused users',
+  )
+  expect(await names()).toEqual([])
+  await mirror(source, target, { only: ['users'] }).copy()
+  expect(await names()).toContain('alice')
+})

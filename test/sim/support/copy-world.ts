@@ -60,7 +60,7 @@ export class CopyWorld extends MirrorWorld {
   notes = []
   reporter = { note: async (text) => void this.notes.push(text), progress: () => ({ advance() {} }) }
 
-  static async filled({ seed = 'copies', brokers = 1, hasBucket = false, settings = {} } = {}) {
+  static async filled({ seed = 'copies', brokers = 1, hasBucket = false, settings = {}, target = {} } = {}) {
     const world = new CopyWorld()
     const optionsOf = (id, own) => ({
       seed,
@@ -80,7 +80,8 @@ export class CopyWorld extends MirrorWorld {
     await world.east.begun()
     await world.run(world.#fill(hasBucket))
     world.west = new SimCluster({
-      ...optionsOf(2, WEST),
+      ...optionsOf(2, { ...WEST, ...target.settings }),
+      brokers: target.brokers ?? brokers,
       beside: { simulation: world.simulation, prefix: 'w' },
     })
     await world.west.begun()
