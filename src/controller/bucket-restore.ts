@@ -24,6 +24,8 @@ import {
   type MetadataRecordKind,
 } from '../metadata/records.ts'
 import { newClaim, type RemoteLogImage } from '../metadata/remote-logs.ts'
+import { factorSettingsOf } from './topics.ts'
+import { defaultFactorOf } from '../metadata/replication-defaults.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
 import { isInternal } from '../metadata/topic-name.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
@@ -151,7 +153,9 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     else throw existsAlready(existing, request)
     names.add(name)
     const usual =
-      request.replicationFactor > 0 || isInternal(saved) ? 1 : settings.cluster.defaultReplicationFactor
+      request.replicationFactor > 0 || isInternal(saved)
+        ? 1
+        : defaultFactorOf(image, factorSettingsOf(settings))
     const replicationFactor = Math.max(replicationFactorOf(saved, request), usual)
     const configs =
       replicationFactor > saved.partitions[0]!.replicas.length

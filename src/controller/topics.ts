@@ -124,7 +124,11 @@ function withBrokerDefaults(
   }
 }
 
-function factorSettingsOf({ staticEntries, cluster, hasKafkaDefaults }: ControllerSettings): FactorSettings {
+export function factorSettingsOf({
+  staticEntries,
+  cluster,
+  hasKafkaDefaults,
+}: ControllerSettings): FactorSettings {
   return {
     given: staticEntries,
     defaultReplicationFactor: cluster.defaultReplicationFactor,

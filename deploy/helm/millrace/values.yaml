@@ -140,8 +140,10 @@ mirrors: {}
 #     source: kafka.example.com:9093
 #     # A Secret with client.properties, in Kafka's format. Its other keys, such as a CA, are files in /etc/millrace/source.
 #     sourceSecret: ''
-#     # As --topic, --skip, --rate and --consistent. With false, only topics with transactions wait for cuts.
+#     # As --topic, --exclude, --include, --skip, --rate and --consistent. With false, only topics with transactions wait for cuts.
 #     topics: []
+#     exclude: []
+#     include: []
 #     skip: []
 #     rate: 50MiB
 #     consistent: false

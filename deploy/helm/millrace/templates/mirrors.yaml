@@ -56,6 +56,12 @@ spec:
           {{- range $mirror.topics }}
           {{- $args = append $args (printf "--topic=%s" .) }}
           {{- end }}
+          {{- range $mirror.exclude }}
+          {{- $args = append $args (printf "--exclude=%s" .) }}
+          {{- end }}
+          {{- range $mirror.include }}
+          {{- $args = append $args (printf "--include=%s" .) }}
+          {{- end }}
           {{- range $mirror.skip }}
           {{- $args = append $args (printf "--skip=%s" .) }}
           {{- end }}
