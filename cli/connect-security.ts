@@ -8,7 +8,7 @@ import { CommandError } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import type { ProfileSecurity } from './profile/profile-store.ts'
 import { promptPassword, readSecretFile, readTextFile, refuseFault } from './security/secret-input.ts'
-import { canAsk } from './terminal/consent.ts'
+import { canAsk } from './terminal/confirm.ts'
 
 export interface SecurityFlags extends Omit<ProfileSecurity, 'password'> {
   readonly passwordFile?: string | undefined

@@ -11,7 +11,7 @@ import {
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
@@ -87,7 +87,7 @@ async function upgrade(context: Context, client: Client, options: UpgradeOptions
     await context.out.line(`Can upgrade ${summary}; nothing was changed`)
     return
   }
-  await requireConsent(context, options, {
+  await requireConfirmation(context, options, {
     action: 'finalize the upgrade',
     effect: `This upgrades ${summary}, after which no rollback is possible`,
   })

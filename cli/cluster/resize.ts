@@ -10,7 +10,7 @@ import { addConnectOptions, withClient } from '../connect.ts'
 import { pause, type Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import { addRunOptions, describePlan, followRun, goalOf, type RunOptions } from './balance.ts'
 import { decommission, removeFromQuorum, untilDrained } from './broker-decommission.ts'
@@ -175,7 +175,7 @@ async function acceptLostLogs(context: Context, client: Client, { yes = false }:
   const [lost] = findLostLogs(topics)
   if (lost === undefined) return
   await context.err.note(`${lost.message}. ${lost.advice}`)
-  await requireConsent(
+  await requireConfirmation(
     context,
     { yes },
     {

@@ -8,7 +8,7 @@ import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { counted, isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 
@@ -53,7 +53,7 @@ export function restorePointsCommand(context: Context): Command {
       withClient(context, options, async (client) => {
         const effect =
           'This deletes the points that are kept for "branch" or "unrestored", and the records that only they hold'
-        await requireConsent(context, options, { action: 'release earlier generations', effect })
+        await requireConfirmation(context, options, { action: 'release earlier generations', effect })
         const points = await client.admin().releaseBucketHistory()
         await print(options, points)
         await err.line(`Released ${counted(points.length, 'restore point')}`)
@@ -79,7 +79,7 @@ export function claimBucketCommand(context: Context): Command {
     .addOption(yesOption())
   return addConnectOptions(command).action((options: ConfirmedOptions) =>
     withClient(context, options, async (client) => {
-      await requireConsent(context, options, {
+      await requireConfirmation(context, options, {
         action: 'claim the bucket',
         effect: 'This stops the uploads of every other cluster that uses it',
       })

@@ -4,15 +4,15 @@ import type { Client, ConfigEntry } from '../../src/index.ts'
 import { parseBrokerId, parseSetting } from '../arguments.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { yesOption, type ConsentOptions } from '../terminal/consent.ts'
+import { yesOption, type ConfirmationOptions } from '../terminal/confirm.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
-import { confirmBrokerRetention } from '../topic/retention-consent.ts'
+import { confirmBrokerRetention } from '../confirm-retention.ts'
 import { getBroker } from './cluster-view.ts'
 
-interface ConfigOptions extends OutputOptions, ConsentOptions {
+interface ConfigOptions extends OutputOptions, ConfirmationOptions {
   readonly config?: ReadonlyMap<string, string>
   readonly reset?: readonly string[]
   readonly all?: boolean

@@ -2,7 +2,7 @@
 import { Command, Option } from 'commander'
 import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
 import { printable } from '../terminal/terminal.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { noteGap } from '../listings.ts'
@@ -109,7 +109,7 @@ async function deleteGroups(
     }
   }
   if (found.length === 0) return
-  await requireConsent(context, options, {
+  await requireConfirmation(context, options, {
     action: 'delete groups',
     effect: `This deletes ${counted(found.length, 'group')} and all committed offsets`,
     show: () => showGroups(context, client, found),

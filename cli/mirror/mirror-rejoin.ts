@@ -3,7 +3,7 @@ import { Option, type Command } from 'commander'
 import type { RejoinOptions, RejoinReport, Tail } from '../../src/mirror/rejoin.ts'
 import { parseDuration } from '../arguments.ts'
 import type { Context } from '../context.ts'
-import { canAsk, requireConsent, yesOption } from '../terminal/consent.ts'
+import { canAsk, requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, type Column } from '../terminal/output.ts'
 import { addSourceOptions, filterOf, topicsCommand, withSides, type MirrorFlags } from './connections.ts'
@@ -79,7 +79,7 @@ export function resyncCommand(context: Context): Command {
             undoesSwitch: flags.undoSwitch ?? false,
             async beforeUndo(topics) {
               const effect = `This makes ${counted(topics.length, 'switched topic')} read-only, and follows the source again`
-              await requireConsent(context, flags, { action: 'undo the switch', effect })
+              await requireConfirmation(context, flags, { action: 'undo the switch', effect })
             },
           }),
         )
@@ -102,8 +102,8 @@ async function optionsOf(
 ): Promise<RejoinOptions & { readonly filter: ReturnType<typeof filterOf> }> {
   const { dryRun: isDryRun = false } = flags
   // Fail now if the command needs a confirmation but has no terminal to ask on, before any topic is closed to writes.
-  const consent = { action: 'truncate', effect: 'This truncates the records that only this cluster has' }
-  if (!isDryRun && !canAsk(context)) await requireConsent(context, flags, consent)
+  const confirmation = { action: 'truncate', effect: 'This truncates the records that only this cluster has' }
+  if (!isDryRun && !canAsk(context)) await requireConfirmation(context, flags, confirmation)
   return {
     filter: filterOf(flags),
     isDryRun,
@@ -117,8 +117,8 @@ async function optionsOf(
       const emptied = tails.filter(({ mayBeEmptied }) => mayBeEmptied)
       if (emptied.length > 0) await context.err.note(describeEmptied(emptied))
       if (kept.length + emptied.length > 0)
-        await requireConsent(context, flags, {
-          ...consent,
+        await requireConfirmation(context, flags, {
+          ...confirmation,
           aftermath: 'The topics stay read-only until you repeat the command',
         })
     },

@@ -7,7 +7,7 @@ import { parseDuration } from '../arguments.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { counted, isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import {
@@ -145,7 +145,7 @@ export function failoverCommand(context: Context): Command {
         if (!isDryRun && flags.yes !== true) {
           const planned = await failOver(sides, { ...options, isDryRun: true })
           const effect = `${describeLoss(planned)}. This opens ${countTopics(planned.partitions)}`
-          await requireConsent(context, flags, { action: 'fail over', effect })
+          await requireConfirmation(context, flags, { action: 'fail over', effect })
         }
         const report = await failOver(sides, { ...options, isDryRun })
         const { partitions, sourceSeenMs } = report
@@ -172,7 +172,7 @@ async function reopen(context: Context, sides: Omit<Sides, 'source'>, flags: Fai
   if (!dryRun && !yes) {
     const names = await reopenTopics(sides, filterOf(flags), true)
     const effect = `This opens ${counted(names.length, 'topic')}. ${warning}`
-    await requireConsent(context, flags, { action: 'reopen the topics', effect })
+    await requireConfirmation(context, flags, { action: 'reopen the topics', effect })
   }
   const names = await reopenTopics(sides, filterOf(flags), dryRun)
   await printRows(

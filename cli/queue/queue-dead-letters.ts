@@ -12,7 +12,7 @@ import { parseCount, parseWhole } from '../arguments.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import {
   addOutputOption,
@@ -207,7 +207,7 @@ export function discardCommand(context: Context): Command {
   )
 }
 
-/** Asks for consent, unless one job is named. @returns Options that select exactly the counted dead letters, and none that arrived later. */
+/** Asks for confirmation, unless one job is named. @returns Options that select exactly the counted dead letters, and none that arrived later. */
 async function confirmSelection(
   context: Context,
   client: Client,
@@ -225,7 +225,7 @@ async function confirmSelection(
   const action = verb.toLowerCase()
   const effect = `This ${action}s ${counted(count, `${kind}dead letter`)} of queue ${groupId}`
   if (count > 0)
-    await requireConsent(context, { yes: isGranted }, { action: `${action} dead letters`, effect })
+    await requireConfirmation(context, { yes: isGranted }, { action: `${action} dead letters`, effect })
   else if (error !== undefined)
     await context.err.note('--error needs the whole first line of an error; --search finds a part of it')
   return selection

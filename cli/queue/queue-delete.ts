@@ -5,7 +5,7 @@ import { namesOf, queueTopics } from '../../src/base/queue-topics.ts'
 import { millraceCommand, nameOrPlaceholder } from '../../src/base/shell-command.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { codeOf } from '../errors.ts'
 import { counted } from '../terminal/format.ts'
 import { printable } from '../terminal/terminal.ts'
@@ -46,7 +46,7 @@ async function deleteQueues(
   for (const groupId of new Set(groupIds)) queues.push(await getQueue(client, groupId))
   const depth = queues.reduce((sum, queue) => sum + (queue.depth ?? 0), 0)
   const effect = `This deletes ${counted(queues.length, 'queue')} (${queues.map(({ groupId }) => groupId).join(', ')}) with ${counted(depth, 'unfinished record')}`
-  await requireConsent(context, options, { action: 'delete queues', effect })
+  await requireConfirmation(context, options, { action: 'delete queues', effect })
   for (const { groupId, settings, partitions } of queues) {
     await client.admin().deleteGroups([groupId])
     await context.out.line(`Deleted queue ${printable(groupId)}`)
@@ -82,7 +82,7 @@ async function destroyQueues(
     depth += queues[0]?.depth ?? 0
   }
   const effect = `This deletes ${counted(names.length, 'queue')} (${names.join(', ')}) with ${counted(depth, 'unfinished record')}, including topics and dead letters`
-  await requireConsent(context, options, { action: 'delete queues', effect })
+  await requireConfirmation(context, options, { action: 'delete queues', effect })
   for (const name of names) {
     const { deletedTopics, keptTopics } = await client.jobs(name).destroy()
     await context.out.line(`Deleted queue ${printable(name)}`)

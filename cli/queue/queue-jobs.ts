@@ -8,7 +8,7 @@ import { searchJobs } from '../../src/inspection/search-jobs.ts'
 import { parseDuration, parseTime, parseWhole } from '../arguments.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
@@ -162,7 +162,7 @@ export function cancelCommand(context: Context): Command {
       else {
         const states = state === undefined ? (['waiting', 'delayed'] as const) : [state]
         const effect = `This cancels every ${states.join(' and ')} job of queue ${groupId}`
-        await requireConsent(context, options, { action: 'cancel jobs', effect })
+        await requireConfirmation(context, options, { action: 'cancel jobs', effect })
         await cancelMany(context, client, groupId, { states })
       }
     })

@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { ScheduleDescription } from '../../src/index.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
@@ -58,7 +58,7 @@ function removeCommand(context: Context): Command {
   return addConnectOptions(command).action((topic: string, name: string, options: RemoveOptions) =>
     withClient(context, options, async (client) => {
       const subject = `schedule ${printable(name)} of topic ${printable(topic)}`
-      await requireConsent(context, options, {
+      await requireConfirmation(context, options, {
         action: 'remove the schedule',
         effect: `This removes ${subject}`,
       })

@@ -10,7 +10,7 @@ import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions 
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { addOutputOption, outputFormat, printFields, type Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { parseVersion } from './registry-flags.ts'
@@ -174,7 +174,7 @@ function deleteCommand(context: Context): Command {
       const { permanent = false } = options
       const effect = `This permanently deletes ${version === undefined ? '' : `version ${version} of `}${subject}, whose records can then no longer be decoded`
       const deleted = await withClient(context, options, async (client) => {
-        if (permanent) await requireConsent(context, options, { action: 'delete schemas', effect })
+        if (permanent) await requireConfirmation(context, options, { action: 'delete schemas', effect })
         return client.schemas().delete(subject, { version, permanent })
       })
       await context.out.line(

@@ -6,7 +6,7 @@ import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type Column } from '../terminal/output.ts'
 import { addAclFlags, bindingsOf, filtersOf, type AclFlags } from './acl-flags.ts'
@@ -92,7 +92,7 @@ async function removeAcls(
   const matching = await findAcls(client, filters)
   if (matching.length === 0) await context.err.line('No ACL matches; nothing was changed')
   if (matching.length === 0 || options.dryRun === true) return matching
-  await requireConsent(context, options, {
+  await requireConfirmation(context, options, {
     action: 'remove ACLs',
     effect: `This removes ${counted(matching.length, 'ACL')}`,
     show: () => printRows(context.err, 'table', COLUMNS, matching),

@@ -6,7 +6,7 @@ import { Command, Option } from 'commander'
 import { pushAll } from '../../src/base/arrays.ts'
 import type { Client, ElectionResult, TopicDescription, TopicPartition } from '../../src/index.ts'
 import { parsePartitions } from '../arguments.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { addConnectOptions, withClient, withTopic, type OutputOptions } from '../connect.ts'
 import { pause, type Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -142,10 +142,10 @@ async function warn(context: Context, targets: readonly Target[], { yes }: Elect
   const { err } = context
   for (const target of targets) await err.line(describeLoss(target))
   const partitions = counted(targets.length, 'partition')
-  const consent = targets.some(({ leader }) => leader === null)
+  const confirmation = targets.some(({ leader }) => leader === null)
     ? { action: 'elect leaders', effect: `An unclean election loses acknowledged records of ${partitions}` }
     : { action: 'accept the lost logs', effect: `Health will stop reporting the loss in ${partitions}` }
-  await requireConsent(context, { yes }, consent)
+  await requireConfirmation(context, { yes }, confirmation)
 }
 
 export function describeLoss(target: Target): string {

@@ -11,7 +11,7 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { resolvePosition, selectPartitions } from '../offsets.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import {
   addOutputOption,
@@ -77,7 +77,7 @@ async function trim(context: Context, client: Client, topic: string, options: Tr
   const space = refusal === null ? await measure() : []
   if (refusal !== null) await err.note(refusal)
   if (!dryRun && changes.length > 0) {
-    await requireConsent(context, options, {
+    await requireConfirmation(context, options, {
       action: `trim ${topic}`,
       effect: `This permanently trims ${size}`,
       async show() {

@@ -2,8 +2,8 @@
 import { Command, Option } from 'commander'
 import type { Client, CreatedTopic, TopicListing } from '../../src/index.ts'
 import { parsePartitionCount, parseReplicationFactor, parseSetting } from '../arguments.ts'
-import { confirmTopicRetention, describeSize } from './retention-consent.ts'
-import { requireConsent, yesOption, type ConsentOptions } from '../terminal/consent.ts'
+import { confirmTopicRetention, describeSize } from '../confirm-retention.ts'
+import { requireConfirmation, yesOption, type ConfirmationOptions } from '../terminal/confirm.ts'
 import {
   addConnectOptions,
   findTopicMissing,
@@ -39,7 +39,7 @@ interface CreateOptions extends OutputOptions {
   readonly ifNotExists?: boolean
 }
 
-interface AlterOptions extends ConnectOptions, ConsentOptions {
+interface AlterOptions extends ConnectOptions, ConfirmationOptions {
   readonly partitions?: number
   readonly config?: ReadonlyMap<string, string>
   readonly reset?: readonly string[]
@@ -276,7 +276,7 @@ async function deleteTopics(
     }
   }
   if (found.length === 0) return
-  await requireConsent(context, options, {
+  await requireConfirmation(context, options, {
     action: 'delete topics',
     effect: `This deletes ${counted(found.length, 'topic')} and all records`,
     async show() {

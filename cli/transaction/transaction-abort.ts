@@ -11,7 +11,7 @@ import { addConnectOptions, withClient, withTopic, type ConnectOptions } from '.
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { requireConsent, yesOption } from '../terminal/consent.ts'
+import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { printable } from '../terminal/terminal.ts'
 import { findStuckTransactions } from '../../src/health/stuck-transactions.ts'
 
@@ -44,7 +44,7 @@ export function abortCommand(context: Context): Command {
     return withClient(context, options, async (client) => {
       // The prompt comes first, so that the checks are current when the abort is sent.
       const name = typeof target === 'string' ? `of ${target}` : `in ${options.topic!}-${options.partition!}`
-      await requireConsent(context, options, {
+      await requireConfirmation(context, options, {
         action: 'abort the transaction',
         effect: `This aborts the transaction ${name}, and discards its records`,
       })

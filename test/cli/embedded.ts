@@ -15,7 +15,9 @@ export function useBroker() {
 
     async createTopic(records = [], partitions = 1) {
       const topic = `topic-${++topicCount}`
-      await fixture.client.admin().createTopics([{ name: topic, partitions }])
+      await fixture.client
+        .admin()
+        .createTopics([{ name: topic, partitions, configs: { 'retention.ms': '-1' } }])
       const producer = fixture.client.producer()
       await Promise.all(records.map((record) => producer.send({ topic, partition: 0, ...record })))
       await producer.close()

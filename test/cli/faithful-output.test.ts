@@ -1,8 +1,9 @@
 /** A script can trust what a command prints, and that exit code 0 means stored. */
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { startBroker } from '../../src/testing.ts'
 import { runCommand } from '../support/run-command.ts'
 
+const NOW_MS = Date.UTC(2026, 0, 31)
 let broker
 const millrace = (words, input = '') => runCommand([...words, '-b', broker.bootstrap], input)
 beforeAll(async () => void (broker = await startBroker()))
@@ -29,10 +30,12 @@ it.each([
 ])(
   'produce to a topic with %j, of a record that is %i days old, exits with %i',
   async (configs, days, code) => {
+    const now = vi.spyOn(Date, 'now').mockReturnValue(NOW_MS)
+    onTestFinished(() => now.mockRestore())
     const admin = broker.client().admin()
     const name = `t${(await admin.listTopics()).length}`
     await admin.createTopics([{ name, configs }])
-    const line = JSON.stringify({ key: 'k', value: 'v', timestampMs: Date.now() - days * 86_400_000 })
+    const line = JSON.stringify({ key: 'k', value: 'v', timestampMs: NOW_MS - days * 86_400_000 })
     const result = await millrace(['produce', name, '--input', 'ndjson'], line)
     expect(result).toMatchObject({
       code,

@@ -24,7 +24,14 @@ async function createTopic() {
 
 function read(topic) {
   return world.run(async () => {
-    const options = { topics: [topic], from: 'beginning', untilEnd: true, key: text, value: text }
+    const options = {
+      topics: [topic],
+      from: 'beginning',
+      untilEnd: true,
+      isolation: 'read_uncommitted',
+      key: text,
+      value: text,
+    }
     const records = []
     for await (const record of client.consumer(options)) records.push(record)
     return records

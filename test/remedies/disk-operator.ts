@@ -4,7 +4,7 @@ import { sleep } from '../../src/base/wait.ts'
 import type { Health } from '../../src/health/assess-health.ts'
 import { SimCluster } from '../../src/sim/sim-cluster.ts'
 import { DIRECTORY } from '../../src/sim/sim-host.ts'
-import { runCommand, withConsent, type CommandResult } from '../support/run-command.ts'
+import { runCommand, withYes, type CommandResult } from '../support/run-command.ts'
 
 export const MIB = 2 ** 20
 /** Its reserve is 3 MiB, and it is low below 6 MiB. */
@@ -55,7 +55,7 @@ export class Operator {
   }
 
   async run(command: string | readonly string[]): Promise<CommandResult> {
-    const result = await this.attempt(withConsent(typeof command === 'string' ? command.split(' ') : command))
+    const result = await this.attempt(withYes(typeof command === 'string' ? command.split(' ') : command))
     expect(result.code, result.err).toBe(0)
     return result
   }

@@ -8,7 +8,7 @@ import type { Inode } from '../../src/env/sim/disk-image.ts'
 import { SimCluster, type SimClusterOptions } from '../../src/sim/sim-cluster.ts'
 import { DIRECTORY, PORT } from '../../src/sim/sim-host.ts'
 import { REPOSITORY } from '../support/repository.ts'
-import { runCommand, withConsent } from '../support/run-command.ts'
+import { runCommand, withYes } from '../support/run-command.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 /** The manual's wait for a healthy cluster: 120 tries, 5 s apart. */
@@ -60,7 +60,7 @@ export class OperatedCluster extends SimCluster {
 
   /** @returns What the command printed. */
   async succeed(line: string): Promise<string> {
-    const { code, out, err } = await this.millrace(withConsent(line.split(' ')).join(' '))
+    const { code, out, err } = await this.millrace(withYes(line.split(' ')).join(' '))
     expect(code, `${line}\n${out}${err}`).toBe(0)
     return out + err
   }

@@ -64,8 +64,8 @@ class Collected extends Writable {
   }
 }
 
-/** Gives the consent that an operator would type, to a command that asks for it. */
-export function withConsent(words: readonly string[]): string[] {
+/** Gives the confirmation that an operator would type, to a command that asks for it. */
+export function withYes(words: readonly string[]): string[] {
   const asks =
     /^(topic (alter|trim|delete)|(cluster|broker) config|transaction abort|queue (delete|redrive|discard))\b/
   return asks.test(words.join(' ')) ? words.toSpliced(2, 0, '--yes') : [...words]

@@ -9,7 +9,7 @@ it.each([
   { who: 'a person who declines', answer: 'n\n', isTty: true, code: 1, runCount: 0 },
   { who: 'a person who agrees', answer: 'y\n', isTty: true, code: 0, runCount: 1 },
   { who: 'a person with --yes', flags: ' --yes', answer: '', isTty: true, code: 0, runCount: 1 },
-  { who: 'a script', answer: '', isTty: false, code: 1, runCount: 0 },
+  { who: 'a script', answer: '', isTty: false, code: 2, runCount: 0 },
 ])('names an unaccepted loss to $who', async ({ flags = '', answer, isTty, code, runCount }) => {
   const admin = Object.getPrototypeOf(broker.client.admin())
   const startBalance = vi.spyOn(admin, 'startBalance')

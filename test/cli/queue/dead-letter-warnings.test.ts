@@ -36,7 +36,7 @@ it('each command warns once of a compacted topic, and the remedy in health keeps
   ])
     expect(await countWarnings('failed is compacted', line, file), line).toBe(1)
   const { err } = await broker.millrace('cluster health')
-  await broker.millrace(/`millrace (topic alter failed.*?)`/.exec(err)[1])
+  await broker.millrace(/`millrace (topic alter failed.*?)`/.exec(err)[1] + ' --yes')
   for (const line of ['apply -f -', 'cluster health'])
     expect(await countWarnings('compacted', line, file)).toBe(0)
   expect(await countWarnings('expire', 'queue create invoices')).toBe(0)

@@ -6,16 +6,16 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { printable } from './terminal.ts'
 
-export interface ConsentOptions {
+export interface ConfirmationOptions {
   readonly yes?: boolean | undefined
 }
 
-export interface Consent {
+export interface Confirmation {
   /** What the command does, after "Cannot", such as `delete topics`. */
   readonly action: string
   /** What will be lost, as a sentence without its period. */
   readonly effect: string
-  /** Prints more about it to stderr. It is called only if consent is still needed. */
+  /** Prints more about it to stderr. It is called only if confirmation is still needed. */
   readonly show?: () => Promise<void>
   /** What the user must know after a refusal. */
   readonly aftermath?: string
@@ -31,10 +31,10 @@ export function canAsk({ input, err }: Context): boolean {
 }
 
 /** @throws {CommandError} Unless the user has passed `--yes`, or confirms on a terminal. */
-export async function requireConsent(
+export async function requireConfirmation(
   context: Context,
-  { yes }: ConsentOptions,
-  { action, effect, show, aftermath }: Consent,
+  { yes }: ConfirmationOptions,
+  { action, effect, show, aftermath }: Confirmation,
 ): Promise<void> {
   if (yes === true) return
   await show?.()

@@ -1,4 +1,4 @@
-/** One rule for consent: every destructive command asks on a terminal, and needs `--yes` without one. */
+/** One rule for confirmation: every destructive command asks on a terminal, and needs `--yes` without one. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { COMPLETE_COMMAND } from '../../cli/commands.ts'
 import { createProgram } from '../../cli/program.ts'
@@ -97,7 +97,7 @@ it.each([
   'cluster config --config log.retention.ms=3d',
   'cluster config --config log.retention.ms=1h --dry-run',
   'topic trim t --before latest --dry-run',
-])('%s needs no consent', async (line) => {
+])('%s needs no confirmation', async (line) => {
   expect(await millrace(line)).toMatchObject({ code: 0 })
 })
 

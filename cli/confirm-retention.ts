@@ -1,9 +1,9 @@
 /** Asks before a config change lets topics delete records that they keep now. */
-import type { Client } from '../../src/index.ts'
-import type { Shortening } from '../../src/transfer/apply/broker-retention.ts'
-import type { Context } from '../context.ts'
-import { requireConsent, type ConsentOptions } from '../terminal/consent.ts'
-import { counted, humanBytes, humanDuration } from '../terminal/format.ts'
+import type { Client } from '../src/index.ts'
+import type { Shortening } from '../src/transfer/apply/broker-retention.ts'
+import type { Context } from './context.ts'
+import { requireConfirmation, type ConfirmationOptions } from './terminal/confirm.ts'
+import { counted, humanBytes, humanDuration } from './terminal/format.ts'
 
 type Changes = Readonly<Record<string, string | null>>
 
@@ -12,12 +12,12 @@ export async function confirmTopicRetention(
   client: Client,
   topic: string,
   set: Changes,
-  options: ConsentOptions,
+  options: ConfirmationOptions,
 ): Promise<void> {
   if (options.yes === true) return
   const [{ RetentionSurvey }, { requestsOf }] = await Promise.all([
-    import('../../src/transfer/apply/retention-survey.ts'),
-    import('../../src/transfer/cluster-queries.ts'),
+    import('../src/transfer/apply/retention-survey.ts'),
+    import('../src/transfer/cluster-queries.ts'),
   ])
   const admin = client.admin()
   await admin.alterConfigs([{ type: 'topic', name: topic, set }], { validateOnly: true })
@@ -26,7 +26,7 @@ export async function confirmTopicRetention(
   const steps = await new RetentionSurvey(requestsOf(client)).compare(topic, entries, set)
   const changes = [...steps].flatMap(([name, step]) => (step.isShortening ? { name, ...step } : []))
   if (changes.length === 0) return
-  await requireConsent(context, options, {
+  await requireConfirmation(context, options, {
     action: `alter ${topic}`,
     effect: `Changing ${describeChanges(changes)} can permanently delete records of ${topic}, which has ${await describeSize(client, topic)}`,
   })
@@ -38,16 +38,16 @@ export async function confirmBrokerRetention(
   client: Client,
   { describedId, scope }: { readonly describedId: number; readonly scope: 'broker' | 'cluster-default' },
   set: Changes,
-  options: ConsentOptions,
+  options: ConfirmationOptions,
 ): Promise<void> {
   if (options.yes === true) return
-  const { findBrokerShortenings } = await import('../../src/transfer/apply/broker-retention.ts')
+  const { findBrokerShortenings } = await import('../src/transfer/apply/broker-retention.ts')
   const [described] = await client
     .admin()
     .describeConfigs([{ type: 'broker', name: String(describedId) }], { includeSynonyms: true })
   const changes = findBrokerShortenings(described!.configs, set, scope)
   if (changes.length === 0) return
-  await requireConsent(context, options, {
+  await requireConfirmation(context, options, {
     action: 'change the settings',
     effect: `Changing the default of ${describeChanges(changes)} can permanently delete records of every topic without its own value`,
   })
