@@ -146,14 +146,15 @@ export const advanceClaim: Operation<{ readonly runId: string; readonly generati
 /**
  * Raises the generation of the cluster's claim (its record of owning the bucket), which counts how often the bucket was taken
  * over. The partitions' copies in the bucket stay, but each gets a new version, so uploads in progress are rejected.
+ * `isIntact` says that the cluster has lost no state, so the new generation does not count as a recovery.
  */
 export const branchClaim: Operation<
-  { readonly from: number; readonly generation: number; readonly isChosen: boolean },
+  { readonly from: number; readonly generation: number; readonly isIntact: boolean },
   boolean
 > = {
-  decide({ from, generation, isChosen }, { image }) {
+  decide({ from, generation, isIntact }, { image }) {
     if (image.bucketClaim?.generation !== from) return { records: [], response: false }
-    const chosenCount = (image.bucketClaim.chosenCount ?? 0) + (isChosen ? generation - from : 0)
+    const chosenCount = (image.bucketClaim.chosenCount ?? 0) + (isIntact ? generation - from : 0)
     const writerEpochs = new WriterEpochs({ ...image.bucketClaim, generation, chosenCount }, 0)
     const records = Array.from(image.remoteLogs, ([key, log]): MetadataRecordInput => {
       const { topicId, partition: partitionId } = partitionOfRemoteLog(key)

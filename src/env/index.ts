@@ -8,6 +8,7 @@ import type { Cryptography } from './crypto.ts'
 import type { FileSystem } from './files.ts'
 import type { SendHttp } from './http-client.ts'
 import type { Logger } from './logger.ts'
+import type { Machine } from './machine.ts'
 import type { Network } from './network.ts'
 import type { OpenObjectStore } from './object-store.ts'
 import type { ProcessMonitor } from './process-monitor.ts'
@@ -39,6 +40,8 @@ export interface Env {
   readonly readConsoleFile?: ReadConsoleFile | undefined
   /** Opens an object store, such as a bucket. Absent where there is no tiered storage. */
   readonly openObjectStore?: OpenObjectStore | undefined
+  /** Names this machine. Absent where there is no tiered storage. */
+  readonly describeMachine?: (() => Machine) | undefined
 }
 
 export type { Cancel, Clock } from './clock.ts'

@@ -36,8 +36,8 @@ export interface BucketClaim {
    */
   readonly era?: number
   /**
-   * How often `generation` was raised because an operator chose between two clusters that both claimed the bucket. No state was
-   * lost then, so `countRecoveries` leaves these out.
+   * How often `generation` was raised because an operator chose between two clusters that both claimed the bucket, or because
+   * the cluster moved. No state was lost then, so `countRecoveries` leaves these out.
    */
   readonly chosenCount?: number
   /** True if this cluster only reads another cluster's bucket. */

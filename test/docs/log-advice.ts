@@ -338,7 +338,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
     "This node's metadata lacks committed changes, and a restart would not notice that. Keep the node stopped, and see [replace a disk](../operations/operations.md#replace-a-disk).",
   'raft.state_disk_full': `This node takes no part in elections until it can write. ${SPACE}`,
   'remote.generation_started':
-    'The cluster has taken over a bucket that another run has written to. This is expected after a start from [copied or old disks](../operations/tiered-storage.md#copied-and-old-disks). Check that the right cluster owns the bucket before you release the earlier objects.',
+    'The cluster has taken over a bucket that another run has written to. This is expected after a move, or a start from [copied or old disks](../operations/tiered-storage.md#copied-and-old-disks). Check that the right cluster owns the bucket before you release the earlier objects.',
   'remote.manifest_rebuilt':
     "The bucket's list of a partition's objects was unusable. If `missingCount` is not 0, that many offsets are in neither the bucket nor the local log. Put their objects back if you can. [Verify the bucket](../operations/tiered-storage.md#verify).",
   'remote.operation_failed':

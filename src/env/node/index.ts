@@ -7,6 +7,7 @@ import { BusyFiles } from './busy-files.ts'
 import { NodeClock } from './node-clock.ts'
 import { NodeFileSystem } from './node-file-system.ts'
 import { lineLogger, writeToStandardError, type LogFormat, type LogLevel } from './node-logger.ts'
+import { describeMachine } from './node-machine.ts'
 import { NodeNetwork } from './node-network.ts'
 import { NodeProcessMonitor } from './node-process-monitor.ts'
 import { NodeRandom } from './node-random.ts'
@@ -46,6 +47,7 @@ export function nodeEnv(
     network: new NodeNetwork(clock, logger, isGuest),
     logger,
     readUrl,
+    describeMachine,
     openObjectStore: (store) => openObjectStore({ clock, random }, store),
     monitor: new NodeProcessMonitor(files.syncDurations),
   }

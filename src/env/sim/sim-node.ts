@@ -176,6 +176,7 @@ export class SimNode {
       network: this.simulation.network.portFor(process, clock),
       logger: namedLogger(process, this.simulation.logger),
       openObjectStore: (options) => new SimObjectStore(process, storeRandom, options),
+      describeMachine: () => ({ name: this.name, namespace: '' }),
     }
   }
 }

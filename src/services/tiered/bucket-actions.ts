@@ -55,16 +55,17 @@ async function list(parts: ActionParts): Promise<Described> {
 
 async function change(parts: ActionParts, { action, pointId }: Request): Promise<Described> {
   const { bucket, keeper } = parts
-  const { owner } = await bucket.check()
+  const view = await bucket.check()
   const { standing } = bucket
   if (action === BucketAction.CLAIM && ['conflict', 'displaced', 'ahead', 'behind'].includes(standing)) {
-    if (await keeper.bucketLease.branch(owner!, true)) return []
+    if (await keeper.bucketLease.branch(view.owner!, true)) return []
     throw keeper.rejectClaim('claim the bucket')
   }
   if (standing === 'rehearsal') throw invalid(REHEARSAL)
   if (standing !== 'owner')
     throw invalid(bucket.findProblem() ?? 'Cannot use the bucket: it is not claimed yet')
   if (action === BucketAction.CLAIM) return []
+  await keeper.bucketLease.checkSite(view)
   const found = await keeper.sweeper.catalog.read()
   if (action === BucketAction.RELEASE) return release(parts, found)
   if (action !== BucketAction.PIN && action !== BucketAction.UNPIN)

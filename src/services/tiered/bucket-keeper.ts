@@ -35,6 +35,8 @@ export interface KeeperParts extends Pick<
   WriterParts,
   'config' | 'clusterId' | 'bucket' | 'cuts' | 'image' | 'poll' | 'retention'
 > {
+  /** The data directory. */
+  readonly directory: string
   readonly controller: Controller
   readonly problems: RemoteProblems
   /** The wall-clock time that retention uses, which is protected against clock jumps. */

@@ -8,8 +8,11 @@
  * - If they stop, it continues alone in a new generation (period of ownership).
  *
  * The other clone deletes nothing during its first heartbeats, which last longer than the watch.
+ *
+ * A clone of a stopped cluster finds only heartbeats of its own history. It watches too if they come from another site (site.ts).
  */
 import type { SerialQueue } from '../../base/serial-queue.ts'
+import type { RemoteSettings } from '../../broker/config/remote-settings.ts'
 import type { Controller } from '../../controller/controller.ts'
 import {
   advanceClaim,
@@ -20,6 +23,8 @@ import {
 } from '../../controller/remote-logs.ts'
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
+import type { Machine } from '../../env/machine.ts'
+import { liveBrokers } from '../../metadata/cluster-image.ts'
 import { newClaim, type BucketClaim } from '../../metadata/remote-logs.ts'
 import { CONFLICT, OWNERS, padded } from './store/layout.ts'
 import {
@@ -29,19 +34,30 @@ import {
   standingOf,
   writeHeartbeat,
   writeMarker,
+  type BucketView,
   type Owner,
+  type Site,
 } from './store/ownership.ts'
-import { keepBranch, listRestorePoints } from './store/restore-points.ts'
+import { imageOf, keepBranch, listRestorePoints, readRestorePoint } from './store/restore-points.ts'
 import { BEHIND, silenceMsFor, type Bucket, type TimedView } from './bucket.ts'
 import { readNewestPoint } from './restore-point-writer.ts'
+import { addressesOf, hasMoved, hasNode, siteOf, type EarlierSite, type SiteConfig } from './site.ts'
 
 /**
  * The number of heartbeats that this controller writes to the bucket before it may delete objects. A rival (a clone of this
  * cluster) needs two heartbeats to see that this one is running, and one more period to record the conflict.
  */
 const HEARTBEATS_BEFORE_DELETION = 5
+/** How long the brokers of a copy may take to replace the registrations that they inherited. */
+const REGISTRATION_MS = 30_000
+
+const MOVED =
+  'this cluster last used it from other addresses, so it may be a copy. If the original has stopped, this cluster continues by itself within 20 seconds'
 
 export interface BucketLeaseParts {
+  readonly config: SiteConfig & Pick<RemoteSettings, 'remoteUrl'>
+  /** The data directory. */
+  readonly directory: string
   readonly clusterId: string
   readonly controller: Controller
   readonly bucket: Bucket
@@ -52,26 +68,35 @@ export interface BucketLeaseParts {
 interface Run {
   readonly epoch: number
   readonly id: string
+  readonly startMs: number
   heartbeatCount: number
+  /** Where the cluster ran before this run. Undefined until it is read, and null once a move is ruled out or has begun a generation. */
+  earlierSite?: EarlierSite | null
   /**
    * Set while this cluster watches for a running rival, because the bucket held a heartbeat or restore point of `generation` that
-   * this cluster did not write. It stays set even if a delayed write by this cluster overwrites that heartbeat.
+   * this cluster did not write, or wrote from another site. It stays set even if a delayed write by this cluster overwrites that
+   * heartbeat.
    */
   watch: {
     readonly generation: number
     readonly heartbeatId: string | undefined
     readonly endMs: number
+    /** Whether only the site differs, so that this cluster lacks nothing of the bucket's history. */
+    readonly isMove: boolean
   } | null
 }
 
 export class BucketLease {
   readonly #env: Env
   readonly #parts: BucketLeaseParts
+  readonly #machine: () => Machine
   #lastRun: Run | null = null
 
   constructor(env: Env, parts: BucketLeaseParts) {
     this.#env = env
     this.#parts = parts
+    let machine: Machine | undefined
+    this.#machine = () => (machine ??= env.describeMachine?.() ?? { name: '', namespace: '' })
   }
 
   /** Whether this cluster has verified that it wrote the bucket's newest heartbeat and restore point itself. */
@@ -80,7 +105,19 @@ export class BucketLease {
   }
 
   get mayDelete(): boolean {
-    return this.isCurrent && this.#run.heartbeatCount >= HEARTBEATS_BEFORE_DELETION
+    return (
+      this.isCurrent &&
+      this.#run.earlierSite === null &&
+      this.#run.heartbeatCount >= HEARTBEATS_BEFORE_DELETION
+    )
+  }
+
+  /**
+   * Call it before an operator's request removes anything from a bucket whose standing is `owner`.
+   * @throws {ObjectStoreError} If this cluster has moved, and has not begun its own generation yet.
+   */
+  async checkSite(view: BucketView): Promise<void> {
+    if (await this.#hasMoved(this.#run, view)) throw this.#unavailable(MOVED)
   }
 
   /**
@@ -98,11 +135,14 @@ export class BucketLease {
     if (standing === 'owner' && run.watch === null) {
       // On the first heartbeat, also check the newest restore point, which can be more recent than the last heartbeat.
       const point = run.heartbeatCount === 0 ? await readNewestPoint(bucket.store, claim.generation) : null
-      if (isInHistory(point?.place ?? null, claim)) return this.#prove(run, claim)
+      if (isInHistory(point?.place ?? null, claim))
+        return (await this.#hasMoved(run, view))
+          ? this.#watch(run, view, claim, true)
+          : this.#prove(run, claim)
     }
     // Keep sending heartbeats during a conflict, so that a restore elsewhere still sees that this cluster is running.
     if (standing === 'conflict') return this.#sendHeartbeat(claim)
-    await this.#watch(run, view, claim)
+    await this.#watch(run, view, claim, false)
   }
 
   /**
@@ -148,9 +188,10 @@ export class BucketLease {
     await keepBranch(bucket.unguarded, generation - 1, clock.wallTimeMs())
     const next = { ownerId, generation, clusterId, runId: run.id, chosenGeneration }
     const winner = await claimPrefix(bucket.unguarded, next)
-    if (winner?.runId !== run.id || !(await controller.decide(branchClaim, { from, generation, isChosen })))
-      return false
-    run.watch = null
+    const isMove = run.watch?.isMove === true && owner.generation === from
+    const change = { from, generation, isIntact: isChosen || isMove }
+    if (winner?.runId !== run.id || !(await controller.decide(branchClaim, change))) return false
+    run.watch = run.earlierSite = null
     run.heartbeatCount = 0
     logger.warn(
       'Continuing in a new generation of the bucket; earlier objects stay until they are released',
@@ -173,9 +214,55 @@ export class BucketLease {
 
   get #run(): Run {
     const { epoch } = this.#parts.controller
+    const { clock, random } = this.#env
     if (this.#lastRun?.epoch !== epoch)
-      this.#lastRun = { epoch, id: this.#env.random.uuid(), heartbeatCount: 0, watch: null }
+      this.#lastRun = {
+        epoch,
+        id: random.uuid(),
+        startMs: clock.monotonicMs(),
+        heartbeatCount: 0,
+        watch: null,
+      }
     return this.#lastRun
+  }
+
+  get #site(): Site {
+    const { config, directory, controller } = this.#parts
+    return siteOf(config, this.#machine(), directory, controller.image)
+  }
+
+  async #hasMoved(run: Run, view: BucketView): Promise<boolean> {
+    if (run.earlierSite === undefined) {
+      const read = await this.#readEarlierSite(view)
+      if (run.earlierSite === undefined) run.earlierSite = read
+    }
+    if (run.earlierSite === null) return false
+    if (hasMoved(run.earlierSite, this.#site)) return true
+    // A controller that the earlier site does not list depends on the brokers' addresses, which may still be the original's.
+    const { config, controller } = this.#parts
+    const haveRegistered =
+      this.#env.clock.monotonicMs() - run.startMs >= REGISTRATION_MS &&
+      liveBrokers(controller.image).length > 0
+    if (hasNode(run.earlierSite, config.nodeId) || haveRegistered) run.earlierSite = null
+    return false
+  }
+
+  /** @returns Null if nothing records where this generation has run. */
+  async #readEarlierSite({ heartbeat }: BucketView): Promise<EarlierSite | null> {
+    const { config, controller, bucket } = this.#parts
+    // A bucket in the data directory is copied with it.
+    if (config.remoteUrl === '') return null
+    const { generation } = controller.image.bucketClaim!
+    if (heartbeat?.site != null && heartbeat.place?.generation === generation) return heartbeat.site
+    // The heartbeat is lost, or an older release wrote it. A restore point has the brokers' registrations.
+    const newest = await readNewestPoint(bucket.store, generation)
+    if (newest === null) return null
+    const point = await readRestorePoint(bucket.store, newest.key)
+    return { addresses: addressesOf(imageOf(point, `${bucket.store.url}/${newest.key}`).brokers.values()) }
+  }
+
+  #unavailable(cause: string): ObjectStoreError {
+    return new ObjectStoreError('STORE_UNAVAILABLE', `Cannot use ${this.#parts.bucket.store.url}: ${cause}`)
   }
 
   async #prove(run: Run, claim: BucketClaim): Promise<void> {
@@ -193,15 +280,21 @@ export class BucketLease {
     const { clock, random } = this.#env
     const { unguarded, periodMs } = this.#parts.bucket
     const timestampMs = Math.floor(clock.wallTimeMs())
-    return writeHeartbeat(unguarded, { id: random.uuid(), timestampMs, periodMs, place: placeOf(claim) })
+    return writeHeartbeat(unguarded, {
+      id: random.uuid(),
+      timestampMs,
+      periodMs,
+      place: placeOf(claim),
+      site: this.#site,
+    })
   }
 
-  async #watch(run: Run, view: TimedView, { generation }: BucketClaim): Promise<void> {
+  async #watch(run: Run, view: TimedView, { generation }: BucketClaim, isMove: boolean): Promise<void> {
     const { controller, bucket, queue } = this.#parts
     const { clock } = this.#env
     const { heartbeat, owner } = view
     const endMs = clock.monotonicMs() + silenceMsFor(heartbeat)
-    const watch = (run.watch ??= { generation, heartbeatId: heartbeat?.id, endMs })
+    const watch = (run.watch ??= { generation, heartbeatId: heartbeat?.id, endMs, isMove })
     // Confirm that this controller is still active. A deposed one would mistake its successor's heartbeats for a rival's.
     const tick = await this.advance(generation)
     if (tick === null || controller.epoch !== run.epoch) return
@@ -218,7 +311,7 @@ export class BucketLease {
     const branch = async (): Promise<boolean> =>
       controller.image.bucketClaim?.generation !== generation || this.branch(owner!, false)
     if (isSilent && (await queue.run(branch))) return
-    throw new ObjectStoreError('STORE_UNAVAILABLE', `Cannot use ${bucket.store.url}: ${BEHIND}`)
+    throw this.#unavailable(watch.isMove ? MOVED : BEHIND)
   }
 
   async #claim(): Promise<void> {
@@ -241,6 +334,7 @@ export class BucketLease {
     const { controller, bucket } = this.#parts
     const to = { ...claim, generation: owner.generation }
     if ((await controller.decide(changeClaim, { from: claim, to })) === null) return false
+    this.#run.earlierSite = null
     await bucket.check()
     await this.#prove(this.#run, to)
     return true

@@ -102,6 +102,7 @@ export class RemoteStorage {
     })
     this.keeper = new BucketKeeper(env, {
       config,
+      directory: logs.directory,
       clusterId: logs.clusterId,
       bucket,
       cuts,

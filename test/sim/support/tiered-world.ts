@@ -1,4 +1,4 @@
-/** A simulated cluster with a bucket, and the invariants O1, O2, O5 and O8 of docs/development/faults.md, checked as things happen. */
+/** A simulated cluster with a bucket, and the invariants O1, O2, O5, O8 and O9 of docs/development/faults.md, checked as things happen. */
 import { expect } from 'vitest'
 import { text } from '../../../src/client/serde.ts'
 import { ObjectStoreError } from '../../../src/env/object-store.ts'
@@ -32,6 +32,8 @@ export class TieredWorld {
   violations = []
   #image = null
   #clientCount = 0
+  /** By machine that started from a copy of a disk: the objects that the bucket held at that time. */
+  #inherited = new Map()
 
   static async start(seed, { brokers = 3, settings = {} } = {}) {
     const world = new TieredWorld(new SimCluster({ seed, brokers, settings: { ...SETTINGS, ...settings } }))
@@ -46,6 +48,10 @@ export class TieredWorld {
       onImage: (_host, image) => this.#onImage(image),
       onHighWatermark: (host, partition) => this.#checkLocalStart(host, partition),
     }
+    this.bucket.observers.push(({ kind, key, machine }) => {
+      if (kind === 'remove' && this.#inherited.get(machine)?.has(key))
+        this.violations.push(`O9: the copy on ${machine} deleted ${key}`)
+    })
     this.client = this.newClient()
     this.admin = this.client.admin()
   }
@@ -146,6 +152,7 @@ export class TieredWorld {
     const node = simulation.node(name)
     if (disk === null) node.disk.prepareDirectory(DIRECTORY)
     else node.disk.restore(disk)
+    if (disk !== null) this.#inherited.set(name, new Set(this.bucket.keys(BUCKET)))
     const own = {
       listeners: `any://${name}:9092`,
       'controller.quorum.voters': `1@${name}:9092`,

@@ -10,13 +10,33 @@
 import { ObjectStoreError, type ObjectStore } from '../../../env/object-store.ts'
 import type { BucketClaim } from '../../../metadata/remote-logs.ts'
 import { OWN_TAG_FIRST } from '../../../protocol/schema/check.ts'
-import { int32, int64, message, string, struct, uuid, type Infer } from '../../../protocol/schema/fields.ts'
+import {
+  array,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uuid,
+  type Infer,
+} from '../../../protocol/schema/fields.ts'
 import { CONFLICT, HEARTBEAT, OWNERS, padded } from './layout.ts'
 import { encodeObject, FORMAT, readObject, unlessLost } from './object-format.ts'
 
 export const historyShape = { generation: int32(), runId: uuid(), tick: int64() }
 /** A position in a cluster's history. Objects that were written below feature level 4 have none. */
 export type HistoryPosition = Infer<{ readonly shape: typeof historyShape }>
+
+const siteShape = {
+  // The active controller, and where it runs.
+  nodeId: int32(),
+  machine: string(),
+  namespace: string(),
+  directory: string(),
+  addresses: array(struct({ nodeId: int32(), host: string(), port: int32() })), // of all nodes
+}
+/** Where a cluster runs. Heartbeats that were written before release 0.9.0 have none. */
+export type Site = Infer<{ readonly shape: typeof siteShape }>
 
 const OwnerObject = message('BucketOwner', FORMAT, {
   ownerId: uuid(),
@@ -29,6 +49,7 @@ const HeartbeatObject = message('BucketHeartbeat', FORMAT, {
   timestampMs: int64(),
   periodMs: int32(),
   place: struct(historyShape, { tag: OWN_TAG_FIRST, nullable: '0+', fallback: null }),
+  site: struct(siteShape, { tag: OWN_TAG_FIRST + 1, nullable: '0+', fallback: null }),
 })
 const MarkerObject = message('BucketMarker', FORMAT, { timestampMs: int64() })
 
@@ -43,6 +64,7 @@ export interface Heartbeat {
   readonly timestampMs: number
   readonly periodMs: number
   readonly place: HistoryPosition | null
+  readonly site: Site | null
 }
 
 export interface BucketView {

@@ -10,6 +10,9 @@ const restore = (name: string) => ({
 const ownership = (name: string) => ({
   test: { file: 'test/sim/scenarios/services/tiered/bucket-ownership.slow.test.ts', name },
 })
+const moves = (name: string) => ({
+  test: { file: 'test/sim/scenarios/services/tiered/moved-cluster.test.ts', name },
+})
 const points = (name: string) => ({
   test: { file: 'test/sim/scenarios/services/tiered/restore-points.slow.test.ts', name },
 })
@@ -358,6 +361,16 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     breaks: ['O8'],
     scenarios: [],
     catcher: ownership('records a conflict instead'),
+  },
+  {
+    id: 'copy-elsewhere-is-the-owner',
+    file: 'src/services/tiered/bucket-lease.ts',
+    find: 'if (hasMoved(run.earlierSite, this.#site)) return true',
+    replace: '',
+    what: "a copy of a stopped cluster deletes the original's objects",
+    breaks: ['O9'],
+    scenarios: [],
+    catcher: moves('O9: deletes nothing of the stopped original'),
   },
   {
     id: 'conflict-keeps-no-branch',

@@ -98,12 +98,11 @@ describe('a copy of the disks', () => {
     const world = await filledWorld('slow original', {
       settings: { 'remote.log.upload.max.delay.ms': 600_000 },
     })
-    await swapDisk(world, null, async (disk) => {
-      const copy = await world.startOther('copy', disk)
-      await world.run(copy.admin.deleteTopics(['t']))
-      for (let count = 0; count < 4; count++)
-        await point(world, copy.admin).then(() => world.cluster.pass(300))
-    })
+    // The copy runs at the original's site, so it takes itself for the original.
+    const original = await swapDisk(world)
+    await world.run(world.admin.deleteTopics(['t']))
+    for (let count = 0; count < 4; count++) await point(world).then(() => world.cluster.pass(300))
+    await swapDisk(world, original)
     await world.cluster.pass(20 * DELAY_MS)
     expect(await world.findMissing(), 'O8').toEqual([])
   })

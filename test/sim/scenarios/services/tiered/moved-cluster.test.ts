@@ -1,0 +1,78 @@
+/** A copy of a stopped cluster's disks that starts elsewhere. The invariant is O9 of docs/development/faults.md. */
+import { expect, it } from 'vitest'
+import { countRecoveries } from '../../../../../src/controller/recovered-image.ts'
+import { readHeartbeat, writeHeartbeat } from '../../../../../src/services/tiered/store/ownership.ts'
+import { BUCKET, DELAY_MS, range, TIERED, TieredWorld } from '../../../support/tiered-world.ts'
+
+const SINGLE = { 'default.replication.factor': 1, 'min.insync.replicas': 1 }
+const point = (world, admin = world.admin) => world.run(admin.createRestorePoint({ timeoutMs: 40_000 }))
+
+const HEARTBEATS = {
+  'as it was left': async () => undefined,
+  lost: async (world) => world.bucket.delete(BUCKET, 'heartbeat'),
+  async 'from 0.8.0'(world) {
+    const store = world.cluster.simulation.env('editor').openObjectStore({ url: BUCKET })
+    await world.run(writeHeartbeat(store, { ...(await world.run(readHeartbeat(store))), site: null }))
+  },
+}
+
+async function stoppedWorld(heartbeat, brokers = 1) {
+  const world = await TieredWorld.start(heartbeat, { brokers, settings: brokers === 1 ? SINGLE : {} })
+  const { cluster } = world
+  await cluster.createTopic('t', { configs: TIERED })
+  await cluster.createTopic('trimmed', { configs: TIERED })
+  await world.produce('t', 0, 30)
+  await world.produce('trimmed', 0, 30)
+  await point(world)
+  const pinned = await world.run(world.admin.pinRestorePoint())
+  await world.produce('t', 30, 40)
+  await point(world)
+  await cluster.pass(DELAY_MS)
+  await world.run(Promise.all(cluster.hosts.map((host) => cluster.end(host, 'close'))))
+  await HEARTBEATS[heartbeat](world)
+  return { world, pinned }
+}
+
+it.each(Object.keys(HEARTBEATS))(
+  'O9: deletes nothing of the stopped original, heartbeat %s',
+  async (heartbeat) => {
+    const { world, pinned } = await stoppedWorld(heartbeat)
+    const { cluster } = world
+    const copy = await world.startOther('copy', cluster.host(1).node.disk.backUp())
+    const early = await world.run(copy.admin.unpinRestorePoint(pinned.id).catch(({ message }) => message))
+    await world.run(copy.admin.deleteTopics(['t']))
+    await world.run(
+      copy.admin.alterConfigs([{ type: 'topic', name: 'trimmed', set: { 'retention.bytes': '1' } }]),
+    )
+    await point(world, copy.admin)
+    await cluster.pass(20 * DELAY_MS)
+    world.check()
+    expect(early).toContain('from other addresses')
+    expect(await world.problems(copy.admin)).toEqual([])
+    expect([copy.image.bucketClaim.generation, countRecoveries(copy.image)]).toEqual([2, 0])
+    // The copy has cleaned up after itself.
+    expect(world.bucket.keys(BUCKET, 'restore-points/0000000000000002').length).toBeLessThan(5)
+
+    copy.node.crash()
+    await world.run(cluster.revive(cluster.host(1)))
+    await world.produce('t', 40, 50)
+    await point(world)
+    await cluster.pass(10 * DELAY_MS)
+    expect(await world.offsetsIn('t'), 'O9').toEqual(range(0, 50))
+    expect(await world.offsetsIn('trimmed'), 'O9').toEqual(range(0, 30))
+    expect([await world.findMissing(), await world.problems()], 'O9').toEqual([[], []])
+  },
+)
+
+it.each(Object.keys(HEARTBEATS))(
+  'a cluster that restarts in place keeps its generation, heartbeat %s',
+  async (heartbeat) => {
+    const { world } = await stoppedWorld(heartbeat, 3)
+    const { cluster } = world
+    await world.run(Promise.all(cluster.hosts.map((host) => cluster.revive(host))))
+    await world.produce('t', 40, 50)
+    await point(world)
+    await cluster.pass(8 * DELAY_MS)
+    expect([cluster.image.bucketClaim.generation, await world.problems()]).toEqual([1, []])
+  },
+)
