@@ -1,3 +1,4 @@
+/** Names this machine, without the parts that change when its container or pod is replaced. */
 import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import type { Machine } from '../machine.ts'

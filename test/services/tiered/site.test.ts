@@ -5,6 +5,8 @@ import { machineOf } from '../../../src/env/node/node-machine.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { hasMoved, siteOf } from '../../../src/services/tiered/site.ts'
 
+const PORT = 9092 // Nothing listens on it.
+
 function site({ id = 1, host = 'prod', pod = '', directory = '/data', at = '', voters = '', brokers = {} }) {
   const config = {
     nodeId: id,
@@ -14,7 +16,7 @@ function site({ id = 1, host = 'prod', pod = '', directory = '/data', at = '', v
   }
   const registered = Object.entries(brokers).map(([key, name]) => [
     Number(key),
-    { id: Number(key), isFenced: false, listeners: [{ host: name, port: 9092 }] },
+    { id: Number(key), isFenced: false, listeners: [{ host: name, port: PORT }] },
   ])
   const resolver = `nameserver 10.0.0.2\nsearch ${pod && `${pod}.svc.cluster.local svc.cluster.local `}example.com\n`
   return siteOf(config, machineOf(host, resolver), directory, {
@@ -93,5 +95,5 @@ it.each([
   ['another port', 'localhost', { at: 'localhost:9093' }, true],
   ['another namespace', 'millrace-0.production.svc', { ...POD, at: 'millrace-0.staging.svc:9092' }, true],
 ])("with only a restore point's registrations: %s", (_name, host, here, isMove) => {
-  expect(hasMoved({ addresses: [{ nodeId: 1, host, port: 9092 }] }, site(here))).toBe(isMove)
+  expect(hasMoved({ addresses: [{ nodeId: 1, host, port: PORT }] }, site(here))).toBe(isMove)
 })

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { recoverQuorum } from '../../../../../src/broker/cluster/quorum-recovery.ts'
 import { countRecoveries } from '../../../../../src/controller/recovered-image.ts'
 import { findBucketNotes } from '../../../../../src/health/bucket-findings.ts'
+import { readHeartbeat, writeHeartbeat } from '../../../../../src/services/tiered/store/ownership.ts'
 import { seedFromEnv } from '../../../../support/seed.ts'
 import { DIRECTORY } from '../../../support/sim-cluster.ts'
 import {
@@ -160,6 +161,15 @@ describe('a second cluster on the bucket', () => {
     await world.cluster.createTopic('u', { configs: TIERED })
     let copy
     await swapDisk(world, null, async (disk) => {
+      // Give both the same site, so that the copy stores its point in the original's generation.
+      const store = world.cluster.simulation.env('editor').openObjectStore({ url: BUCKET })
+      const heartbeat = await world.run(readHeartbeat(store))
+      const site = {
+        ...heartbeat.site,
+        machine: 'copy',
+        addresses: [{ nodeId: 1, host: 'copy', port: 9092 }],
+      }
+      await world.run(writeHeartbeat(store, { ...heartbeat, site }))
       copy = await world.startOther('copy', disk)
       await world.run(copy.admin.deleteTopics(['t']))
       await point(world, copy.admin)
