@@ -232,10 +232,9 @@ export class BucketLease {
   }
 
   async #hasMoved(run: Run, view: BucketView): Promise<boolean> {
-    if (run.earlierSite === undefined) {
-      const read = await this.#readEarlierSite(view)
-      if (run.earlierSite === undefined) run.earlierSite = read
-    }
+    const read = run.earlierSite === undefined ? await this.#readEarlierSite(view) : null
+    // Another call may have decided meanwhile.
+    if (run.earlierSite === undefined) run.earlierSite = read
     if (run.earlierSite === null) return false
     if (hasMoved(run.earlierSite, this.#site)) return true
     // A controller that the earlier site does not list depends on the brokers' addresses, which may still be the original's.
@@ -253,7 +252,7 @@ export class BucketLease {
     // A bucket in the data directory is copied with it.
     if (config.remoteUrl === '') return null
     const { generation } = controller.image.bucketClaim!
-    if (heartbeat?.site != null && heartbeat.place?.generation === generation) return heartbeat.site
+    if (heartbeat?.place?.generation === generation && heartbeat.site !== null) return heartbeat.site
     // The heartbeat is lost, or an older release wrote it. A restore point has the brokers' registrations.
     const newest = await readNewestPoint(bucket.store, generation)
     if (newest === null) return null
