@@ -184,11 +184,13 @@ async function reopen(context: Context, sides: Omit<Sides, 'source'>, flags: Fai
   await context.err.note(`${dryRun ? 'Would open' : 'Opened'} ${counted(names.length, 'topic')}. ${warning}`)
 }
 
-function describeLoss({ partitions, sourceSeenMs }: FailoverReport): string {
+function describeLoss({ partitions, sourceSeenMs, afterCutCount }: FailoverReport): string {
   const lostCount = partitions.reduce((sum, each) => sum + (lostCountOf(each) ?? 0), 0)
   if (sourceSeenMs === null)
     return 'The mirror has never reported how much the source has, so any amount may be lost'
-  return `The copy lacks ${counted(lostCount, 'offset')} that the source was seen to have, and perhaps whatever it accepted after ${isoTime(sourceSeenMs)}`
+  const loss = `The copy lacks ${counted(lostCount, 'offset')} that the source was seen to have, and perhaps whatever it accepted after ${isoTime(sourceSeenMs)}`
+  if (afterCutCount === 0) return loss
+  return `${loss}. That includes ${counted(afterCutCount, 'copied offset')} after the last cut: a failover sets them aside, unless --keep-all accepts partial transactions`
 }
 
 function countTopics(partitions: readonly { readonly topic: string }[]): string {

@@ -246,10 +246,7 @@ export class ActiveMirror {
       const cursors = this.#copier.cursors.filter(({ link }) => modeOf(link) !== 'plain')
       if (found.groups.length > 0)
         this.#expectsTransactions = await hasUncopiedTransactions(this.#sides, cursors)
-      return this.#covered.select(found, {
-        find: ({ topic, partition }) => this.#copier.find(topic, partition) ?? null,
-        readEnds: (places) => source.readOffsets(places, 'end', options),
-      })
+      return this.#cover(found)
     }
     const positions = await atSource(read()).catch((error: unknown) => {
       if (!(error instanceof MirrorError)) throw error
@@ -284,6 +281,14 @@ export class ActiveMirror {
     return [...positions.findings, ...(await exclusively(this.#sides, write, POSITIONS_INTERVAL_MS))]
   }
 
+  #cover(positions: Positions): Promise<Positions> {
+    const { source, signal } = this.#sides
+    return this.#covered.select(positions, {
+      find: ({ topic, partition }) => this.#copier.find(topic, partition) ?? null,
+      readEnds: (places) => source.readOffsets(places, 'end', { signal, timeoutMs: POSITIONS_TIMEOUT_MS }),
+    })
+  }
+
   async #copyCut(stateCopiers: readonly StateCopier[]): Promise<readonly MirrorFinding[] | null> {
     if (this.#followed.length === 0) return this.#linked === null ? null : []
     if (!this.#isDue('positions', this.#copier.copiedBytes)) return this.#findings.get('positions') ?? []
@@ -294,6 +299,7 @@ export class ActiveMirror {
       copiesPositions,
       stateCopiers,
       linked: () => this.#linked!,
+      cover: (positions) => this.#cover(positions),
       refresh: (held) => this.#followTarget(held),
     })
     if (cut?.positions !== undefined) this.#notePositions(cut.positions)

@@ -3,6 +3,8 @@
  * the records below the cut are copied, makes them visible to consumers, and then writes the group offsets that belong to the
  * cut. In that order, a group's offset is never ahead of the records that the group has produced (docs/development/faults.md
  * MR5).
+ *
+ * A topic without transactions holds no cut back: it is left out while it is stuck, and is not awaited while it is behind.
  */
 import { groupBy } from '../base/group-by.ts'
 import { releaseCut, renewCut, takeCut, type Cut, type CutRange } from '../client/backup/take-cut.ts'
@@ -10,6 +12,8 @@ import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import type { Copier } from './copier.ts'
+import type { Cursor } from './cursor.ts'
+import { findTransactional } from './first-transaction.ts'
 import { atSource, finding, MirrorError } from './findings.ts'
 import { exclusively } from './locks.ts'
 import { readPositions, UNKNOWN_POSITIONS, writePositions, type Positions } from './positions.ts'
@@ -27,6 +31,8 @@ const POLL_MS = 50
  */
 const RENEWAL_MS = 10_000
 const LOCK_WAIT_MS = 2000
+/** How long a round waits for a topic that is not consistent, before it asks the source whether the topic has transactions. */
+const BEHIND_MS = 1000
 
 export interface CutWork {
   readonly copier: Copier
@@ -35,6 +41,8 @@ export interface CutWork {
   readonly stateCopiers: readonly StateCopier[]
   /** The latest comparison of topics. */
   readonly linked: () => LinkedTopics
+  /** Holds back the queue positions whose replacement jobs are not copied yet (covered-positions.ts). */
+  readonly cover: (positions: Positions) => Promise<Positions>
   /** Updates the copier from the target's mirror states. */
   readonly refresh: (held: Sides) => Promise<void>
 }
@@ -59,6 +67,7 @@ export async function copyCut(
     (link) =>
       link.mirror === sides.mirror &&
       isCopy(link) &&
+      link.isConsistent &&
       sourceTopics.has(link.name) &&
       work.copier.find(link.name, 0) === undefined,
   )
@@ -67,11 +76,20 @@ export async function copyCut(
   )
   if (missing !== undefined)
     return { timestampMs: null, findings: [noCut(`topic ${missing.name} is not being copied`)] }
-  const cut = await take(sides, work)
+  const taken = await take(sides, work)
   try {
-    const stuck = await awaitCopy(sides, work, cut)
+    const unawaited = new Set<string>()
+    const stuck = await awaitCopy(sides, work, taken, unawaited)
     if (stuck === 'overtaken') return null
     if (stuck !== null) return { timestampMs: null, findings: [noCut(`${nameOf(stuck)} is stuck`)] }
+    const cut =
+      unawaited.size === 0
+        ? taken
+        : {
+            ...taken,
+            ranges: taken.ranges.filter(({ topic }) => !unawaited.has(topic)),
+            positions: await atSource(work.cover(taken.positions)),
+          }
     const topics = new Set(cut.ranges.map(({ topic }) => topic))
     const obstacle = await copyBeforeCut(sides, work.stateCopiers, topics)
     if (obstacle !== null) return { timestampMs: null, findings: [noCut(obstacle)] }
@@ -86,11 +104,11 @@ export async function copyCut(
         ranges: cut.ranges.filter(({ topic }) => !waiting.has(topic)),
         positions: UNKNOWN_POSITIONS,
       }
-      const failures = await exclusively(sides, (held) => publish(held, work, rest), LOCK_WAIT_MS)
+      const failures = await exclusively(sides, (held) => publish(held, work, rest, new Set()), LOCK_WAIT_MS)
       const message = `Positions and ${[...waiting].join(', ')} stay at the last cut: their transactions may include a topic that was recreated`
       return failures && { timestampMs: null, findings: [finding('no-cut', 'the cut', message), ...failures] }
     }
-    const findings = await exclusively(sides, (held) => publish(held, work, cut), LOCK_WAIT_MS)
+    const findings = await exclusively(sides, (held) => publish(held, work, cut, unawaited), LOCK_WAIT_MS)
     return (
       findings && {
         timestampMs: cut.timestampMs,
@@ -99,7 +117,7 @@ export async function copyCut(
       }
     )
   } finally {
-    await releaseCut(source.requests, cut.id)
+    await releaseCut(source.requests, taken.id)
   }
 }
 
@@ -114,7 +132,14 @@ async function take(
       const added = (await source.admin.listTopics(options))
         .map(({ name }) => name)
         .filter((name) => isSelected(filter, name) && !linked().sourceTopics.has(name))
-      topics = new Set([...copier.cursors.map(({ topic }) => topic), ...added])
+      const stuck = new Set(
+        copier.cursors.flatMap((cursor) =>
+          copier.isStuck(cursor) && !mayHaveTransactions(cursor) ? cursor.topic : [],
+        ),
+      )
+      topics = new Set(
+        [...copier.cursors.map(({ topic }) => topic), ...added].filter((name) => !stuck.has(name)),
+      )
       return [...topics]
     },
     positions: async (options) =>
@@ -130,19 +155,34 @@ async function take(
 /**
  * Waits until all records below the cut (a consistent set of the source's end offsets) are copied.
  *
+ * @param unawaited - Receives the topics that are behind, and have no transactions.
  * @returns Null when they are, `overtaken` if a change has invalidated the cut, or else the range of a partition that is stuck.
  */
 async function awaitCopy(
   { source, signal }: Sides,
   { copier, linked }: CutWork,
   cut: Cut<unknown>,
+  unawaited: Set<string>,
 ): Promise<CutRange | 'overtaken' | null> {
   const before = linked()
+  let askAtMs = source.clock.monotonicMs() + BEHIND_MS
   for (let renewedMs = source.clock.monotonicMs(); ;) {
+    if (source.clock.monotonicMs() >= askAtMs) {
+      askAtMs = Infinity
+      const behind = cut.ranges.filter((range) => {
+        const cursor = copier.find(range.topic, range.partition)
+        return cursor !== undefined && !mayHaveTransactions(cursor) && !isCopied(copier, range)
+      })
+      const transactional = await atSource(findTransactional({ source, signal }, behind))
+      for (const { topic } of behind) if (!transactional.has(topic)) unawaited.add(topic)
+    }
     let isComplete = true
     for (const range of cut.ranges) {
       const cursor = copier.find(range.topic, range.partition)
-      if (cursor !== undefined && copier.isStuck(cursor)) return range
+      if (cursor !== undefined && mayHaveTransactions(cursor)) unawaited.delete(range.topic)
+      if (unawaited.has(range.topic)) continue
+      if (cursor !== undefined && copier.isStuck(cursor))
+        return mayHaveTransactions(cursor) ? range : 'overtaken'
       if (cursor === undefined && linked() !== before) return 'overtaken'
       // A new leader at the source invalidates the offsets that this round waits for, because it may have different records at
       // those offsets.
@@ -157,6 +197,10 @@ async function awaitCopy(
   }
 }
 
+function mayHaveTransactions({ link, awaitsConsistency }: Cursor): boolean {
+  return link.isConsistent || awaitsConsistency
+}
+
 function isCopied(copier: Copier, { topic, partition, topicId, leaderEpoch, endOffset }: CutRange): boolean {
   const cursor = copier.find(topic, partition)
   const isSameLog =
@@ -168,6 +212,7 @@ async function publish(
   held: Sides,
   { copier, copiesPositions, refresh }: CutWork,
   cut: Cut<Positions>,
+  unawaited: ReadonlySet<string>,
 ): Promise<MirrorFinding[] | null> {
   const { target, signal } = held
   await refresh(held)
@@ -177,7 +222,7 @@ async function publish(
     if (!link.isConsistent) return []
     const length = Math.max(link.partitions.length, ranges.length)
     const partitions = Array.from({ length }, (_, index) => partitionOf(link, index))
-    let isChanged = link.cutMs < 0
+    let isChanged = link.cutMs <= 0
     for (const { partition, stableOffset: cutStableOffset, endOffset: cutEndOffset } of ranges) {
       const stored = partitions[partition]!
       // The topic may have become consistent at later offsets, after this cut was taken.
@@ -190,12 +235,12 @@ async function publish(
   await target.changeLinks(changes, signal)
   if (!copiesPositions) return []
   const ends = new Map(cut.ranges.map((range) => [nameOf(range), range.endOffset]))
-  return writePositions(
-    target.client,
-    cut.positions,
-    (topic, partition) => ends.get(nameOf({ topic, partition })) ?? null,
-    { signal },
-  )
+  const endOf = (topic: string, partition: number): number | null => {
+    if (!unawaited.has(topic)) return ends.get(nameOf({ topic, partition })) ?? null
+    const cursor = copier.find(topic, partition)
+    return cursor?.isVerified === true && !mayHaveTransactions(cursor) ? cursor.copiedEndOffset : null
+  }
+  return writePositions(target.client, cut.positions, endOf, { signal })
 }
 
 function noCut(cause: string): MirrorFinding {

@@ -11,6 +11,7 @@ import type { MirrorFinding, MirrorStatus } from '../health/mirror-status.ts'
 import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 import { finding, MirrorError, throwIfAny } from './findings.ts'
 import { UNKNOWN_POSITIONS, writePositions } from './positions.ts'
+import { MODE_FIELDS } from './link-mode.ts'
 import { exclusively } from './locks.ts'
 import { linkedPartitions, selectLinks, withQueues } from './select-links.ts'
 import { nameOf, partitionOf, type Link, type LogEnd, type Sides, type Topic } from './side.ts'
@@ -51,6 +52,8 @@ export interface FailoverReport {
     /** The source's end offset, as the mirror last reported it. */
     readonly sourceEndOffset: number | null
   })[]
+  /** How many copied offsets lie after the last cut, as the mirror last reported. `keepsAll` would keep them. */
+  readonly afterCutCount: number
   /** The findings that the mirror had reported, and that the failover does not resolve. */
   readonly findings: readonly MirrorFinding[]
 }
@@ -79,11 +82,14 @@ async function run(
   ).filter(isCopy)
   const rewinds = ({ isConsistent, state }: Link): boolean =>
     isConsistent && !keepsAll && (state === FOLLOWING || state === SEALED || state === RETURNING)
-  if (links.some(rewinds) && own.every(({ cutMs }) => cutMs < 0)) throw new MirrorError([NO_CUT])
+  // A `cutMs` of 0 stands for the ends before a topic's first transaction, which are no cut for other topics.
+  if (links.some((link) => rewinds(link) && link.cutMs < 0) && own.every(({ cutMs }) => cutMs <= 0))
+    throw new MirrorError([NO_CUT])
   const [topics, status] = [await target.listTopics(signal), await readStatus(sides)]
   const reported = new Map(status?.partitions.map((each) => [nameOf(each), each.sourceEndOffset]))
   const report = (kept: readonly Link[], expired: readonly MirrorFinding[]): FailoverReport => ({
     sourceSeenMs: status && seenMsOf(status, kept),
+    afterCutCount: countAfterCut(status, kept),
     partitions: linkedPartitions(kept, topics).map(({ topic, partition }) => ({
       topic,
       partition,
@@ -182,6 +188,16 @@ async function raiseNumbers(
     })
 }
 
+function countAfterCut(status: MirrorStatus | null, kept: readonly Link[]): number {
+  const links = new Map(kept.map((link) => [link.name, link]))
+  return (status?.partitions ?? []).reduce((sum, { topic, partition, copiedEndOffset }) => {
+    const link = links.get(topic)
+    return link?.isConsistent === true
+      ? sum + Math.max(0, (copiedEndOffset ?? 0) - partitionOf(link, partition).offset)
+      : sum
+  }, 0)
+}
+
 /**
  * The time up to which all these topics are known to be copied. The source may have responded for some partitions long after it
  * last did for another.
@@ -220,7 +236,7 @@ export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boole
     const opened = links.map((link) => ({
       ...withPartitions(link, topics, () => ({ ...NEW_MIRRORED_PARTITION, offset: ends.shift()!.endOffset })),
       term: link.term + 2,
-      isConsistent: false,
+      ...MODE_FIELDS['on-demand'],
       sourceTopicId: link.successorTopicId,
       clusterIds: link.clusterIds.slice(0, 1),
     }))

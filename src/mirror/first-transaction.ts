@@ -1,5 +1,6 @@
 /** What a mirror does when a topic in the mode `on-demand` meets its first transaction (link-mode.ts). Control plane. */
 import { ClientError } from '../client/client-error.ts'
+import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { Cursor, FollowedTopic } from './cursor.ts'
 import { partitionOf, partitionsOf, type Link, type Sides } from './side.ts'
 
@@ -59,6 +60,22 @@ export async function hasUncopiedTransactions(
     const end = ends[index]
     return typeof end === 'number' && end > (copiedEndOffset ?? 0) ? { topic, partition } : []
   })
-  const producers = behind.length === 0 ? [] : await source.admin.describeProducers(behind, options)
-  return producers.some((each) => (each.coordinatorEpoch ?? each.transactionStartOffset) !== null)
+  return (await findTransactional({ source, signal }, behind)).size > 0
+}
+
+/** The topics in whose partitions the source remembers a transactional producer. @throws {ClientError} */
+export async function findTransactional(
+  { source, signal }: Pick<Sides, 'source' | 'signal'>,
+  partitions: readonly TopicPartition[],
+): Promise<Set<string>> {
+  const places = partitions.map(({ topic, partition }) => ({ topic, partition }))
+  const producers =
+    places.length === 0
+      ? []
+      : await source.admin.describeProducers(places, { signal, timeoutMs: LOOKUP_TIMEOUT_MS })
+  return new Set(
+    producers.flatMap((each) =>
+      (each.coordinatorEpoch ?? each.transactionStartOffset) === null ? [] : each.topic,
+    ),
+  )
 }

@@ -4,7 +4,7 @@ import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, findExtraPartitions, finding, findLateStart, throwIfAny } from './findings.ts'
 import { isOldPrimary } from './link-obstacles.ts'
-import { chosenMode } from './link-mode.ts'
+import { chosenMode, modeOf } from './link-mode.ts'
 import { exclusively } from './locks.ts'
 import { rejoinPrimary } from './rejoin-primary.ts'
 import { setTailsAside, type PrefixBound, type RejoinOptions, type RejoinReport } from './rejoin.ts'
@@ -19,7 +19,7 @@ const LOOKUP_TIMEOUT_MS = 5000
 
 export interface ReturnOptions extends RejoinOptions {
   readonly filter: TopicFilter
-  /** As for `RunOptions`. */
+  /** By default, each topic keeps the mode in which the source had mirrored it. */
   readonly isConsistent?: boolean | undefined
   /** How long to wait for the old primary's open transactions to end. */
   readonly timeoutMs: number
@@ -57,7 +57,11 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
       interrupted: states.filter(({ state }) => state === MirrorState.RETURNING),
       timeoutMs: options.timeoutMs,
       findBounds: () => boundsOf(target, seen, due, signal),
-      chooseMode: () => chosenMode(options.isConsistent),
+      // A topic with transactions must wait for a real cut, because the truncations can split earlier ones.
+      chooseMode: ({ name }) =>
+        options.isConsistent === undefined
+          ? modeOf(seen.sourceLinks.get(name)!)
+          : chosenMode(options.isConsistent),
       sinceOf: ({ topic }) => seen.sourceLinks.get(topic)!.enteredMs,
     })
     return { ...report, findings: [...report.findings, ...notes] }

@@ -79,6 +79,53 @@ it('copies the positions of a source without transactions while it is behind', a
   expect(await world.position(world.west, 'job', 'clicks')).toBe(1)
 })
 
+it('MR5: a topic without transactions that is far behind holds back neither cuts nor positions', async () => {
+  const { world, transfer, count, failOver } = await start()
+  await transfer()
+  await world.send(world.east, 'clicks', Array(80).fill(LARGE))
+  const positions = [
+    { topic: 'debits', partition: 0, offset: 1 },
+    { topic: 'clicks', partition: 0, offset: 80 },
+  ]
+  await world.run(world.admin(world.east).alterGroupOffsets('job', positions))
+  const mirror = world.follow(world.east, world.west, { ...DEFAULT, bytesPerSecond: 200_000 })
+  await world.pass(12_000)
+  await failOver(mirror)
+  expect([
+    await count('debits'),
+    await count('credits'),
+    await world.position(world.west, 'job', 'debits'),
+  ]).toEqual([1, 1, 1])
+  const [position, clicks] = [await world.position(world.west, 'job', 'clicks'), await count('clicks')]
+  expect([position > 0, position <= clicks, clicks < 80]).toEqual([true, true, true])
+})
+
+it('MR5: a topic without transactions that is stuck holds back no cut', async () => {
+  const { world, transfer, count } = await start()
+  await world.send(world.east, 'clicks', ['a'])
+  const mirror = world.follow(world.east, world.west, DEFAULT)
+  await transfer()
+  await world.pass(5000)
+  await world.run(world.admin(world.east).deleteTopics(['clicks']))
+  await transfer()
+  await world.pass(20_000)
+  expect([mirror.errors(), await count('debits')]).toEqual([['source-deleted clicks'], 2])
+})
+
+it('MR5: after a return, a failover needs a cut for the topics with transactions', async () => {
+  const { world, transfer } = await start()
+  const mirror = world.follow(world.east, world.west, DEFAULT)
+  await transfer()
+  await world.pass(8000)
+  await mirror.stop()
+  await world.command('failover')
+  await world.command('return', world.west, world.east, DEFAULT)
+  expect(await world.refusal('failover', world.west, world.east)).toEqual(['no-cut'])
+  expect(
+    await world.refusal('failover', world.west, world.east, { filter: { topics: ['clicks'], excluded: [] } }),
+  ).toEqual([])
+})
+
 it('switches a topic whose first transaction comes after the mirror has stopped', async () => {
   const { world, transfer, count } = await start()
   const mirror = world.follow(world.east, world.west, DEFAULT)
