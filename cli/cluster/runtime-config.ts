@@ -1,5 +1,6 @@
 /** `millrace broker config ID` and `millrace cluster config`: show and change the settings of running brokers. */
 import { Argument, Command } from 'commander'
+import { MIN_ISR_ORIGIN } from '../../src/base/safe-replication.ts'
 import type { Client, ConfigEntry } from '../../src/index.ts'
 import { parseBrokerId, parseSetting } from '../arguments.ts'
 import { addConnectOptions, withClient, type OutputOptions } from '../connect.ts'
@@ -130,7 +131,7 @@ async function configure(
 function checkKey(key: string, known: readonly ConfigEntry[], isRepeated: boolean): void {
   if (isRepeated)
     throw new CommandError(EXIT.usage, `Cannot change ${JSON.stringify(key)}: it is both set and reset`)
-  if (known.some(({ name }) => name === key)) return
+  if (key === MIN_ISR_ORIGIN || known.some(({ name }) => name === key)) return
   const nearest = nearestName(
     key,
     known.map(({ name }) => name),

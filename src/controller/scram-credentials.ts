@@ -35,6 +35,8 @@ export interface CredentialChanges extends Request {
   readonly keys: ReadonlyMap<Change, StoredKeys>
   /** The fingerprints of the passwords that the settings have for each user of a deletion. */
   readonly configured: ReadonlyMap<string, readonly string[]>
+  /** The super users, of whom the last one cannot be deleted. */
+  readonly superUsers?: readonly string[]
   /** The time of the request, on the wall clock. */
   readonly nowMs: number
 }
@@ -94,7 +96,9 @@ export const alterScramCredentials: Operation<CredentialChanges, Response> = {
     for (const change of changes) {
       // As in Kafka, a malformed change is reported even if its user is named twice.
       if (isMalformed(decisions.get(change.name))) continue
-      const decision = recordFor(change, request.keys.get(change), image, request.nowMs)
+      let decision = recordFor(change, request.keys.get(change), image, request.nowMs)
+      if (!(decision instanceof Rejection) && decision.kind === 'removeUserScramCredential')
+        decision = findLockout(change.name, request, image) ?? decision
       const isDuplicate = duplicates.has(change.name) && !isMalformed(decision)
       decisions.set(
         change.name,
@@ -122,6 +126,22 @@ export const alterScramCredentials: Operation<CredentialChanges, Response> = {
   reject: rejectCredentialChanges,
 }
 
+/** Refuses to delete a credential of the last super user. Any other counts unless it is deleted, because it may have a certificate. */
+function findLockout(
+  user: string,
+  { superUsers = [], deletions }: CredentialChanges,
+  image: ClusterImage,
+): Rejection | null {
+  const remains = (name: string): boolean =>
+    !deletions.some((each) => each.name === name) &&
+    (image.scramCredentials.has(name) || !image.retiredPasswords.has(name))
+  if (!superUsers.includes(user) || superUsers.some(remains)) return null
+  return new Rejection(
+    'POLICY_VIOLATION',
+    'It is the last super user. Change its password instead, or first add another to super.users',
+  )
+}
+
 function isMalformed(decision: MetadataRecordInput | Rejection | undefined): boolean {
   return (
     decision instanceof Rejection &&
@@ -145,7 +165,10 @@ function recordFor(
     return new Rejection('UNSUPPORTED_SASL_MECHANISM', `Unknown SCRAM mechanism ${mechanism}`)
   if (!('salt' in change)) {
     if (image.scramCredentials.get(name)?.has(mechanism) !== true)
-      return new Rejection('RESOURCE_NOT_FOUND', 'The credential does not exist')
+      return new Rejection(
+        'RESOURCE_NOT_FOUND',
+        'The credential does not exist. To delete a user that only the settings have, set a password for it first',
+      )
     return { kind: 'removeUserScramCredential', name, mechanism }
   }
   const { salt, iterations } = change

@@ -25,6 +25,8 @@ export interface JobIdentity {
   readonly offset: number
   readonly timestamp: number
   readonly name: string | null
+  /** For a replacement: the offset of the oldest job that it has replaced, or else its own. 0 or absent if that is unknown. */
+  readonly firstOffset?: number | undefined
   /** The headers of the job's record. */
   readonly headers?: readonly RecordHeader[]
 }
@@ -34,6 +36,7 @@ export type StoredOutcome = JobOutcome &
   Pick<JobIdentity, 'partition' | 'offset' | 'timestamp'> & {
     readonly deliveryCount: number
     readonly isReplacement?: true
+    readonly firstOffset?: number
     /** For a redriven job: the offset of the job that first failed. */
     readonly redrives?: number
     /** For a job that its handler rejected: the part of `error` that its user may read. */
@@ -70,7 +73,7 @@ export function outcomeRecord(
     offset,
     timestamp,
     deliveryCount,
-    ...(isReplacement(job.headers ?? []) && { isReplacement: true }),
+    ...(isReplacement(job.headers ?? []) && { isReplacement: true, firstOffset: job.firstOffset ?? 0 }),
     ...(redrives && { redrives: Number(decodeUtf8Anew(redrives, 0, redrives.length)) || 0 }),
   }
   return {
@@ -107,12 +110,13 @@ export function parseOutcome(value: Uint8Array | null): StoredOutcome | null {
   }
 }
 
-/** Whether the outcome belongs to the job, to a redrive of it, or to a later job that was added to replace its namesake. */
+/** Whether the outcome belongs to the job, to a redrive of it, or to a job that has replaced it. */
 export function isOutcomeOf(
   job: Pick<JobIdentity, 'partition' | 'offset' | 'timestamp'>,
   outcome: StoredOutcome,
 ): boolean {
   if (outcome.partition !== job.partition) return false
   if (outcome.offset === job.offset) return outcome.timestamp === job.timestamp
-  return isOlderJob(job, outcome) && (outcome.isReplacement === true || outcome.redrives === job.offset)
+  const hasReplaced = outcome.isReplacement === true && (outcome.firstOffset ?? 0) <= job.offset
+  return isOlderJob(job, outcome) && (hasReplaced || outcome.redrives === job.offset)
 }

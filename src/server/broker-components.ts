@@ -5,7 +5,7 @@ import { BufferPool } from '../base/buffer-pool.ts'
 import { Calls } from '../broker/calls/calls.ts'
 import { LATEST, listOffsets, PROBE, SAMPLE_OFFSETS } from '../broker/calls/leader-offsets.ts'
 import { AppendChecks } from '../broker/produce/append-checks.ts'
-import { configuredPasswords } from '../broker/authentication/configured-users.ts'
+import { configuredPasswords, guardedSuperUsers } from '../broker/authentication/configured-users.ts'
 import { cryptographyOf } from '../env/crypto.ts'
 import { Controller } from '../controller/controller.ts'
 import { NOT_PROBED, type Reach } from '../controller/unreachable-leaders.ts'
@@ -137,6 +137,7 @@ export class BrokerComponents {
       leaderId: () => this.controller.leaderId,
       local: localController({
         cryptography: cryptographyOf(env),
+        superUsers: guardedSuperUsers(config),
         findPasswords: (user) => configuredPasswords(config, user),
         clock: env.clock,
         clusterId: logs.clusterId,

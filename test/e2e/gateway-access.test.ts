@@ -38,6 +38,8 @@ it.each([
   [{}, { host: 'localhost:1' }, 200],
   [{}, { host: '[::1]:1' }, 200],
   [{}, { host: '192.0.2.1:1' }, 403],
+  [{}, { host: 'localhost:1', 'x-forwarded-for': '192.0.2.1' }, 403],
+  [{}, { host: 'localhost:1', 'x-forwarded-host': 'localhost:3000' }, 200],
   [{}, { host: 'localhost:1', 'x-forwarded-host': 'broker.example' }, 403],
   [{ 'websocket.origins': 'http://localhost:*' }, { host: '192.0.2.1:1' }, 200],
 ])('with %j, a page of localhost that sends %j gets %i', async (settings, headers, status) => {
@@ -75,7 +77,7 @@ describe('the token of a job', () => {
     const { admin, jobs, follow, read } = await startQueue()
     let failures = 1
     void jobs.run(({ value }) => {
-      if (value === 'flaky' && failures-- > 0) throw new RejectError('Later')
+      if (value === 'doomed' || (value === 'flaky' && failures-- > 0)) throw new RejectError('Later')
       return value
     })
     const name = 'export/1'
@@ -95,10 +97,11 @@ describe('the token of a job', () => {
     await add('flaky')
     await until('it is redriven', async () => (await admin.redriveDeadLetters('q')) === 1)
     await until('it has run', async () => (await jobs.get(name)).state === 'completed')
-    await add('later')
+    await add('later', { ifExists: 'replace' })
+    await add('doomed', { ifExists: 'replace' })
     const pages = [...live.slice(1), ...(await Promise.all(added.slice(1).map(follow)))]
     const seen = (await read(...pages)).map((all) => all.map(({ result, error }) => result ?? error))
-    const expected = [['replacement'], ['replacement'], ['Later', 'flaky'], ['later']]
+    const expected = [['replacement'], ['replacement'], ['Later', 'flaky'], ['later'], ['Later']]
     expect(seen).toEqual([...expected, ...expected])
   })
 

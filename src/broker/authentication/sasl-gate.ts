@@ -34,6 +34,8 @@ const RENEWAL_INTERVAL_MS_MIN = 50
 /** The longest session lifetime, 24 days. A longer one would overflow in clients that convert it to nanoseconds or use a 32-bit timer. */
 const LIFETIME_MS_MAX = 2 ** 31 - 1
 
+const DELETION_GRACE_MS = 1000
+
 interface Challenged {
   readonly kind: 'challenged'
   readonly step: SaslStep
@@ -95,7 +97,12 @@ export class SaslGate {
   /** Closes the connection if its token has been revoked, or its user deleted. */
   endIfRevoked(): void {
     const revocation = this.#login && this.#authenticator.findRevocation(this.#login)
-    if (revocation !== null) this.#abort(revocation)
+    if (revocation === null || this.#isClosed()) return
+    if (this.#login!.issuedAtMs !== Infinity) return this.#abort(revocation)
+    // Accept no further request, but let those in progress finish: one of them may be the user's own deletion.
+    this.#fail(revocation, this.#principal!.name)
+    this.#channel.closeWhenIdle()
+    this.#setTimer(DELETION_GRACE_MS, () => this.#channel.close(revocation))
   }
 
   /** Call it when the connection has closed. */

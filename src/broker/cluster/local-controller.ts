@@ -41,6 +41,8 @@ export interface LocalControllerParts {
   readonly controller: Controller
   readonly quorum: RaftQuorum
   readonly cryptography: Cryptography
+  /** As `guardedSuperUsers`. */
+  readonly superUsers: readonly string[]
   /** As `configuredPasswords`. */
   readonly findPasswords: (user: string) => readonly string[] | null
   readonly remote: () => BucketService
@@ -130,11 +132,11 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     ...refusal(alterPartitionReassignments),
   },
   AlterUserScramCredentials: {
-    decide: async ({ clock, controller, cryptography, findPasswords }, request) =>
-      controller.decide(
-        alterScramCredentials,
-        await withDerivedKeys(cryptography, request, Math.floor(clock.wallTimeMs()), findPasswords),
-      ),
+    decide: async ({ clock, controller, cryptography, findPasswords, superUsers }, request) =>
+      controller.decide(alterScramCredentials, {
+        ...(await withDerivedKeys(cryptography, request, Math.floor(clock.wallTimeMs()), findPasswords)),
+        superUsers,
+      }),
     reject: rejectCredentialChanges,
   },
   BalanceCluster: {

@@ -43,8 +43,8 @@ export interface ChargedStateKind<Key> {
   readonly countLimit?: { readonly count: number; readonly setting: string }
   /** Whether the item's shard is close to a limit of its own. Clients can fill one shard through their choice of IDs. */
   isCrowded?(key: Key): boolean
-  /** Begins to remove the items that are kept only while there is space. */
-  shed?(): void
+  /** Begins to remove those of the selected items that are kept only while there is space. */
+  shed?(isSelected: (key: Key) => boolean): void
   /**
    * True if the charged items are partition logs. A user may then never exceed its memory share, because writes only ever grow a
    * log. Also, no user is charged for the size that a log had when it was loaded from disk, because a log has many writers.
@@ -171,14 +171,21 @@ export class StateAccounts {
     }
     for (const owner of this.#overdrafts.keys())
       if (this.#budget.usedBy(owner) === 0) this.#overdrafts.delete(owner)
-    const isShort = [null, this.#budget.findLargestUser()].some(
-      (owner) => this.#budget.usedBy(owner) >= this.#budget.shareOf(owner) * SHED_FRACTION,
+    for (const [kind, book] of this.#books) if (kind.shed !== undefined) this.#shed(kind, book)
+  }
+
+  /** Makes room if the budget is nearly full. A user who is only near its own limits sheds nothing of others. */
+  #shed(kind: ChargedStateKind<unknown>, { items, totals }: KindAccounts): void {
+    const budget = this.#budget
+    const countMax = kind.countLimit?.count ?? Infinity
+    const short = [...totals].flatMap(([owner, { count }]) =>
+      owner !== null &&
+      Math.max(count / countMax, budget.usedBy(owner) / budget.shareOf(owner)) >= SHED_FRACTION
+        ? owner
+        : [],
     )
-    for (const [kind, { totals }] of this.#books) {
-      const countMax = (kind.countLimit?.count ?? Infinity) * SHED_FRACTION
-      if (isShort || [...totals].some(([owner, { count }]) => owner !== null && count >= countMax))
-        kind.shed?.()
-    }
+    if (budget.usedBytes >= budget.limitBytes * SHED_FRACTION) kind.shed!(() => true)
+    else if (short.length > 0) kind.shed!((key) => short.includes(items.get(key)?.maker ?? ''))
   }
 
   /** Starts to track an item that no request has created here, such as a group loaded from a log. Returns whether the item exists. */

@@ -11,7 +11,11 @@ import { sleep } from '../../base/wait.ts'
 import type { JobOutcome } from '../../base/job-outcome.ts'
 import type { Cancel } from '../../env/index.ts'
 import { outcomeTopic } from '../../base/queue-topics.ts'
-import { OUTCOME_PARTITION, outcomeRecord } from '../../records/job-outcomes.ts'
+import { isReplacement } from '../../records/job-names.ts'
+import { NO_JOB } from '../../protocol/messages/queue-jobs.ts'
+import { AdminRequests } from '../admin/admin-requests.ts'
+import { findJobs } from './job-lookups.ts'
+import { OUTCOME_PARTITION, outcomeRecord, type JobIdentity } from '../../records/job-outcomes.ts'
 import { ClientError, isTooLarge, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { reasonOf } from '../consumer/failure-reason.ts'
@@ -33,6 +37,9 @@ const OUTAGES: ReadonlySet<string> = new Set([
   'CLIENT_CANNOT_CONNECT',
 ])
 const DONE = Promise.resolve()
+type IdentifiedJob = RunningJob & Pick<JobIdentity, 'firstOffset'>
+
+const LOOKUP_TIMEOUT_MS = 2000
 const { serialize } = json<unknown>()
 
 /** Reports the progress and the result of one delivery of a job. */
@@ -46,6 +53,7 @@ export interface DeliveryReport {
 
 export class OutcomeSender {
   readonly #cluster: Cluster
+  readonly #requests: AdminRequests
   readonly #layout: QueueLayout
   readonly #producer: Producer
   /** The kinds of problem that have been logged. */
@@ -53,6 +61,7 @@ export class OutcomeSender {
 
   /** @param layout - Its `hasOutcomes` may change, also while a job runs. */
   constructor(cluster: Cluster, layout: QueueLayout) {
+    this.#requests = new AdminRequests(cluster)
     this.#cluster = cluster
     this.#layout = layout
     this.#producer = new Producer(cluster, { mayCreateTopics: false }, () => undefined)
@@ -65,8 +74,10 @@ export class OutcomeSender {
     let allowedFromMs = -Infinity
     let waiting: { progress: unknown; readonly cancel: Cancel } | null = null
     let isClosed = false
+    let identified: Promise<IdentifiedJob> | undefined
     const send = async (report: JobOutcome): Promise<void> => {
-      if (!hasLostLock()) await this.#send(job, report)
+      const known = isReplacement(job.headers ?? []) ? await (identified ??= this.#withFirstOffset(job)) : job
+      if (!hasLostLock()) await this.#send(known, report)
     }
     const sendProgress = (progress: unknown): Promise<void> => {
       waiting?.cancel()
@@ -133,7 +144,26 @@ export class OutcomeSender {
     }
   }
 
-  #send(job: RunningJob, report: JobOutcome): Promise<unknown> {
+  /** Asks which jobs a replacement has replaced, because only their tokens may read its outcomes. */
+  async #withFirstOffset(job: RunningJob): Promise<IdentifiedJob> {
+    const lookup = {
+      requests: this.#requests,
+      attempted: 'Cannot find the replaced jobs',
+      options: { timeoutMs: LOOKUP_TIMEOUT_MS },
+    }
+    const query = { name: new TextEncoder().encode(job.name ?? ''), offset: NO_JOB }
+    try {
+      const [newest] = (await findJobs(lookup, this.#layout.groupId, job, [query])).found
+      return newest!.offset >= job.offset && newest!.firstOffset <= job.offset
+        ? { ...job, firstOffset: newest!.firstOffset }
+        : job
+    } catch (error) {
+      if (error instanceof ClientError) return job
+      throw error
+    }
+  }
+
+  #send(job: IdentifiedJob, report: JobOutcome): Promise<unknown> {
     const record = outcomeRecord(job, job.deliveryCount, report, this.#cluster.ports.clock.wallTimeMs())
     const headers = record.headers.map(({ key, value }) => [key, value] as const)
     const topic = outcomeTopic(this.#layout.groupId)

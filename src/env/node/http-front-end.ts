@@ -147,10 +147,12 @@ function isProxied(request: IncomingMessage): boolean {
 
 function isListedOrigin(
   origin: string,
-  { headers }: IncomingMessage,
+  request: IncomingMessage,
   { origins, loopbackOrigins = [] }: ListenOptions,
 ): boolean {
-  const isLocal = [headers.host ?? '', headers['x-forwarded-host'] ?? []]
+  // Behind a proxy, the Host header may be the proxy's own choice.
+  const { host: direct = '', 'x-forwarded-host': forwarded = '' } = request.headers
+  const isLocal = [direct, isProxied(request) ? forwarded : []]
     .flat()
     .every((host) => LOOPBACK_HOST.test(host))
   return [...origins, ...(isLocal ? loopbackOrigins : [])].some((welcome) => matchesOrigin(origin, welcome))

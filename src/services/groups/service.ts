@@ -28,8 +28,8 @@ export const groupService: ServiceDefinition<
     const { userGroupsMax } = node.config
     const groupKind = {
       ...coordinatedBy(groups),
-      shed() {
-        for (const shard of groups.shards()) shard.shed()
+      shed(isSelected: (groupId: string) => boolean) {
+        for (const shard of groups.shards()) shard.shed(isSelected)
       },
       countLimit: {
         count: userGroupsMax === DERIVED ? Infinity : userGroupsMax,

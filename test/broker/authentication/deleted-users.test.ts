@@ -21,6 +21,18 @@ it.each(PASSWORD_MECHANISMS)('ends a %s session at the deletion, and not before'
   await login(credentials(mechanism, 'bob', 'third'))
 })
 
+it('answers a user who deletes itself, and refuses the last super user', async () => {
+  const { broker, login } = await saslBroker({
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users': 'User:admin;User:bob',
+  })
+  const admin = clientOf(broker.bootstrap, credentials('PLAIN')).admin()
+  for (const user of ['admin', 'bob']) await admin.setUser(user, { password: `${user}-password` })
+  await clientOf(broker.bootstrap, credentials('PLAIN', 'bob')).admin().deleteUser('bob')
+  await expect(admin.deleteUser('admin')).rejects.toThrow('last super user')
+  await login(credentials('SCRAM-SHA-256'))
+})
+
 it('ends its streams', async () => {
   const { admin, open } = await start(SECURE)
   await admin.setUser('bob', { password: 'first' })

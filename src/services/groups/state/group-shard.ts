@@ -150,9 +150,9 @@ export class GroupShard {
     return this.#offsets.isCrowded
   }
 
-  /** Removes the offsets that are kept only because their records are. */
-  shed(): void {
-    this.#housekeeping.shed()
+  /** Removes those offsets of the selected groups that are kept only because their records are. */
+  shed(isSelected: (groupId: string) => boolean): void {
+    this.#housekeeping.shed(isSelected)
   }
 
   loaded(): void {

@@ -27,6 +27,9 @@ const GROUPS_PER_TURN = 200
 /** The most records in one write. That is about 100 KB, far below the topic's batch size limit. */
 const RECORDS_PER_WRITE = 1_000
 
+/** The least time between two rounds that a shortage of memory starts, in ms. */
+const SHED_INTERVAL_MS = 30_000
+
 export class Housekeeping {
   readonly #context: GroupContext
   readonly #groups: GroupRegistry
@@ -35,8 +38,8 @@ export class Housekeeping {
 
   readonly #starts: LogStarts
   #cancel: Cancel | null = null
-  /** Whether the next round removes all dormant offsets. */
-  #isShedding = false
+  /** Selects the groups whose dormant offsets the next round removes. */
+  #isShed: ((groupId: string) => boolean) | null = null
   #shedAtMs = -Infinity
 
   constructor(context: GroupContext, groups: GroupRegistry, offsets: OffsetStore, time: RetentionClock) {
@@ -50,18 +53,18 @@ export class Housekeeping {
   /** Schedules the next cleanup round. */
   start(delayMs = this.#context.config.offsetsRetentionCheckMs): void {
     this.#cancel = scheduleExpiryCheck(this.#context, delayMs, (confirm) => {
-      this.#isShedding ||= this.#offsets.isCrowded
+      if (this.#offsets.isCrowded) this.#isShed = () => true
       this.#cleanSlice(this.#groupIds(), confirm)
     })
   }
 
-  /** Removes the dormant offsets now, because memory is short. It does so at most once in each check interval. */
-  shed(): void {
+  /** Removes the dormant offsets of the selected groups now, because memory is short. */
+  shed(isSelected: (groupId: string) => boolean): void {
     const { clock, config } = this.#context
-    const isRecent = clock.monotonicMs() - this.#shedAtMs < config.offsetsRetentionCheckMs
+    const isRecent = clock.monotonicMs() - this.#shedAtMs < SHED_INTERVAL_MS
     if (isRecent || this.#cancel === null || !config.keepsOffsetsWithRecords) return
     this.#shedAtMs = clock.monotonicMs()
-    this.#isShedding = true
+    this.#isShed = isSelected
     this.#cancel()
     this.start(0)
   }
@@ -75,7 +78,7 @@ export class Housekeeping {
     for (let count = 0; count < GROUPS_PER_TURN; count++) {
       const next = groupIds.next()
       if (next.done === true) {
-        this.#isShedding = false
+        this.#isShed = null
         void this.#starts.refresh()
         this.start()
         return
@@ -92,15 +95,13 @@ export class Housekeeping {
     })
     const groups = this.#groups
     const group = groups.find(groupId)
-    const { keepsOffsetsWithRecords } = this.#context.config
-    const mustShed = keepsOffsetsWithRecords && this.#isShedding
+    const outlasts = this.#context.config.keepsOffsetsWithRecords && this.#isShed?.(groupId) !== true
     const records: CoordinatorRecord[] = this.#offsets.expire(groupId, group, {
       image: this.#context.image(),
       ...expiry,
-      // Dormant offsets are normal at a load, so sparing them would leave a restarted broker without memory for new groups.
-      isSpared: (expiryMs) => !mustShed && this.#time.spares(expiryMs, expiry.retentionMs),
-      isDeleted:
-        keepsOffsetsWithRecords && !mustShed ? (...place) => this.#starts.isDeleted(...place) : undefined,
+
+      isSpared: (expiryMs) => this.#time.spares(expiryMs, expiry.retentionMs),
+      isDeleted: outlasts ? (...place) => this.#starts.isDeleted(...place) : undefined,
     })
     const keepsOffsets = this.#offsets.count(groupId) > records.length
     if (!keepsOffsets && (group === null || group.findDeleteFault() === null)) {

@@ -26,6 +26,8 @@ export interface OutcomeSource {
   readonly partition: Partition
   readonly config: () => ShareConfig
   readonly read: ReadBatches
+  /** As `JobIdentity.firstOffset`, for a job with a name. */
+  readonly findFirstOffset: (name: Uint8Array, offset: number) => number | undefined
 }
 
 export interface EndedJob {
@@ -53,7 +55,7 @@ export function mayWriteOutcomes(
  */
 export async function writeOutcomes(
   { clock, image, links, logger }: DeadLetterPorts,
-  { groupId, partition, config, read }: OutcomeSource,
+  { groupId, partition, config, read, findFirstOffset }: OutcomeSource,
   jobs: Iterable<EndedJob>,
 ): Promise<ErrorName> {
   const topic = outcomeTopic(groupId)
@@ -80,7 +82,16 @@ export async function writeOutcomes(
     const { timestamp, headers } = batch.recordAt(batch.indexOf(offset))
     const bytes = jobNameOf(headers)
     const name = bytes && decodeUtf8Anew(bytes, 0, bytes.length)
-    const job = { topic: partition.topic, partition: partition.index, offset, timestamp, name, headers }
+    const firstOffset = bytes === null ? undefined : findFirstOffset(bytes, offset)
+    const job = {
+      topic: partition.topic,
+      partition: partition.index,
+      offset,
+      timestamp,
+      name,
+      headers,
+      firstOffset,
+    }
     builder.append(outcomeRecord(job, deliveryCount, report, clock.wallTimeMs()))
     const error = builder.sizeBytes >= BATCH_BYTES ? await flush() : 'NONE'
     if (error !== 'NONE') return error

@@ -53,6 +53,7 @@ import { JobChanges } from './job-changes.ts'
 import { findJobs, type FoundJob, type JobQueries } from './job-lookup.ts'
 import { JobNames, type NameBudget } from './job-names.ts'
 import type { JobWatches } from '../job-watches.ts'
+import { nameText } from '../../../records/job-names.ts'
 import { writeOutcomes, type EndedJob } from './outcome-writer.ts'
 import { readAhead } from './read-ahead.ts'
 import { OffsetRuns } from '../../../bytes/offset-runs.ts'
@@ -212,7 +213,11 @@ export class SharePartition {
       isEnabled: options.honorsNames,
       onChange: () => this.#changed(),
     })
-    const outcomes = { ...owner, read: this.#readUnstable }
+    const findFirstOffset = (name: Uint8Array, offset: number): number | undefined => {
+      const newest = this.names.find(nameText(name))
+      return newest?.offset === offset ? newest.firstOffset : undefined
+    }
+    const outcomes = { ...owner, read: this.#readUnstable, findFirstOffset }
     this.#stacks = new FailureStacks(window, options.budgets.stacks)
     const failures = {
       ...owner,

@@ -454,6 +454,15 @@ describe('dormant offsets, by default', () => {
     expect(await world.offsets('g')).toEqual({})
   })
 
+  test('CG-5: stay when memory is short after a load with the wall clock ahead', async () => {
+    const world = await start()
+    world.wallOffMs = 8 * DAY_MS
+    world.failOver()
+    world.shard.shed(() => true)
+    await world.runFor(10)
+    expect(await world.offsets('g')).toEqual({ 'orders-0': 5 })
+  })
+
   test('leave the metrics, until the group commits again', async () => {
     const world = await start()
     await world.runFor(RETENTION_MS - 1)
@@ -464,14 +473,15 @@ describe('dormant offsets, by default', () => {
     expect(reported(world)).toEqual(['g'])
   })
 
-  test('G7: are the only ones to go when memory is short, also just after a load', async () => {
+  test('G7: are the only ones to go when memory is short', async () => {
     const world = await start()
+    await world.commitOffset('other', 1)
     await world.runFor(2 * DAY_MS)
     await world.commitOffset('recent', 1)
     await world.runFor(6 * DAY_MS)
-    world.failOver()
-    world.shard.shed()
+    world.shard.shed((groupId) => groupId !== 'other')
     await world.runFor(10)
+    expect(await world.offsets('other')).toEqual({ 'orders-0': 1 })
     expect([await world.offsets('g'), await world.offsets('recent')]).toEqual([{}, { 'orders-0': 1 }])
   })
 })
