@@ -22,7 +22,7 @@ export interface TokenOptions {
    * Limits the token to records with exactly these keys, 1 to 100. Only event streams accept such a token. Leave it out for every key;
    * `undefined` is an error.
    */
-  readonly keys?: readonly string[]
+  readonly keys?: readonly string[] | undefined
   /** Default: none. */
   readonly groups?: readonly string[] | undefined
   /** Default: none. */
@@ -59,7 +59,7 @@ export async function createToken(options: TokenOptions): Promise<string> {
   const secret = options.secret.trim()
   if (secret.length < TOKEN_SECRET_LENGTH_MIN || secret.includes(','))
     throw invalid(`the secret must have at least ${TOKEN_SECRET_LENGTH_MIN} characters and no comma`)
-  if ('keys' in options && (options.keys as unknown) === undefined)
+  if ('keys' in options && options.keys === undefined)
     throw invalid(
       'keys is undefined, and the token would read every record. Pass the keys, or leave the option out',
     )
