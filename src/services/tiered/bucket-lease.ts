@@ -41,7 +41,16 @@ import {
 import { imageOf, keepBranch, listRestorePoints, readRestorePoint } from './store/restore-points.ts'
 import { BEHIND, silenceMsFor, type Bucket, type TimedView } from './bucket.ts'
 import { readNewestPoint } from './restore-point-writer.ts'
-import { addressesOf, hasMoved, hasNode, siteOf, type EarlierSite, type SiteConfig } from './site.ts'
+import {
+  addressesOf,
+  fromStoredSite,
+  hasMoved,
+  hasNode,
+  siteOf,
+  toStoredSite,
+  type EarlierSite,
+  type SiteConfig,
+} from './site.ts'
 
 /**
  * The number of heartbeats that this controller writes to the bucket before it may delete objects. A rival (a clone of this
@@ -226,9 +235,9 @@ export class BucketLease {
     return this.#lastRun
   }
 
-  get #site(): Site {
+  #site(earlier?: EarlierSite): Site {
     const { config, directory, controller } = this.#parts
-    return siteOf(config, this.#machine(), directory, controller.image)
+    return siteOf(config, this.#machine(), directory, controller.image, earlier)
   }
 
   async #hasMoved(run: Run, view: BucketView): Promise<boolean> {
@@ -236,7 +245,7 @@ export class BucketLease {
     // Another call may have decided meanwhile.
     if (run.earlierSite === undefined) run.earlierSite = read
     if (run.earlierSite === null) return false
-    if (hasMoved(run.earlierSite, this.#site)) return true
+    if (hasMoved(run.earlierSite, this.#site(run.earlierSite))) return true
     // A controller that the earlier site does not list depends on the brokers' addresses, which may still be the original's.
     const { config, controller } = this.#parts
     const haveRegistered =
@@ -252,7 +261,8 @@ export class BucketLease {
     // A bucket in the data directory is copied with it.
     if (config.remoteUrl === '') return null
     const { generation } = controller.image.bucketClaim!
-    if (heartbeat?.place?.generation === generation && heartbeat.site !== null) return heartbeat.site
+    if (heartbeat?.place?.generation === generation && heartbeat.site !== null)
+      return fromStoredSite(heartbeat.site)
     // The heartbeat is lost, or an older release wrote it. A restore point has the brokers' registrations.
     const newest = await readNewestPoint(bucket.store, generation)
     if (newest === null) return null
@@ -279,12 +289,14 @@ export class BucketLease {
     const { clock, random } = this.#env
     const { unguarded, periodMs } = this.#parts.bucket
     const timestampMs = Math.floor(clock.wallTimeMs())
+    const { earlierSite } = this.#run
     return writeHeartbeat(unguarded, {
       id: random.uuid(),
       timestampMs,
       periodMs,
       place: placeOf(claim),
-      site: this.#site,
+      // Until a move is ruled out, the next controller must still find the earlier site.
+      site: earlierSite ? toStoredSite(earlierSite) : this.#site(),
     })
   }
 

@@ -6,7 +6,7 @@
  */
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import { isLoopbackHost } from '../../broker/config/listener-spec.ts'
-import type { Machine } from '../../env/machine.ts'
+import { stableHostName, type Machine } from '../../env/machine.ts'
 import type { BrokerImage, ClusterImage } from '../../metadata/cluster-image.ts'
 import type { Site } from './store/ownership.ts'
 
@@ -17,12 +17,38 @@ export type SiteConfig = Pick<BrokerConfig, 'nodeId' | 'listeners' | 'advertised
 /** An earlier site. If only a restore point records it, just the brokers' addresses are known. */
 export type EarlierSite = Site | Pick<Site, 'addresses'>
 
-/** The site of the cluster, as its active controller sees it. @param directory - The controller's data directory. */
-export function siteOf(config: SiteConfig, machine: Machine, directory: string, image: ClusterImage): Site {
+/** Stands for the controller of a site of which only the addresses are known. */
+const NO_NODE = -1
+
+/** The form in which a heartbeat passes an earlier site on. */
+export function toStoredSite(site: EarlierSite): Site {
+  return { nodeId: NO_NODE, machine: '', namespace: '', directory: '', ...site }
+}
+
+export function fromStoredSite(site: Site): EarlierSite {
+  return site.nodeId === NO_NODE ? { addresses: site.addresses } : site
+}
+
+/**
+ * The site of the cluster, as its active controller sees it.
+ *
+ * @param directory - The controller's data directory.
+ * @param earlier - The site with which it will be compared, if any.
+ */
+export function siteOf(
+  config: SiteConfig,
+  machine: Machine,
+  directory: string,
+  image: ClusterImage,
+  earlier?: EarlierSite,
+): Site {
   const { nodeId, listeners, advertisedListeners, quorumVoters } = config
   // The metadata of a copy starts with the original's registrations, so take this node's addresses from its settings. Prefer its
-  // address as a voter, because a copy can keep an address for clients.
-  const own = quorumVoters.some((voter) => voter.nodeId === nodeId)
+  // address as a voter, because a copy can keep an address for clients. A loopback address says too little, and registrations lack it.
+  const usesVoter =
+    quorumVoters.some((voter) => voter.nodeId === nodeId && !isLoopbackHost(voter.host)) &&
+    (earlier === undefined || 'machine' in earlier)
+  const own = usesVoter
     ? []
     : listeners.map((listener) => advertisedListeners.find(({ name }) => name === listener.name) ?? listener)
   const others = [...image.brokers.values()].filter(({ id }) => id !== nodeId)
@@ -69,8 +95,9 @@ export function hasMoved(earlier: EarlierSite, here: Site): boolean {
 
 function isSameAddress(one: Address, other: Address, isPod: boolean): boolean {
   const hostOf = ({ host }: Address): string => {
-    if (isLoopbackHost(host)) return 'localhost'
-    return isPod && /^[\d.]+$|:/.test(host) ? 'any pod IP' : host.toLowerCase()
+    // The other addresses of 127.0.0.0/8 are chosen to tell nodes apart.
+    if (isLoopbackHost(host) && !/^127\.(?!0\.0\.1$)/.test(host)) return 'localhost'
+    return isPod && /^[\d.]+$|:/.test(host) ? 'any pod IP' : stableHostName(host.toLowerCase(), isPod)
   }
   return hostOf(one) === hostOf(other) && (one.port === other.port || one.port === 0 || other.port === 0)
 }

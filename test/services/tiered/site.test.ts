@@ -3,14 +3,17 @@ import { parseListenerSpecs } from '../../../src/broker/config/listener-spec.ts'
 import { parseQuorumVoters } from '../../../src/broker/config/quorum-voters.ts'
 import { machineOf } from '../../../src/env/node/node-machine.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
-import { hasMoved, siteOf } from '../../../src/services/tiered/site.ts'
+import { fromStoredSite, hasMoved, siteOf, toStoredSite } from '../../../src/services/tiered/site.ts'
 
 const PORT = 9092 // Nothing listens on it.
 
-function site({ id = 1, host = 'prod', pod = '', directory = '/data', at = '', voters = '', brokers = {} }) {
+function site(
+  { id = 1, host = 'prod', pod = '', directory = '/data', at = '', voters = '', brokers = {} },
+  earlier = undefined,
+) {
   const config = {
     nodeId: id,
-    listeners: parseListenerSpecs('any://0.0.0.0:9092'),
+    listeners: parseListenerSpecs(`any://0.0.0.0:${/^\d+@localhost:(\d+),/.exec(voters)?.[1] ?? 9092}`),
     advertisedListeners: parseListenerSpecs(at && `any://${at}`),
     quorumVoters: parseQuorumVoters(voters),
   }
@@ -19,10 +22,16 @@ function site({ id = 1, host = 'prod', pod = '', directory = '/data', at = '', v
     { id: Number(key), isFenced: false, listeners: [{ host: name, port: PORT }] },
   ])
   const resolver = `nameserver 10.0.0.2\nsearch ${pod && `${pod}.svc.cluster.local svc.cluster.local `}example.com\n`
-  return siteOf(config, machineOf(host, resolver), directory, {
-    ...EMPTY_IMAGE,
-    brokers: new Map(registered),
-  })
+  return siteOf(
+    config,
+    machineOf(host, resolver),
+    directory,
+    {
+      ...EMPTY_IMAGE,
+      brokers: new Map(registered),
+    },
+    earlier,
+  )
 }
 
 const ABC = '1@a:9092,2@b:9092,3@c:9092'
@@ -38,6 +47,16 @@ it.each([
   ['another directory', {}, { directory: '/copy' }],
   ['a cloned machine with another address', { at: '10.0.0.1:9092' }, { at: '10.9.0.1:9092' }],
   ['a container with another published port', CONTAINER, { host: 'ba9876543210', at: 'localhost:9093' }],
+  [
+    'another name, with a voter on loopback',
+    { ...CONTAINER, at: 'prod:9092', voters: '1@localhost:9093' },
+    { at: 'staging:9092' },
+  ],
+  [
+    'other loopback addresses',
+    { at: '127.0.0.7:9092', voters: '1@127.0.0.7:9092,2@127.0.0.8:9092' },
+    { at: '127.0.1.7:9092', directory: '/copy', voters: '1@127.0.1.7:9092,2@127.0.1.8:9092' },
+  ],
   ['another namespace', POD, { pod: 'staging' }],
   ['another pod', POD, { host: 'staging-0' }],
   ['the same voters in another namespace', { ...POD, voters: ABC }, { id: 2, pod: 'staging' }],
@@ -66,6 +85,11 @@ it.each([
     { host: 'kafka-66b8f7c9d5-qw4rt', at: '[fd00::1]:9092' },
   ],
   ['a new container', CONTAINER, { host: 'ba9876543210' }],
+  [
+    'a new container that advertises its ID',
+    { ...CONTAINER, at: '0123456789ab:9092' },
+    { host: 'ba9876543210', at: 'ba9876543210:9092' },
+  ],
   ['a standalone broker that grows', {}, { voters: ABC }],
   ['a failover', { voters: ABC }, { id: 2, host: 'b', directory: '/other' }],
   ['a failover on loopback', { voters: LOCAL }, { id: 2, directory: '/other' }],
@@ -84,6 +108,7 @@ it.each([
 it.each([
   ['the same address', 'localhost', {}, false],
   ['port 0', 'localhost', { at: 'localhost:0' }, false],
+  ['a voter with a port of its own', 'kafka', { at: 'kafka:9092', voters: '1@kafka:9093' }, false],
   ['a new pod IP', '10.1.7.9', POD, false],
   [
     'a dedicated controller of the same brokers',
@@ -95,5 +120,6 @@ it.each([
   ['another port', 'localhost', { at: 'localhost:9093' }, true],
   ['another namespace', 'millrace-0.production.svc', { ...POD, at: 'millrace-0.staging.svc:9092' }, true],
 ])("with only a restore point's registrations: %s", (_name, host, here, isMove) => {
-  expect(hasMoved({ addresses: [{ nodeId: 1, host, port: PORT }] }, site(here))).toBe(isMove)
+  const earlier = fromStoredSite(toStoredSite({ addresses: [{ nodeId: 1, host, port: PORT }] }))
+  expect(hasMoved(earlier, site(here, earlier))).toBe(isMove)
 })
