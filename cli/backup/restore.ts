@@ -1,11 +1,13 @@
 /** `millrace restore`: verifies a backup, checks it against the target cluster, and only then writes to it. */
 import { Command, Option } from 'commander'
 import { parseReplicationFactor, parseSetting, parseTime } from '../arguments.ts'
+import { confirmBrokerRetention } from '../confirm-retention.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
+import { yesOption, type ConfirmationOptions } from '../terminal/confirm.ts'
 import { isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows, type OutputFormat } from '../terminal/output.ts'
 import { BackupReader } from '../../src/transfer/backup/backup-reader.ts'
@@ -43,6 +45,7 @@ const BACKUP_ONLY = [
 interface RestoreFlags
   extends
     Pick<BucketRestoreOptions, 'fromBucket' | (typeof BUCKET_ONLY)[number]>,
+    ConfirmationOptions,
     ConnectOptions,
     RestoreOptions {
   readonly topic?: readonly string[]
@@ -117,6 +120,7 @@ export function restoreCommand(context: Context): Command {
     .option('--resume', 'continue an interrupted restore')
     .option('--dry-run', 'verify the backup and check the cluster, without writing')
     .option('--verify-only', 'verify the backup without connecting to a cluster')
+    .addOption(yesOption())
   addOutputOption(command)
   return addConnectOptions(command).action(async (directory: string | undefined, flags: RestoreFlags) => {
     const options = { ...flags, keepOffsets: flags.renumber !== true }
@@ -148,9 +152,21 @@ export function restoreCommand(context: Context): Command {
             verify(reporterOf(context), reader, selected, options, signal),
           )
         : await withClient(context, options, (client) =>
-            cancellable(context, (signal) =>
-              restore(reporterOf(context), client, reader, selected, options, signal),
-            ),
+            cancellable(context, (signal) => {
+              const confirmConfigs: RestoreOptions['confirmConfigs'] = async (set) => {
+                const { brokers } = await client.admin().describeCluster({ signal })
+                const target = { describedId: brokers[0]!.id, scope: 'cluster-default' } as const
+                await confirmBrokerRetention(context, client, target, set, options)
+              }
+              return restore(
+                reporterOf(context),
+                client,
+                reader,
+                selected,
+                { ...options, confirmConfigs },
+                signal,
+              )
+            }),
           )
     const { out, err } = context
     await printRows(out, outputFormat(options.output, out), TOPIC_COLUMNS, topics)

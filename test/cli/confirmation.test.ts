@@ -1,4 +1,7 @@
 /** One rule for confirmation: every destructive command asks on a terminal, and needs `--yes` without one. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { COMPLETE_COMMAND } from '../../cli/commands.ts'
 import { createProgram } from '../../cli/program.ts'
@@ -17,6 +20,7 @@ const DESTRUCTIVE = [
   'topic alter kept --reset retention.ms',
   'cluster config --config log.retention.ms=36h',
   'cluster config --config log.cleanup.policy=compact,delete',
+  'restore BACKUP --cluster-configs',
   'broker config 1 --config log.retention.bytes=1GB',
   'topic trim t --before latest',
   'group delete g',
@@ -43,11 +47,23 @@ const EXEMPT = {
   'cluster quorum remove': 'loses no data',
 }
 
+/** A backup of a cluster whose default retention is an hour. */
+const BACKUP = mkdtempSync(join(tmpdir(), 'millrace-confirmation-'))
+
 let broker, client
 const millrace = (line, input = '', isTty = false) =>
-  runCommand([...line.split(' '), '-b', broker.bootstrap], input, {}, isTty)
+  runCommand(
+    [...line.split(' ').map((word) => (word === 'BACKUP' ? BACKUP : word)), '-b', broker.bootstrap],
+    input,
+    {},
+    isTty,
+  )
 
 beforeAll(async () => {
+  broker = await startBroker()
+  await millrace('cluster config --config log.retention.ms=1h --yes')
+  await millrace('backup BACKUP')
+  await broker.close()
   const settings = {
     'log.retention.hours': 48,
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -74,7 +90,7 @@ beforeAll(async () => {
   const transaction = await client.producer({ transactionalId: 'open' }).beginTransaction()
   await transaction.send({ topic: 'kept', value: 'v' })
 }, 60_000)
-afterAll(() => broker.close())
+afterAll(() => broker.close().finally(() => rmSync(BACKUP, { recursive: true })))
 
 it('covers every command that has --yes or sounds destructive', async () => {
   const leavesOf = (command, path) =>
@@ -97,8 +113,17 @@ it.each([
   'cluster config --config log.retention.ms=3d',
   'cluster config --config log.retention.ms=1h --dry-run',
   'topic trim t --before latest --dry-run',
+  'restore BACKUP --cluster-configs --dry-run',
+  'restore BACKUP',
 ])('%s needs no confirmation', async (line) => {
   expect(await millrace(line)).toMatchObject({ code: 0 })
+})
+
+it('restores a shorter retention into a cluster without topics unasked', async () => {
+  const empty = await startBroker()
+  const { code } = await runCommand(['restore', BACKUP, '--cluster-configs', '-b', empty.bootstrap])
+  await empty.close()
+  expect(code).toBe(0)
 })
 
 it('asks before a reset that reveals a shorter retention in hours', async () => {

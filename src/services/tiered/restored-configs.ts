@@ -25,6 +25,7 @@ import {
   type SourceConfigs,
 } from '../../metadata/copied-configs.ts'
 import { describeKept, DURABILITY_CONFIGS, findLowering } from '../../metadata/copied-durability.ts'
+import { RETENTION_CONFIGS, shortensRetention } from '../../metadata/retention-changes.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternal } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
@@ -63,15 +64,20 @@ export async function planConfigs(
       ).value,
     ]),
   )
-  const withheldConfigs = findLowering(saved, durability)
+  const lowering = findLowering(saved, durability)
   // Restoring a whole cluster also restores its cluster-wide configs.
-  const defaults = effectiveConfigs(
-    layers.map((layer) =>
-      request.topics === null && layer.source === 'dynamic default broker'
-        ? { ...layer, entries: new Map([...layer.entries, ...clusterWide]) }
-        : layer,
-    ),
-  )
+  const defaultsWithout = (withheld: readonly string[]): Configs => {
+    const applied = Object.entries(saved).filter(([name]) => !withheld.includes(name))
+    return effectiveConfigs(
+      layers.map((layer) =>
+        layer.source === 'dynamic default broker'
+          ? { ...layer, entries: new Map([...layer.entries, ...applied]) }
+          : layer,
+      ),
+    )
+  }
+  const shortening = findShortening(image, saved, effectiveConfigs(layers), defaultsWithout([]))
+  const defaults = defaultsWithout(shortening)
   const inherited = { ...clusterDefaults(clusterWide), ...source.topicDefaults }
   // Defaults recorded by a dedicated controller are not certain, because its settings file may differ from the brokers'.
   const certain = source.image.dedicatedControllers.length > 0 ? clusterDefaults(clusterWide) : inherited
@@ -111,9 +117,31 @@ export async function planConfigs(
   })
   return {
     configs: new Map(plans.map(({ id, configs }) => [id, configs])),
-    withheldConfigs,
-    notes: [...describeKept(withheldConfigs, saved, durability), ...plans.flatMap(({ notes }) => notes)],
+    withheldConfigs: [...lowering, ...shortening],
+    notes: [
+      ...describeKept(lowering, saved, durability),
+      ...shortening.map(
+        (name) =>
+          `Keeping this cluster's ${name}, because the saved ${saved[name]} could delete records of its existing topics. "millrace cluster config" changes it`,
+      ),
+      ...plans.flatMap(({ notes }) => notes),
+    ],
   }
+}
+
+/** The saved cluster-wide configs that could shorten the retention of a topic that this cluster already has. */
+function findShortening(image: ClusterImage, saved: Configs, before: Configs, after: Configs): string[] {
+  const own = [...image.topicsByName.values()]
+    .filter((topic) => !isInternal(topic))
+    .map(({ name }) => configsOf(image, { type: TOPIC_RESOURCE, name }))
+  const dynamic = clusterDefaults(configsOf(image, { type: BROKER_RESOURCE, name: ALL_BROKERS }))
+  // A dedicated controller does not know the values in the brokers' settings files.
+  const mayShorten = (name: string): boolean =>
+    (image.dedicatedControllers.length > 0 && !(name in dynamic)) ||
+    shortensRetention(name, before[name] ?? '', after[name] ?? '')
+  return TOPIC_CONFIGS.filter(
+    ({ name }) => RETENTION_CONFIGS.includes(name) && own.some((set) => !set.has(name)) && mayShorten(name),
+  ).flatMap(({ synonyms }) => synonyms.map(({ name }) => name).filter((name) => name in saved))
 }
 
 /** Infers `cleanup.policy` from the kind of copy. Only tiered and compacted topics have a copy, and no topic is both. */

@@ -1,7 +1,7 @@
 /** Finds the changes of brokers' settings that shorten the retention of the topics that inherit them. Pure. */
 import type { ConfigEntry } from '../../client/admin/admin-types.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
-import { RETENTION_CONFIGS, shortensRetention } from './retention.ts'
+import { RETENTION_CONFIGS, shortensRetention } from '../../metadata/retention-changes.ts'
 
 export interface Shortening {
   /** The topic config. */

@@ -6,7 +6,7 @@ import { configEntry, RESOURCE_TYPES } from '../../client/admin/admin-answers.ts
 import type { AdminRequests } from '../../client/admin/admin-requests.ts'
 import type { ConfigEntry } from '../../client/admin/admin-types.ts'
 import { ClientError } from '../../client/client-error.ts'
-import { RETENTION_CONFIGS, shortensRetention } from './retention.ts'
+import { RETENTION_CONFIGS, shortensRetention } from '../../metadata/retention-changes.ts'
 
 /** The timeout for a broker's response. A broker that times out is not queried again, so it delays the run only once. */
 const RESPONSE_MS = 5000

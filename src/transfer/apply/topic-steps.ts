@@ -34,7 +34,7 @@ import {
   type Step,
 } from './declaration.ts'
 import { planQueue, type PriorityPlan, type QueueTopicPlan } from './queue-steps.ts'
-import { wordsOf } from './retention.ts'
+import { wordsOf } from '../../metadata/retention-changes.ts'
 import { RetentionSurvey } from './retention-survey.ts'
 
 const REQUESTS_AT_ONCE = 8

@@ -1,6 +1,7 @@
 /** Verifies a backup, checks it against the target cluster, and only then writes to it. */
 import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { Client } from '../../client/client.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
 import { describeKept, findLowering } from '../../metadata/copied-durability.ts'
 import { findImpliedTopics } from '../../metadata/implied-topics.ts'
 import { withReferences } from '../../schemas/core/used-schemas.ts'
@@ -14,6 +15,7 @@ import { describeLeftOut, scopeOf } from '../state/topic-scope.ts'
 import { TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { readClusterConfigs } from './cluster-snapshot.ts'
+import { findHidden } from './hidden-resources.ts'
 import { checkKeptOffsets } from './kept-offsets.ts'
 import { total, type Manifest, type SavedTopic } from './manifest.ts'
 import { planRestore, type PlanOptions, type RestorePlan } from './restore-plan.ts'
@@ -34,7 +36,12 @@ import { verifyBackup, type VerifiedBackup } from './verification.ts'
 
 const PERMISSIONS_PER_REQUEST = 500
 
-export type RestoreOptions = PlanOptions & SectionOptions & StepOptions
+export type RestoreOptions = PlanOptions &
+  SectionOptions &
+  StepOptions & {
+    /** Called before anything is written, with the cluster-wide configs that will change for existing topics. It throws to refuse them. */
+    readonly confirmConfigs?: (set: Configs) => Promise<void>
+  }
 
 export interface RestoreOutcome {
   readonly topics: readonly SavedTopic[]
@@ -246,6 +253,8 @@ async function restoreClusterConfigs(
       await reporter.note(`The restore changes the cluster-wide ${key}${from} to ${value}`)
     }
     const change = { type: 'broker', name: '', set: Object.fromEntries(changes) } as const
+    if (options.dryRun !== true && (await mayHaveTopics(client, signal)))
+      await options.confirmConfigs?.(change.set)
     await client.admin().alterConfigs([change], { validateOnly: options.dryRun ?? false, signal })
   } else {
     const keys = changes.map(([key]) => key).join(', ')
@@ -253,4 +262,9 @@ async function restoreClusterConfigs(
       `Skipping ${counted(changes.length, 'cluster-wide config')} (${keys}); --cluster-configs applies them`,
     )
   }
+}
+
+async function mayHaveTopics(client: Client, signal: AbortSignal): Promise<boolean> {
+  const topics = await client.admin().listTopics({ signal })
+  return topics.length > 0 || (await findHidden(client, ['topics'], { signal })).length > 0
 }

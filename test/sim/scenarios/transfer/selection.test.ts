@@ -158,3 +158,24 @@ it('force that replaces internal topics leaves the bucket to a running cluster',
   await fromBucket(world, { force: true })
   expect(await topicsOf(world)).toContain('orders')
 })
+
+it.each([true, false])(
+  "a bucket restore keeps the retention of the target's topics: %s",
+  async (hasTopic) => {
+    const world = await CopyWorld.filled({ hasBucket: true })
+    const set = { 'log.retention.ms': '3600000' }
+    await world.run(world.admin(world.east).alterConfigs([{ type: 'broker', name: '', set }]))
+    await point(world)
+    world.killAll(world.east)
+    const admin = world.admin(world.west)
+    const create = () => world.run(admin.createTopics([{ name: 'ledger' }]))
+    if (hasTopic) await create()
+    const { notes } = await fromBucket(world)
+    if (!hasTopic) await create()
+    const [{ configs }] = await world.run(
+      admin.describeConfigs([{ type: 'topic', name: 'ledger' }], { keys: ['retention.ms'] }),
+    )
+    expect(configs[0].value !== '3600000').toBe(hasTopic)
+    expect(notes.join().includes("Keeping this cluster's log.retention.ms")).toBe(hasTopic)
+  },
+)
