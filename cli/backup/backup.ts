@@ -45,8 +45,9 @@ export function backupCommand(context: Context): Command {
   addOutputOption(command)
   return addConnectOptions(command).action((directory: string, options: BackupFlags) =>
     withClient(context, options, async (client) => {
-      const { topics, groups, sections, omissions, leftOut } = await interruptible(context, (signal) =>
-        backUp(reporterOf(context), client, diskDirectory(directory), options, signal),
+      const { topics, groups, sections, omissions, hiddenTopics, leftOut } = await interruptible(
+        context,
+        (signal) => backUp(reporterOf(context), client, diskDirectory(directory), options, signal),
       ).catch(async (error: unknown) => {
         // Describe the topics one at a time, so that the error names the missing topic and suggests a similar name.
         if (codeOf(error) === 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -67,6 +68,12 @@ export function backupCommand(context: Context): Command {
         await err.note(`The backup leaves out ${describeLeftOut(leftOut)}; --include adds a section`)
       if (sections.length > 0) await err.line(`Also saved ${describeSections(sections)}`)
       await err.line(`Saved ${totalsText(topics, groups.length)} to ${printable(directory)}`)
+      if (hiddenTopics.length > 0 && options.allowPartial !== true)
+        throw new CommandError(
+          EXIT.failed,
+          printable(`Cannot back up the whole queue: this user may not describe ${hiddenTopics.join(', ')}`),
+          'The partial backup was kept. Grant the missing permissions, or say that less is meant with --exclude or --allow-partial',
+        )
       if (omissions.length > 0 && options.topic === undefined && options.allowPartial !== true)
         throw new CommandError(
           EXIT.failed,

@@ -4,7 +4,7 @@ import type { Configs } from './copied-configs.ts'
 
 export interface QueueSource {
   /** The topics that there are to select from. */
-  readonly topics: ReadonlySet<string>
+  readonly topics: Pick<ReadonlySet<string>, 'has'>
   /** By group ID: the positions of each queue. A group that only has configs has none, and reads the topic of its own name. */
   readonly queues: ReadonlyMap<string, readonly { readonly topic: string }[]>
   configsOf(groupId: string): Configs | Promise<Configs>

@@ -21,7 +21,8 @@ export function findLeftBehind(
       const { code, subject } = each
       const upstream = sourceLinks.get(subject)
       const isOurs = isCopy(upstream) && upstream!.clusterIds[0] === targetId
-      const wasSwitched = switchedTopics.get(subject) === seen.sourceTopics.get(subject)?.topicId
+      const wasSwitched =
+        switchedTopics.has(subject) && switchedTopics.get(subject) === seen.sourceTopics.get(subject)?.topicId
       return code !== 'not-selected' || intended.has(subject) || wasSwitched || isOurs
         ? each
         : finding('not-linked', subject, `Topic ${subject} of the source has no copy`)

@@ -10,13 +10,13 @@ const QUEUES_TIMEOUT_MS = 10_000
 /** Extends a filter to all topics of the queues whose topic it selects, as `side` knows them. */
 export async function withQueues(filter: TopicFilter, side: Side, signal: AbortSignal): Promise<TopicFilter> {
   if (selectsAll(filter)) return filter
-  const implied = await readImpliedTopics(
+  const { listed, hidden } = await readImpliedTopics(
     side.client,
     (name) => isSelected(filter, name),
     (name) => !isSelected({ topics: [], excluded: filter.excluded }, name),
     { signal, timeoutMs: QUEUES_TIMEOUT_MS },
   )
-  return { ...filter, implied: new Set(implied) }
+  return { ...filter, implied: new Set([...listed, ...hidden]), hidden }
 }
 
 /** @throws {MirrorError} If a pattern matches none, because a misspelled name must not pass for success. */

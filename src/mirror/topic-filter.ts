@@ -6,6 +6,8 @@ export interface TopicFilter {
   readonly excluded: readonly string[]
   /** The other topics of the queues that `topics` selects. See `withQueues`. */
   readonly implied?: ReadonlySet<string>
+  /** Those of them that ACLs hide, even if they are excluded. */
+  readonly hidden?: readonly string[]
 }
 
 export function isSelected({ topics, excluded, implied }: TopicFilter, name: string): boolean {

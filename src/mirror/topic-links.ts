@@ -14,6 +14,7 @@ import type { FollowedTopic } from './cursor.ts'
 import { atSource, failureAt, findExtraPartitions, finding } from './findings.ts'
 import { modeOfNew } from './link-mode.ts'
 import { findObstacle, findUnselected } from './link-obstacles.ts'
+import { isCopy } from '../metadata/mirrored-topics.ts'
 import { withQueues } from './select-links.ts'
 import { partitionsOf, type Link, type Side, type Sides, type Topic } from './side.ts'
 import { newLink, survey, type Survey } from './survey.ts'
@@ -46,11 +47,13 @@ export async function linkTopics(sides: Sides, options: LinkOptions): Promise<Li
   const filter = options.filter && (await atSource(withQueues(options.filter, sides.source, sides.signal)))
   const findings: MirrorFinding[] = []
   const candidates: Topic[] = []
-  const named = filter?.topics.filter((pattern) => !pattern.includes('*')) ?? []
+  const hidden = filter === null ? await findHiddenBesideCopies(sides, seen) : (filter.hidden ?? [])
+  const named = [...(filter?.topics.filter((pattern) => !pattern.includes('*')) ?? []), ...hidden]
   for (const name of new Set([...seen.links.keys(), ...seen.sourceTopics.keys(), ...named])) {
     const isOwn = seen.links.get(name)?.mirror === sides.mirror
     if (!isOwn && (filter === null || !isSelected(filter, name))) {
-      if (seen.sourceTopics.has(name) && !seen.links.has(name)) findings.push(findUnselected(name))
+      if ((seen.sourceTopics.has(name) || hidden.includes(name)) && !seen.links.has(name))
+        findings.push(findUnselected(name))
       continue
     }
     const obstacle = findObstacle(seen, name, options.isConsistent, named.includes(name))
@@ -76,6 +79,18 @@ export async function linkTopics(sides: Sides, options: LinkOptions): Promise<Li
     pushAll(followed, await round.run(candidates.slice(index, index + TOPICS_AT_ONCE)))
   }
   return { ...seen, followed, findings }
+}
+
+/** The topics that ACLs hide at the source, of the queues that the mirror copies. */
+async function findHiddenBesideCopies(
+  { mirror, source, signal }: Sides,
+  seen: Survey,
+): Promise<readonly string[]> {
+  if (!seen.isSourceMillrace) return []
+  const topics = [...seen.links.values()]
+    .filter((link) => link.mirror === mirror && isCopy(link))
+    .map(({ name }) => name)
+  return (await atSource(withQueues({ topics, excluded: [] }, source, signal))).hidden ?? []
 }
 
 /** Runs the linking steps for a batch of topics. A topic that fails a step gets a finding, and skips the later steps. */

@@ -1,14 +1,22 @@
 /** Finds the other topics of the queues that a selection touches, in a running cluster. */
 import { ownDeadLetterTopic } from '../base/queue-topics.ts'
+import type { AdminOptions } from '../client/admin/admin-types.ts'
 import { BackupClient } from '../client/backup/backup-client.ts'
 import { readGroupPositions, type PositionQuery } from '../client/backup/read-group-positions.ts'
 import type { Client } from '../client/client.ts'
 import { findImpliedTopics } from '../metadata/implied-topics.ts'
 import { requestsOf } from './cluster-queries.ts'
 import { readGroupConfigs } from './described-configs.ts'
+import { emptyIfAbsent } from './state/state-kind.ts'
 import { codeOf } from './transfer-error.ts'
 
 const UNLISTED = ['UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER', 'CLUSTER_AUTHORIZATION_FAILED']
+
+export interface ImpliedTopics {
+  readonly listed: readonly string[]
+  /** The topics that a selected queue names and this user may not describe, even if they are excluded. */
+  readonly hidden: readonly string[]
+}
 
 /** A queue whose positions cannot be read is found only by the topic of its own name. Whatever copies positions reports that failure. */
 export async function readImpliedTopics(
@@ -16,7 +24,7 @@ export async function readImpliedTopics(
   isSelected: (topic: string) => boolean,
   isExcluded: (topic: string) => boolean,
   query: Omit<PositionQuery, 'types'>,
-): Promise<string[]> {
+): Promise<ImpliedTopics> {
   const options = { signal: query.signal, timeoutMs: query.timeoutMs }
   const topics = (await client.admin().listTopics(options)).map(({ name }) => name)
   const { groups } = await readGroupPositions(requestsOf(client), { ...query, types: ['share'] })
@@ -34,9 +42,32 @@ export async function readImpliedTopics(
       'share.outcomes.enable': 'true',
       'errors.deadletterqueue.topic.name': ownDeadLetterTopic(groupId),
     }
-  return findImpliedTopics(
-    { topics: new Set(topics), queues, configsOf },
+  const visible = new Set(topics)
+  const implied = await findImpliedTopics(
+    { topics: { has: () => true }, queues, configsOf },
     topics.filter(isSelected),
-    isExcluded,
+    (name) => visible.has(name) && isExcluded(name),
   )
+  const unlisted = implied.filter((name) => !visible.has(name))
+  return {
+    listed: implied.filter((name) => visible.has(name)),
+    hidden: await findDenied(client, unlisted, options),
+  }
+}
+
+/** A listing omits both a missing topic and one that ACLs hide. */
+async function findDenied(
+  client: Client,
+  names: readonly string[],
+  options: AdminOptions,
+): Promise<string[]> {
+  if (names.length === 0) return []
+  const queries = names.map(
+    (resourceName) => ({ resourceType: 'TOPIC', resourceName, operation: 'DESCRIBE' }) as const,
+  )
+  const allowed: readonly boolean[] = await client
+    .admin()
+    .checkPermissions(queries, options)
+    .catch(emptyIfAbsent)
+  return names.filter((_, index) => allowed[index] === false)
 }

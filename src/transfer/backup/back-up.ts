@@ -56,6 +56,8 @@ export interface BackupOutcome extends Pick<Manifest, 'topics' | 'groups'> {
   readonly sections: readonly SavedSection[]
   /** Why the backup lacks something that the options select. */
   readonly omissions: readonly string[]
+  /** The topics of the selected queues that ACLs hide. */
+  readonly hiddenTopics: readonly string[]
   readonly leftOut: readonly string[]
 }
 
@@ -95,13 +97,14 @@ async function backUpOnce(
   const isExcluded = (name: string): boolean => exclude.includes(name)
   const named = options.topic?.filter((name) => !isExcluded(name))
   if (named?.length === 0) throw new TransferError('usage', 'Cannot back up: --exclude leaves no topic')
-  const implied =
+  const { listed: implied, hidden } =
     named === undefined
-      ? []
+      ? { listed: [], hidden: [] }
       : await readImpliedTopics(client, (name) => named.includes(name), isExcluded, {
           ...call,
           leaderWaitMs: leaderWaitOf(options),
         })
+  const hiddenTopics = hidden.filter((name) => !isExcluded(name))
   const selection = { ...options, ...call, topic: named && [...named, ...implied] }
   const writer = await BackupWriter.create(directory).catch((error: unknown) => {
     throw withDirectory(error, directory)
@@ -120,8 +123,9 @@ async function backUpOnce(
             client,
             wanted.filter((kind) => !skip.includes(kind)),
             call,
+            exclude,
           )
-        : []),
+        : hiddenTopics.map((name) => `this user may not describe ${name}, a topic of a selected queue`)),
       ...snapshot.omissions,
       ...read.denied.map((name) => `this user may not read the ${name}`),
     ]
@@ -154,7 +158,7 @@ async function backUpOnce(
       ...(named !== undefined && { leftOut }),
       sections: values,
     })
-    return { topics, groups: snapshot.groups, sections, omissions, leftOut }
+    return { topics, groups: snapshot.groups, sections, omissions, hiddenTopics, leftOut }
   } catch (error) {
     // Ignore a failed cleanup and report the original error. A restore rejects any files that remain.
     await directory.discard().catch(() => undefined)

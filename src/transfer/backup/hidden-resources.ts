@@ -26,6 +26,7 @@ export async function findHidden(
   client: Client,
   wanted: readonly string[],
   options: Options,
+  excludedTopics: readonly string[] = [],
 ): Promise<string[]> {
   const admin = client.admin()
   const isOwnProduct = await isMillrace(client, 'Cannot back up the cluster', options)
@@ -48,7 +49,10 @@ export async function findHidden(
   ]
   const hasKeys = await hasKeyStore(client, options)
   const probes = [
-    ...[...namesOf('TOPIC'), KEY_RESOURCE_PREFIX + UNNAMED].map(topicProbe),
+    ...[
+      ...namesOf('TOPIC').filter((name) => name === UNNAMED || !excludedTopics.includes(name)),
+      KEY_RESOURCE_PREFIX + UNNAMED,
+    ].map(topicProbe),
     ...namesOf('GROUP').map((name): Probe => probeOf('groups', 'DESCRIBE', 'GROUP', name)),
   ].filter(({ kind }) => wanted.includes(kind) && (kind !== 'keys' || hasKeys))
   const allowed = isOwnProduct

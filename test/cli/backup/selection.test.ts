@@ -40,8 +40,8 @@ const acl = (resourceName, more = {}) => ({
 })
 
 describe("a queue's topic", () => {
-  async function withQueue() {
-    const source = await start()
+  async function withQueue(settings) {
+    const source = await start(settings)
     await source.admin.createTopics([{ name: 'other' }])
     await source.admin.createQueue('mail', {
       partitions: 1,
@@ -65,6 +65,20 @@ describe("a queue's topic", () => {
     const target = await start()
     expect(await target.run('restore', directory, ...restoring)).toMatchObject({ code: 0 })
     expect(namesOf(await target.admin.listTopics())).toEqual(expected)
+  })
+
+  it.each(QUEUE_TOPICS.slice(1))('is not saved whole if ACLs hide %s', async (name) => {
+    const source = await withQueue(OPEN_ACLS)
+    await source.admin.createAcls([acl(name)])
+    const { code, err, manifest } = await backUp(source, '-t', 'mail')
+    expect([code, err]).toEqual([1, expect.stringContaining(`queue: this user may not describe ${name}`)])
+    expect(manifest.omissions).toEqual([expect.stringContaining(name)])
+    for (const flags of [
+      ['-t', 'mail', '--exclude', name],
+      ['-t', 'mail', '--allow-partial'],
+      ['--exclude', name],
+    ])
+      expect(await backUp(source, ...flags)).toMatchObject({ code: 0 })
   })
 
   it.each([

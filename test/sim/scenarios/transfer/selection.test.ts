@@ -40,6 +40,23 @@ describe("a queue's topic selects its others", () => {
     expect([...new Set(partitions.map(({ topic }) => topic))].sort()).toEqual(QUEUE_TOPICS)
   })
 
+  it('and a switch is refused while ACLs hide one that is not excluded', async () => {
+    const world = await withQueue()
+    const subject = 'mail-priority-urgent'
+    await world.run(world.admin(world.east).createAcls([grant('dave', subject)]))
+    const instance = world.follow(world.east, world.west, only('mail'))
+    await world.pass(2 * ROUND_MS)
+    expect(instance.status.findings).toContainEqual(
+      expect.objectContaining({ code: 'source-denied', subject }),
+    )
+    await expect(world.command('switch', world.east, world.west)).rejects.toMatchObject({
+      findings: [expect.objectContaining({ code: 'not-linked', subject })],
+    })
+    await instance.stop()
+    await follow(world, only('mail', subject))
+    await world.command('switch', world.east, world.west)
+  })
+
   it('in a restore from the bucket, which skips one that exists', async () => {
     const world = await withQueue({ hasBucket: true })
     await point(world)
