@@ -7,15 +7,19 @@
 import { MIRROR_KEY_PREFIX } from '../base/mirror-keys.ts'
 import { STATE_NAMES } from '../transfer/state/copiers.ts'
 import { listCopiedSections } from '../transfer/state/mirror-ledger.ts'
+import { schemaKind } from '../transfer/state/schemas.ts'
 import { atSource } from './findings.ts'
 import type { Sides } from './side.ts'
+
+/** A record may use a schema of any subject, and a mirror does not read the records that it copies. So it needs all schemas. */
+const NARROWABLE = STATE_NAMES.filter((name) => name !== schemaKind.name)
 
 /** @returns Null if the mirror has never had a selection of topics. */
 export async function readNarrowedParts({ mirror, target, signal }: Sides): Promise<string[] | null> {
   const entry = await target.client.keys().get(keyOf(mirror), { signal })
   if (entry === null) return null
   const names = new TextDecoder().decode(entry.value).split(',')
-  return STATE_NAMES.filter((name) => names.includes(name))
+  return NARROWABLE.filter((name) => names.includes(name))
 }
 
 /** Narrows the parts that a mirror has not copied yet, unless it has decided that before. Call it before any part is copied. */
@@ -24,7 +28,7 @@ export async function narrowParts(sides: Sides): Promise<void> {
   const copied = await listCopied(sides)
   await write(
     sides,
-    STATE_NAMES.filter((name) => !copied.has(name)),
+    NARROWABLE.filter((name) => !copied.has(name)),
   )
 }
 

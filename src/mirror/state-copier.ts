@@ -63,9 +63,7 @@ export async function copyBeforeCut(
 ): Promise<string | null> {
   for (const copier of copiers.filter(({ precedesRecords }) => precedesRecords)) {
     try {
-      const isNarrowed = (await findNarrowed(sides, [copier])).length > 0
-      const scope = isNarrowed ? scopeOf([...(await listOwnTopics(sides)), ...cutTopics], []) : undefined
-      const findings = await copier.copy({ ...roundOf(sides, true), cutTopics, scope })
+      const findings = await copier.copy({ ...roundOf(sides, true), cutTopics })
       const denial = findings.find(({ code }) => code === 'state-denied')
       if (denial !== undefined) return `access to its ${copier.name} is denied. ${denial.remedy}`
     } catch (error) {

@@ -6,7 +6,6 @@ import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-t
 import { applyEach, byId, type Change, type Items, type Refusals } from './follow.ts'
 import { digestOf } from './mirror-ledger.ts'
 import type { RegistryPair } from './schema-versions.ts'
-import { mayUseSubject } from './topic-scope.ts'
 
 interface Setting {
   /** Null for the settings of the whole registry. */
@@ -64,7 +63,6 @@ export function settingItems({
       return subject !== null && switched.decidesOnSubject(subject, to === null)
     },
     isPartial: unread.size > 0,
-    isInScope: ({ subject }) => subject !== null && mayUseSubject(round.scope!.topics, subject),
     isEmptyTrusted: contents.versions.length > 0,
     digestOf: ({ settings }) => digestOf(textOf(settings)),
     async confirmGone(ids) {

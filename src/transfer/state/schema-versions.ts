@@ -19,7 +19,6 @@ import {
 } from './follow.ts'
 import type { Round } from './round.ts'
 import { itemsOf, type FollowedKind } from './state-kind.ts'
-import { mayUseSubject } from './topic-scope.ts'
 
 export interface RegistryPair {
   readonly round: Round
@@ -52,15 +51,12 @@ export async function versionItems(kind: FollowedKind<Version>, pair: RegistryPa
   const [source, target] = [readable(pair.contents), readable(pair.copy)]
   for (const id of await findOtherTexts(pair, source, target))
     target.set(id, { ...target.get(id)!, isOther: true })
-  const isOwn = ({ subject }: Version): boolean =>
-    round.scope !== undefined && mayUseSubject(round.scope.topics, subject)
-  const needed = new Set(withReferences(pair.contents.versions, isOwn))
   return {
     ...itemsOf(kind, round, [...source.values()], [...target.values()]),
     section: `schemas${pair.suffix}`,
     isOutsideSource: pair.suffix !== '',
     isPartial: unread.size > 0,
-    isInScope: (version) => isOwn(version) || needed.has(version),
+
     isCurrent: (from, to) => from.isDeleted === (to?.isDeleted ?? true),
     async screen(changes) {
       const refusals: Refusals = new Map()

@@ -27,7 +27,7 @@ import {
   type Version,
 } from './schema-versions.ts'
 import type { FollowedKind, Follower, FollowOptions } from './state-kind.ts'
-import { mayUseSubject, signOf } from './topic-scope.ts'
+import { topicOfSubject } from './topic-scope.ts'
 
 const IDS: Series = { section: 'schemas', step: 100_000, max: 2 ** 31 - 1 }
 /**
@@ -69,12 +69,11 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
     async run(round, reconcile, isCopy) {
       if (remote === null && !round.isSourceMillrace) return []
       const registry = open(round.source)
-      const changes = !isCopy
+      const sign = !isCopy
         ? null
         : remote === null
           ? await readLogEnds(round)
           : await probe(registry, highestId, round.signal)
-      const sign = changes === null ? null : `${changes} ${signOf(round.scope)}`
       const skipped = isCopy ? last.skip(sign) : null
       if (skipped !== null) {
         checkCut(round, incomplete)
@@ -135,7 +134,10 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
  */
 function checkCut({ cutTopics }: Round, incomplete: readonly string[]): void {
   if (cutTopics === undefined) return
-  const needed = incomplete.filter((subject) => mayUseSubject(cutTopics, subject))
+  const needed = incomplete.filter((subject) => {
+    const topic = topicOfSubject(subject)
+    return topic === null || cutTopics.has(topic)
+  })
   if (needed.length > 0)
     throw new TransferError(
       'failed',

@@ -33,12 +33,6 @@ export function topicOfSubject(subject: string): string | null {
   return findTopicOfSubject(subject.replace(/^:[^:]*:/, ''))
 }
 
-/** Whether the topics' records may use a subject. One that is named after no topic may serve any. */
-export function mayUseSubject(topics: ReadonlySet<string>, subject: string): boolean {
-  const topic = topicOfSubject(subject)
-  return topic === null || topics.has(topic)
-}
-
 /** The ACLs that apply to the topics or to what belongs to them, with every denial that limits one of those grants. */
 export function selectAcls(acls: readonly Acl[], scope: TopicScope): Acl[] {
   const topicResources = [...scope.topics].flatMap((topic) => [

@@ -87,7 +87,8 @@ describe('a mirror of one topic', () => {
         'group-configs': [],
         acls: [expect.stringContaining('orders')],
         keys: [expect.stringContaining('schedules/orders')],
-        schemas: [expect.stringContaining('orders-value')],
+        // Its records may use the subject of any topic.
+        schemas: [expect.stringContaining('jobs-value'), expect.stringContaining('orders-value')],
       })
       for (const state of [{}, { skip: ['users'] }, { include: ['keys'] }])
         await expect(world.command(...switchWith(world, state))).rejects.toMatchObject({
