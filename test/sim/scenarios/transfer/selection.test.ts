@@ -41,7 +41,9 @@ describe("a queue's topic selects its others", () => {
   })
 
   it('and a switch is refused while ACLs hide one that is not excluded', async () => {
-    const world = await withQueue()
+    const settings = { 'super.users': 'User:root', 'allow.everyone.if.no.acl.found': true }
+    const world = await withQueue({ settings })
+    await world.run(world.admin(world.east).deleteAcls([{}]))
     const subject = 'mail-priority-urgent'
     await world.run(world.admin(world.east).createAcls([grant('dave', subject)]))
     const instance = world.follow(world.east, world.west, only('mail'))
@@ -53,7 +55,8 @@ describe("a queue's topic selects its others", () => {
       findings: [expect.objectContaining({ code: 'not-linked', subject })],
     })
     await instance.stop()
-    await follow(world, only('mail', subject))
+    world.follow(world.east, world.west, only('mail', subject))
+    await world.pass(2 * ROUND_MS)
     await world.command('switch', world.east, world.west)
   })
 
@@ -181,7 +184,7 @@ it.each([true, false])(
   "a bucket restore keeps the retention of the target's topics: %s",
   async (hasTopic) => {
     const world = await CopyWorld.filled({ hasBucket: true })
-    const set = { 'log.retention.ms': '3600000' }
+    const set = { 'log.retention.ms': '1800000' }
     await world.run(world.admin(world.east).alterConfigs([{ type: 'broker', name: '', set }]))
     await point(world)
     world.killAll(world.east)
@@ -193,7 +196,7 @@ it.each([true, false])(
     const [{ configs }] = await world.run(
       admin.describeConfigs([{ type: 'topic', name: 'ledger' }], { keys: ['retention.ms'] }),
     )
-    expect(configs[0].value !== '3600000').toBe(hasTopic)
+    expect(configs[0].value !== '1800000').toBe(hasTopic)
     expect(notes.join().includes("Keeping this cluster's log.retention.ms")).toBe(hasTopic)
   },
 )
