@@ -177,14 +177,14 @@ groups:
           summary: 'A ready job of queue {{ $labels.consumergroup }} has waited for {{ $value | humanizeDuration }}'
           description: Its workers are missing, hung or too few. Run millrace queue describe.
 
-      # Not for the retries of one job: that needs ten failures, and more than one job that is unfinished or has failed for good.
+      # Not for the retries of one job: that needs ten failures, and more than one job that is being retried or has failed for good.
       - alert: MillraceQueueFailing
         expr: >-
           sum by (job, consumergroup) (rate(millrace_share_failed_attempts_total{job=~"millrace.*"}[10m]))
           > sum by (job, consumergroup) (rate(millrace_share_completed_attempts_total{job=~"millrace.*"}[10m]))
           and sum by (job, consumergroup) (increase(millrace_share_failed_attempts_total[10m])) >= 10
           and sum by (job, consumergroup) (
-            millrace_share_lag
+            millrace_share_retried_records
             + increase(millrace_share_dead_letters_total[10m])
             + increase(millrace_share_dropped_records_total[10m])
           ) > 1.5

@@ -3,7 +3,7 @@
  * consumer is running. The caller bounds the series.
  */
 import type { SharePosition } from '../groups/group-metrics.ts'
-import { RecordState } from '../groups/state/share/record-ranges.ts'
+import { RecordState, sizeOf } from '../groups/state/share/record-ranges.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { histogramSamples, labelsOf, type MetricFamily } from '../../base/metric-family.ts'
 import { JOB_BOUNDS_MS } from '../../protocol/messages/share-state.ts'
@@ -57,6 +57,14 @@ export function shareFamilies(
       'millrace_share_delayed_records',
       'Records in retry backoff or before their not-before time, once a fetch has reached them.',
       ({ state }) => state.countDelayed(nowMs),
+    ),
+    family(
+      'millrace_share_retried_records',
+      'Unfinished records that were delivered before, and wait for another attempt or are in one.',
+      ({ state: { ranges } }) =>
+        ranges.all
+          .filter(({ state, deliveryCount }) => deliveryCount > (state === RecordState.ACQUIRED ? 1 : 0))
+          .reduce((sum, range) => sum + sizeOf(range), ranges.retries.count),
     ),
     family(
       'millrace_share_dead_letters_total',

@@ -54,7 +54,7 @@ const CASES = {
   QueueFailing: {
     millrace_share_failed_attempts_total: ['0+5x40', '0+1x20 0+1x19'],
     millrace_share_completed_attempts_total: ['0+1x40', '0+50x20 0+50x19'],
-    millrace_share_lag: ['5x40', '5x40'],
+    millrace_share_retried_records: ['5x40', '5x40'],
     millrace_share_dead_letters_total: ['0x40', '0x40'],
     millrace_share_dropped_records_total: ['0x40', '0x40'],
   },
@@ -154,10 +154,11 @@ skipUnless(tool('promtool'))('the alert rules', () => {
     expect(code, `${out}${err}`).toBe(0)
   })
 
-  const failing = (failed: string, lag: string, dropped = '0x40') => ({
+  const failing = (failed: string, retried: string, dropped = '0x40') => ({
     'millrace_share_failed_attempts_total{': failed,
     'millrace_share_completed_attempts_total{': '0x40',
-    'millrace_share_lag{': lag,
+    'millrace_share_lag{': '500x40',
+    'millrace_share_retried_records{': retried,
     'millrace_share_dead_letters_total{': '0x40',
     'millrace_share_dropped_records_total{': dropped,
   })
@@ -168,8 +169,8 @@ skipUnless(tool('promtool'))('the alert rules', () => {
   })
 
   it.each([
-    ['one job that is retried quickly', failing('0+60x40', '1x40'), []],
-    ['one job that backs off, beside scheduled ones', failing('0+0.3x40', '500x40'), []],
+    ['one job that is retried quickly, beside scheduled ones', failing('0+60x40', '1x40'), []],
+    ['two jobs that back off', failing('0+0.3x40', '2x40'), []],
     ['one job that ends as failed', failing('0+5x38 190 190', '1x38 0 0', '0x38 1 1'), []],
     [
       'jobs that all fail at once, and leave no backlog',
