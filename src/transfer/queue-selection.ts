@@ -1,4 +1,5 @@
 /** Finds the other topics of the queues that a selection touches, in a running cluster. */
+import { mapConcurrently } from '../base/map-concurrently.ts'
 import { ownDeadLetterTopic } from '../base/queue-topics.ts'
 import type { AdminOptions } from '../client/admin/admin-types.ts'
 import { BackupClient } from '../client/backup/backup-client.ts'
@@ -10,12 +11,15 @@ import { readGroupConfigs } from './described-configs.ts'
 import { emptyIfAbsent } from './state/state-kind.ts'
 import { codeOf } from './transfer-error.ts'
 
+const READS_AT_ONCE = 16
 const UNLISTED = ['UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER', 'CLUSTER_AUTHORIZATION_FAILED']
 
 export interface ImpliedTopics {
   readonly listed: readonly string[]
   /** The topics that a selected queue names and this user may not describe, even if they are excluded. */
   readonly hidden: readonly string[]
+  /** Reads, by listed dead-letter topic, the queues outside the selection that also write to it. */
+  readonly findSharers: () => Promise<Map<string, string[]>>
 }
 
 /** A queue whose positions cannot be read is found only by the topic of its own name. Whatever copies positions reports that failure. */
@@ -32,7 +36,7 @@ export async function readImpliedTopics(
     if (UNLISTED.includes(codeOf(error))) return []
     throw error
   })
-  const queues = new Map([
+  const queues = new Map<string, readonly { readonly topic: string }[]>([
     ...configured.map((groupId) => [groupId, []] as const),
     ...groups.map(({ groupId, offsets }) => [groupId, offsets] as const),
   ])
@@ -49,10 +53,19 @@ export async function readImpliedTopics(
     (name) => visible.has(name) && isExcluded(name),
   )
   const unlisted = implied.filter((name) => !visible.has(name))
-  return {
-    listed: implied.filter((name) => visible.has(name)),
-    hidden: await findDenied(client, unlisted, options),
+  const listed = implied.filter((name) => visible.has(name))
+  async function findSharers(): Promise<Map<string, string[]>> {
+    const sharers = new Map<string, string[]>()
+    const isTaken = (name: string): boolean => isSelected(name) || listed.includes(name)
+    const others = [...queues]
+      .filter(([groupId, read]) => !isTaken(groupId) && !read.some(({ topic }) => isTaken(topic)))
+      .map(([groupId]) => groupId)
+    const configs = await mapConcurrently(listed.length === 0 ? [] : others, READS_AT_ONCE, configsOf)
+    for (const [index, { 'errors.deadletterqueue.topic.name': name = '' }] of configs.entries())
+      if (listed.includes(name)) sharers.set(name, [...(sharers.get(name) ?? []), others[index]!])
+    return sharers
   }
+  return { listed, hidden: await findDenied(client, unlisted, options), findSharers }
 }
 
 /** A listing omits both a missing topic and one that ACLs hide. */

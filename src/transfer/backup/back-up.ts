@@ -6,7 +6,7 @@ import { schemaIdIn } from '../../schemas/core/used-schemas.ts'
 import { clockOf, isMillrace } from '../cluster-queries.ts'
 import { inParallel } from '../in-parallel.ts'
 import { readImpliedTopics } from '../queue-selection.ts'
-import type { Reporter } from '../reporter.ts'
+import { someNames, type Reporter } from '../reporter.ts'
 import { schemaKind } from '../state/schemas.ts'
 import { scopeOf } from '../state/topic-scope.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
@@ -97,14 +97,25 @@ async function backUpOnce(
   const isExcluded = (name: string): boolean => exclude.includes(name)
   const named = options.topic?.filter((name) => !isExcluded(name))
   if (named?.length === 0) throw new TransferError('usage', 'Cannot back up: --exclude leaves no topic')
-  const { listed: implied, hidden } =
+  const ofQueues =
     named === undefined
-      ? { listed: [], hidden: [] }
+      ? null
       : await readImpliedTopics(client, (name) => named.includes(name), isExcluded, {
           ...call,
           leaderWaitMs: leaderWaitOf(options),
         })
-  const hiddenTopics = hidden.filter((name) => !isExcluded(name))
+  const implied = ofQueues?.listed ?? []
+  const hiddenTopics = ofQueues?.hidden.filter((name) => !isExcluded(name)) ?? []
+  for (const [name, queues] of (await ofQueues?.findSharers()) ?? [])
+    await reporter.note(
+      `${name} also holds the dead letters of ${someNames(queues)}, which are saved with their redrive progress; --exclude ${name} leaves it out`,
+    )
+  if (exclude.length > 0) {
+    const topics = await client.admin().listTopics(call)
+    const unmatched = exclude.filter((name) => !topics.some((topic) => topic.name === name))
+    if (unmatched.length > 0)
+      await reporter.note(`--exclude names no topic that this user can see: ${someNames(unmatched)}`)
+  }
   const selection = { ...options, ...call, topic: named && [...named, ...implied] }
   const writer = await BackupWriter.create(directory).catch((error: unknown) => {
     throw withDirectory(error, directory)

@@ -125,6 +125,12 @@ export async function restore(
     : withReferences(versions, ({ id }) => verified.usedSchemaIds.has(id))
   const needed = await planNeededSchemas(client, used, { signal })
   if (needed.length > 0) await reporter.note(describeNeeded(needed))
+  const written = await Promise.all(
+    sections.map(async ({ section, saved }) => ({
+      section,
+      saved: (await section.withoutKept?.(client, saved, { signal })) ?? saved,
+    })),
+  )
   const { dryRun = false } = options
   if (dryRun) {
     await checkPermissions(client, plan, sections, signal)
@@ -149,7 +155,7 @@ export async function restore(
   return {
     topics: plan.topics.map(({ name, saved }) => ({ ...saved, name })),
     groupCount: plan.groups.length,
-    sections,
+    sections: written,
   }
 }
 

@@ -94,17 +94,17 @@ export const keySection: BackupRules<SavedKeys> = {
   },
 
   async findConflicts(client, { keys }, options) {
-    if (!(await hasKeyStore(client, options))) return []
-    const { entries } = await client.keys().list('', callOptions(options))
-    const existing = new Map<string, KeyEntry<Buffer>>(entries.map((entry) => [entry.key, entry]))
-    const kept = keys.filter(
-      ({ key, value }) => existing.has(key) && !Buffer.from(value, 'base64').equals(existing.get(key)!.value),
-    )
+    const kept = await findKept(client, keys, options)
     if (kept.length === 0) return []
     const names = kept.slice(0, CONFLICTS_NAMED_MAX).map(({ key }) => JSON.stringify(key))
     return [
       `Keeping the cluster's other value of ${counted(kept.length, 'key')}, such as ${names.join(', ')}`,
     ]
+  },
+
+  async withoutKept(client, saved, options) {
+    const kept = new Set(await findKept(client, saved.keys, options))
+    return { ...saved, keys: saved.keys.filter((key) => !kept.has(key)) }
   },
 
   async restore(client, saved, options, run) {
@@ -126,6 +126,20 @@ export const keySection: BackupRules<SavedKeys> = {
     // Schedules join any key store, whose revision does not jump for them.
     rules: { permissionsFor: permissionsToWrite, isUsed: () => Promise.resolve(false), restore: restoreKeys },
   },
+}
+
+/** The saved keys for which the cluster has another value. */
+async function findKept(
+  client: Client,
+  keys: readonly SavedKey[],
+  options: AdminOptions,
+): Promise<SavedKey[]> {
+  if (!(await hasKeyStore(client, options))) return []
+  const { entries } = await client.keys().list('', callOptions(options))
+  const existing = new Map<string, KeyEntry<Buffer>>(entries.map((entry) => [entry.key, entry]))
+  return keys.filter(
+    ({ key, value }) => existing.has(key) && !Buffer.from(value, 'base64').equals(existing.get(key)!.value),
+  )
 }
 
 function permissionsToWrite({ keys }: SavedKeys): PermissionQuery[] {

@@ -109,6 +109,8 @@ export interface BackupRules<Saved = unknown> {
   isUsed?(client: Client, saved: Saved, run: RestoreRun, options: AdminOptions): Promise<boolean>
   /** Returns notes on the existing items that `restore` will leave unchanged. */
   findConflicts?(client: Client, saved: Saved, options: AdminOptions, copy: CopyOptions): Promise<string[]>
+  /** Returns `saved` without the items for which the cluster keeps its own value. */
+  withoutKept?(client: Client, saved: Saved, options: AdminOptions): Promise<Saved>
   /** Called before records are written. Repeating it is harmless. */
   restore(client: Client, saved: Saved, options: AdminOptions, run: RestoreRun): Promise<void>
   /** For a kind that issues numbers: what to restore if the cluster had issued none at the backup, because it may have since. */

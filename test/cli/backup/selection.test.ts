@@ -100,6 +100,21 @@ describe("a queue's topic", () => {
   })
 })
 
+it('notes a dead-letter topic that another queue shares, and an excluded name that matches nothing', async () => {
+  const source = await start()
+  for (const name of ['a', 'b'])
+    await source.admin.createQueue(name, { partitions: 1, deadLetterTopic: 'dead' })
+  const shared = 'dead also holds the dead letters of "b"'
+  const { code, err } = await backUp(source, '-t', 'a', '--exclude', 'nosuch')
+  expect([code, err]).toEqual([0, expect.stringContaining(shared)])
+  expect(err).toContain('--exclude names no topic that this user can see: "nosuch"')
+  for (const flags of [
+    ['-t', 'a', 'b'],
+    ['-t', 'a', '--exclude', 'dead'],
+  ])
+    expect((await backUp(source, ...flags)).err).not.toMatch(/also holds|names no topic/)
+})
+
 describe('one topic', () => {
   async function filled() {
     const source = await start(OPEN_ACLS)
@@ -173,6 +188,13 @@ describe('one topic', () => {
         code: 5,
       })
     }
+  })
+
+  it('does not count a schedule as restored if the cluster keeps its own', async () => {
+    const { directory } = await backUp(await filled())
+    const target = await start()
+    await target.client.keys().put('millrace/schedules/clicks/daily', '2028-01-01T00:00:00.000Z')
+    expect((await target.run('restore', directory, '-t', 'clicks')).err).toMatch(/Restored .*\b0 keys/)
   })
 
   it('after another brings its own subjects and schedules', async () => {
