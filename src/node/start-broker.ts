@@ -1,5 +1,5 @@
 /** Starts a broker in this process, on the real clock, disk and network. `millrace start` and the tests of other projects call it. */
-import { Broker, type BrokerOptions } from '../server/broker.ts'
+import { Broker } from '../server/broker.ts'
 import { loadBrokerConfig, type ConfigSources } from '../broker/config/broker-config.ts'
 import { checkNotKafkaDirectory } from '../broker/config/cluster-config.ts'
 import { checkStartRefusals, SECURE_START_FILE } from '../broker/config/start-refusals.ts'
@@ -82,7 +82,7 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Bro
  * @param adapt - Receives the machine's environment, and returns the one that the broker uses.
  */
 export async function startBrokerOn(
-  options: StartBrokerOptions & Pick<BrokerOptions, 'refusesOpenStart'>,
+  options: StartBrokerOptions & { readonly refusesOpenStart?: boolean },
   isGuest: boolean,
   adapt: (env: Env) => Env,
 ): Promise<Broker> {

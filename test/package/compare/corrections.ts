@@ -46,6 +46,7 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
     note: '`ProducerRecord` requires `value`',
   },
   { covers: /^construct BucketRestoreResult:/, note: 'Add `pointId` to a `BucketRestoreResult`' },
+  { covers: /^construct BrokerConfig:/, note: 'Get a `BrokerConfig` from `loadBrokerConfig`' },
   { covers: /^read SchemaExport\.isForeign:/, note: 'drop `isForeign` from a `SchemaExport`' },
   {
     covers:
