@@ -8,7 +8,6 @@ import type {
 } from '../../src/index.ts'
 import { addConnectOptions, withClient, type ConnectOptions, type OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
 import { addOutputOption, outputFormat, printFields, type Column } from '../terminal/output.ts'

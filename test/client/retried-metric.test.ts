@@ -7,7 +7,7 @@ it('counts the jobs that are retried, and no scheduled ones', async () => {
   const broker = await startBroker()
   const stop = new AbortController()
   const jobs = broker.client().jobs('q', { partitions: 1 })
-  await jobs.add('later', { notBefore: new Date('2100-01-01') })
+  await jobs.add('later', { notBefore: 4_102_444_800_000 })
   await jobs.add('fails')
   const running = jobs.run(() => Promise.reject(new Error('No')), { signal: stop.signal })
   onTestFinished(async () => {

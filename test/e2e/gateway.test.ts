@@ -6,23 +6,11 @@ import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import KafkaRest from 'kafka-rest'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { flagsOf } from '../../src/broker/config/broker-config.ts'
 import { follow } from '../../src/events.ts'
-import { Client, createToken, startBroker } from '../../src/index.ts'
 import { startBroker as startDefaultBroker } from '../../src/testing.ts'
 import { until } from '../support/cluster-processes.ts'
 import { EventLog } from '../support/event-log.ts'
-import {
-  ADMIN,
-  BASIC,
-  bearer,
-  BINARY,
-  secret,
-  SECURE,
-  start,
-  tokenOf,
-  V2,
-} from '../support/gateway-broker.ts'
+import { ADMIN, BASIC, bearer, BINARY, SECURE, start, tokenOf, V2 } from '../support/gateway-broker.ts'
 
 describe('produce', () => {
   it('is off by default', async () => {

@@ -98,7 +98,10 @@ export class SaslGate {
   endIfRevoked(): void {
     const revocation = this.#login && this.#authenticator.findRevocation(this.#login)
     if (revocation === null || this.#isClosed()) return
-    if (this.#login!.issuedAtMs !== Infinity) return this.#abort(revocation)
+    if (this.#login!.issuedAtMs !== Infinity) {
+      this.#abort(revocation)
+      return
+    }
     // Accept no further request, but let those in progress finish: one of them may be the user's own deletion.
     this.#fail(revocation, this.#principal!.name)
     this.#channel.closeWhenIdle()

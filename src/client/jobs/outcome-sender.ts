@@ -76,7 +76,7 @@ export class OutcomeSender {
     let isClosed = false
     let identified: Promise<IdentifiedJob> | undefined
     const send = async (report: JobOutcome): Promise<void> => {
-      const known = isReplacement(job.headers ?? []) ? await (identified ??= this.#withFirstOffset(job)) : job
+      const known = isReplacement(job.headers) ? await (identified ??= this.#withFirstOffset(job)) : job
       if (!hasLostLock()) await this.#send(known, report)
     }
     const sendProgress = (progress: unknown): Promise<void> => {

@@ -129,7 +129,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
   {
     id: 'copy-sets-super-user-password',
     file: 'src/broker/authentication/configured-users.ts',
-    find: '...superUsers, ...logins',
+    find: '...superUserNames(config), ...logins',
     replace: '...logins',
     what: 'a login of the source gains the target’s super-user rights',
     breaks: ['CP3'],

@@ -365,7 +365,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     id: 'copy-elsewhere-is-the-owner',
     file: 'src/services/tiered/bucket-lease.ts',
-    find: 'if (hasMoved(run.earlierSite, this.#site)) return true',
+    find: 'if (hasMoved(run.earlierSite, this.#site(run.earlierSite))) return true',
     replace: '',
     what: "a copy of a stopped cluster deletes the original's objects",
     breaks: ['O9'],
