@@ -13,7 +13,7 @@ import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import type { Copier } from './copier.ts'
 import type { Cursor } from './cursor.ts'
-import { findTransactional } from './first-transaction.ts'
+import { findWithoutTransactions } from './first-transaction.ts'
 import { atSource, finding, MirrorError } from './findings.ts'
 import { exclusively } from './locks.ts'
 import { readPositions, UNKNOWN_POSITIONS, writePositions, type Positions } from './positions.ts'
@@ -168,13 +168,14 @@ async function awaitCopy(
   let askAtMs = source.clock.monotonicMs() + BEHIND_MS
   for (let renewedMs = source.clock.monotonicMs(); ;) {
     if (source.clock.monotonicMs() >= askAtMs) {
-      askAtMs = Infinity
-      const behind = cut.ranges.filter((range) => {
+      askAtMs = source.clock.monotonicMs() + RENEWAL_MS
+
+      const behind = cut.ranges.flatMap((range) => {
         const cursor = copier.find(range.topic, range.partition)
-        return cursor !== undefined && !mayHaveTransactions(cursor) && !isCopied(copier, range)
+        return cursor !== undefined && !mayHaveTransactions(cursor) && !isCopied(copier, range) ? cursor : []
       })
-      const transactional = await atSource(findTransactional({ source, signal }, behind))
-      for (const { topic } of behind) if (!transactional.has(topic)) unawaited.add(topic)
+      for (const topic of await atSource(findWithoutTransactions({ source, signal }, behind)))
+        unawaited.add(topic)
     }
     let isComplete = true
     for (const range of cut.ranges) {

@@ -5,6 +5,8 @@ import type { Cursor, FollowedTopic } from './cursor.ts'
 import { partitionOf, partitionsOf, type Link, type Sides } from './side.ts'
 
 const LOOKUP_TIMEOUT_MS = 5000
+/** How long the source is trusted to remember a producer: half of the default `producer.id.expiration.ms`. */
+const REMEMBERED_MS = 43_200_000
 
 /**
  * Makes the topics consistent. Their present ends are their first cut, because no transaction was copied below them. Nothing may
@@ -63,8 +65,29 @@ export async function hasUncopiedTransactions(
   return (await findTransactional({ source, signal }, behind)).size > 0
 }
 
+/**
+ * The topics that certainly have no transaction in what these partitions have yet to copy. That takes records so recent that the
+ * source remembers their producers.
+ *
+ * @throws {ClientError}
+ */
+export async function findWithoutTransactions(
+  { source, signal }: Pick<Sides, 'source' | 'signal'>,
+  cursors: readonly Cursor[],
+): Promise<string[]> {
+  if (cursors.length === 0) return []
+  const sinceMs = Math.max(0, Math.floor(source.clock.wallTimeMs()) - REMEMBERED_MS)
+  const recent = await source.readOffsets(cursors, sinceMs, { signal, timeoutMs: LOOKUP_TIMEOUT_MS })
+  const doubtful = await findTransactional({ source, signal }, cursors)
+  for (const [index, { topic, copiedEndOffset }] of cursors.entries()) {
+    const offset = recent[index]
+    if (typeof offset !== 'number' || offset < 0 || offset > (copiedEndOffset ?? 0)) doubtful.add(topic)
+  }
+  return cursors.map(({ topic }) => topic).filter((topic) => !doubtful.has(topic))
+}
+
 /** The topics in whose partitions the source remembers a transactional producer. @throws {ClientError} */
-export async function findTransactional(
+async function findTransactional(
   { source, signal }: Pick<Sides, 'source' | 'signal'>,
   partitions: readonly TopicPartition[],
 ): Promise<Set<string>> {

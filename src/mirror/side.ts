@@ -147,10 +147,10 @@ export class Side {
   /** Reads log offsets, in the order of `partitions`. A failed partition has its error in place of the offset. */
   async readOffsets(
     partitions: readonly TopicPartition[],
-    bound: 'start' | 'end' | 'stable',
+    bound: 'start' | 'end' | 'stable' | number,
     { signal, timeoutMs }: { readonly signal: AbortSignal; readonly timeoutMs?: number },
   ): Promise<(number | ClientError)[]> {
-    const timestamp = bound === 'start' ? EARLIEST : LATEST
+    const timestamp = typeof bound === 'number' ? bound : bound === 'start' ? EARLIEST : LATEST
     if (partitions.filter((each) => !this.#knows(each)).length > 0) await this.cluster.refresh()
     const answers = await lookUpOffsets(
       this.cluster,

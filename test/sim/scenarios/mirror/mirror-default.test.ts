@@ -100,6 +100,29 @@ it('MR5: a topic without transactions that is far behind holds back neither cuts
   expect([position > 0, position <= clicks, clicks < 80]).toEqual([true, true, true])
 })
 
+it('MR5: a failover splits no transaction whose producer the source has forgotten', async () => {
+  const { world, transfer, count, failOver } = await start()
+  const admin = world.admin(world.east)
+  const set = { 'producer.id.expiration.ms': '1000' }
+  await world.run(
+    admin.alterConfigs([
+      { type: 'broker', name: '', set },
+      { type: 'topic', name: 'debits', set: { 'retention.ms': '-1' } },
+    ]),
+  )
+  const producer = world.east.client('old').producer()
+  await world.run(producer.sendAll(Array(80).fill({ topic: 'debits', value: LARGE, timestamp: 1 })))
+  await transfer()
+
+  await world.pass(660_000)
+  expect(await world.run(admin.describeProducers([{ topic: 'debits', partition: 0 }]))).toEqual([])
+
+  const mirror = world.follow(world.east, world.west, { ...DEFAULT, bytesPerSecond: 200_000 })
+  await world.pass(12_000)
+  await failOver(mirror)
+  expect([(await count('debits')) < 80, await count('credits')]).toEqual([true, 0])
+})
+
 it('MR5: a topic without transactions that is stuck holds back no cut', async () => {
   const { world, transfer, count } = await start()
   await world.send(world.east, 'clicks', ['a'])
