@@ -86,7 +86,7 @@ export function hasMoved(earlier: EarlierSite, here: Site): boolean {
   // The machine and the directory are those of the earlier controller. They count if no other node can have been meant.
   const wasAlone = earlier.addresses.every(({ nodeId }) => nodeId === here.nodeId)
   const wasLocal = earlier.addresses.every(({ host }) => isLoopbackHost(host))
-  if ((wasAlone || wasLocal) && earlier.machine !== here.machine) return true
+  if ((wasAlone || wasLocal || isLocal) && earlier.machine !== here.machine) return true
   const hasSameDirectory = earlier.directory === here.directory
   if (wasAlone && !hasSameDirectory) return true
   // A directory has one broker at a time, so on a named machine it identifies a node that had only loopback addresses.

@@ -57,6 +57,11 @@ it.each([
     { at: '127.0.0.7:9092', voters: '1@127.0.0.7:9092,2@127.0.0.8:9092' },
     { at: '127.0.1.7:9092', directory: '/copy', voters: '1@127.0.1.7:9092,2@127.0.1.8:9092' },
   ],
+  [
+    'another machine, with a dedicated controller on loopback',
+    { id: 9, at: 'localhost:9093', voters: '9@localhost:9093', brokers: { 1: 'prod' } },
+    { host: 'staging' },
+  ],
   ['another namespace', POD, { pod: 'staging' }],
   ['another pod', POD, { host: 'staging-0' }],
   ['the same voters in another namespace', { ...POD, voters: ABC }, { id: 2, pod: 'staging' }],
