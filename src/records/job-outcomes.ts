@@ -25,7 +25,7 @@ export interface JobIdentity {
   readonly offset: number
   readonly timestamp: number
   readonly name: string | null
-  /** For a replacement: the offset of the oldest job that it has replaced, or else its own. 0 or absent if that is unknown. */
+  /** For a replacement: the offset of the oldest job that it has replaced, or else its own, which is the default. */
   readonly firstOffset?: number | undefined
   /** The headers of the job's record. */
   readonly headers?: readonly RecordHeader[]
@@ -73,7 +73,7 @@ export function outcomeRecord(
     offset,
     timestamp,
     deliveryCount,
-    ...(isReplacement(job.headers ?? []) && { isReplacement: true, firstOffset: job.firstOffset ?? 0 }),
+    ...(isReplacement(job.headers ?? []) && { isReplacement: true, firstOffset: job.firstOffset ?? offset }),
     ...(redrives && { redrives: Number(decodeUtf8Anew(redrives, 0, redrives.length)) || 0 }),
   }
   return {

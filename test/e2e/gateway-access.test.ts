@@ -105,6 +105,33 @@ describe('the token of a job', () => {
     expect(seen).toEqual([...expected, ...expected])
   })
 
+  it.each(['cancelled', 'rejected after a replacement', 'completed after a cancelled replacement'])(
+    'reads no later job of its name that is %s',
+    async (ending) => {
+      const { jobs, follow, read } = await startQueue()
+      const options = { name: 'export/1', ifExists: 'replace' }
+      let release = null
+      void jobs.run(async ({ value }) => {
+        if (value === 'slow') await new Promise((resolve) => (release = resolve))
+        if (value === 'slow' && ending.startsWith('rejected')) throw new RejectError('Private')
+        return value
+      })
+      const own = await jobs.add('own', options)
+      await own.result()
+      const page = await follow(own)
+      const add = (value) => jobs.add(value, { ...options, notBefore: 4_102_444_800_000 })
+      const later = ending === 'cancelled' ? await add('waiting') : await jobs.add('slow', options)
+      const laterPage = await follow(later)
+      if (ending !== 'cancelled') await until('it runs', () => release !== null).then(() => add('next'))
+      if (!ending.startsWith('rejected')) await jobs.cancel(options.name)
+      release?.()
+      await until('it has ended', () =>
+        laterPage.values.some((text) => JSON.parse(text).offset === later.offset),
+      )
+      expect((await read(page))[0].map(({ result }) => result)).toEqual(['own'])
+    },
+  )
+
   it('can be one of 100 in a token', async () => {
     const { jobs, open } = await startQueue()
     const added = await Promise.all(

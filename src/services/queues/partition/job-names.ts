@@ -228,6 +228,12 @@ export class JobNames {
     return this.#withhold(waiting) || hasChanged
   }
 
+  /** The `firstOffset` of a job of this name, also if it has just ended or been replaced. */
+  findFirstOffset(name: string, offset: number): number | undefined {
+    const newest = this.#newest.get(name)
+    return newest && newest.firstOffset <= offset && offset <= newest.offset ? newest.firstOffset : undefined
+  }
+
   /** Forgets the names of finished jobs. */
   sweep(): void {
     for (const name of this.#newest.keys()) {

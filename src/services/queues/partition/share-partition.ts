@@ -213,10 +213,8 @@ export class SharePartition {
       isEnabled: options.honorsNames,
       onChange: () => this.#changed(),
     })
-    const findFirstOffset = (name: Uint8Array, offset: number): number | undefined => {
-      const newest = this.names.find(nameText(name))
-      return newest?.offset === offset ? newest.firstOffset : undefined
-    }
+    const findFirstOffset = (name: Uint8Array, offset: number): number | undefined =>
+      this.names.findFirstOffset(nameText(name), offset)
     const outcomes = { ...owner, read: this.#readUnstable, findFirstOffset }
     this.#stacks = new FailureStacks(window, options.budgets.stacks)
     const failures = {
