@@ -17,6 +17,9 @@ const NEW_ITEMS_FRACTION = 0.8
 export const NEW_PARTS_FRACTION = 0.9
 /** From this fraction of a share or of a count limit on, the state that is kept only while there is space is removed. */
 const SHED_FRACTION = 0.7
+/** Just below `NEW_ITEMS_FRACTION`, which the use never quite reaches. */
+const FULL_FRACTION = 0.78
+
 /**
  * A user that is over its memory share may keep writing its existing items, such as groups, until they have grown by this
  * fraction. A user can be over its share because a share shrinks when other users take more.
@@ -43,8 +46,8 @@ export interface ChargedStateKind<Key> {
   readonly countLimit?: { readonly count: number; readonly setting: string }
   /** Whether the item's shard is close to a limit of its own. Clients can fill one shard through their choice of IDs. */
   isCrowded?(key: Key): boolean
-  /** Begins to remove those of the selected items that are kept only while there is space. */
-  shed?(isSelected: (key: Key) => boolean): void
+  /** Begins to remove those of the selected items that are kept only while there is space. `isFull`: new items are being refused. */
+  shed?(isSelected: (key: Key) => boolean, isFull: boolean): void
   /**
    * True if the charged items are partition logs. A user may then never exceed its memory share, because writes only ever grow a
    * log. Also, no user is charged for the size that a log had when it was loaded from disk, because a log has many writers.
@@ -178,14 +181,18 @@ export class StateAccounts {
   #shed(kind: ChargedStateKind<unknown>, { items, totals }: KindAccounts): void {
     const budget = this.#budget
     const countMax = kind.countLimit?.count ?? Infinity
-    const short = [...totals].flatMap(([owner, { count }]) =>
-      owner !== null &&
-      Math.max(count / countMax, budget.usedBy(owner) / budget.shareOf(owner)) >= SHED_FRACTION
-        ? owner
-        : [],
-    )
-    if (budget.usedBytes >= budget.limitBytes * SHED_FRACTION) kind.shed!(() => true)
-    else if (short.length > 0) kind.shed!((key) => short.includes(items.get(key)?.maker ?? ''))
+    for (const isFull of [true, false]) {
+      const fraction = isFull ? FULL_FRACTION : SHED_FRACTION
+      const isShort = budget.usedBytes >= budget.limitBytes * fraction
+      const short = [...totals].flatMap(([owner, { count }]) =>
+        owner !== null && Math.max(count / countMax, budget.usedBy(owner) / budget.shareOf(owner)) >= fraction
+          ? owner
+          : [],
+      )
+      if (!isShort && short.length === 0) continue
+      kind.shed!((key) => isShort || short.includes(items.get(key)?.maker ?? ''), isFull)
+      return
+    }
   }
 
   /** Starts to track an item that no request has created here, such as a group loaded from a log. Returns whether the item exists. */

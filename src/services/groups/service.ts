@@ -28,8 +28,8 @@ export const groupService: ServiceDefinition<
     const { userGroupsMax } = node.config
     const groupKind = {
       ...coordinatedBy(groups),
-      shed(isSelected: (groupId: string) => boolean) {
-        for (const shard of groups.shards()) shard.shed(isSelected)
+      shed(isSelected: (groupId: string) => boolean, isFull: boolean) {
+        for (const shard of groups.shards()) shard.shed(isSelected, isFull)
       },
       countLimit: {
         count: userGroupsMax === DERIVED ? Infinity : userGroupsMax,

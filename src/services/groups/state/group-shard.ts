@@ -151,8 +151,8 @@ export class GroupShard {
   }
 
   /** Removes those offsets of the selected groups that are kept only because their records are. */
-  shed(isSelected: (groupId: string) => boolean): void {
-    this.#housekeeping.shed(isSelected)
+  shed(isSelected: (groupId: string) => boolean, isFull: boolean): void {
+    this.#housekeeping.shed(isSelected, isFull)
   }
 
   loaded(): void {

@@ -40,6 +40,7 @@ export class Housekeeping {
   #cancel: Cancel | null = null
   /** Selects the groups whose dormant offsets the next round removes. */
   #isShed: ((groupId: string) => boolean) | null = null
+  #isFull = false
   #shedAtMs = -Infinity
 
   constructor(context: GroupContext, groups: GroupRegistry, offsets: OffsetStore, time: RetentionClock) {
@@ -58,13 +59,15 @@ export class Housekeeping {
     })
   }
 
-  /** Removes the dormant offsets of the selected groups now, because memory is short. */
-  shed(isSelected: (groupId: string) => boolean): void {
+  /** Removes the dormant offsets of the selected groups now, because memory is short. @param isFull - New groups are being refused. */
+  shed(isSelected: (groupId: string) => boolean, isFull: boolean): void {
     const { clock, config } = this.#context
     const isRecent = clock.monotonicMs() - this.#shedAtMs < SHED_INTERVAL_MS
     if (isRecent || this.#cancel === null || !config.keepsOffsetsWithRecords) return
     this.#shedAtMs = clock.monotonicMs()
     this.#isShed = isSelected
+    this.#isFull = isFull
+
     this.#cancel()
     this.start(0)
   }
@@ -79,6 +82,8 @@ export class Housekeeping {
       const next = groupIds.next()
       if (next.done === true) {
         this.#isShed = null
+        this.#isFull = false
+
         void this.#starts.refresh()
         this.start()
         return
@@ -100,7 +105,8 @@ export class Housekeeping {
       image: this.#context.image(),
       ...expiry,
 
-      isSpared: (expiryMs) => this.#time.spares(expiryMs, expiry.retentionMs),
+      // Dormant offsets are normal at a load, so sparing them in a full broker would refuse new groups for a week.
+      isSpared: (expiryMs) => (outlasts || !this.#isFull) && this.#time.spares(expiryMs, expiry.retentionMs),
       isDeleted: outlasts ? (...place) => this.#starts.isDeleted(...place) : undefined,
     })
     const keepsOffsets = this.#offsets.count(groupId) > records.length

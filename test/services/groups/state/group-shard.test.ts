@@ -454,13 +454,16 @@ describe('dormant offsets, by default', () => {
     expect(await world.offsets('g')).toEqual({})
   })
 
-  test('CG-5: stay when memory is short after a load with the wall clock ahead', async () => {
+  test.each([
+    ['CG-5: stay when memory is short', false, { 'orders-0': 5 }],
+    ['G7: go when memory is full', true, {}],
+  ])('%s after a load with the wall clock ahead', async (_name, isFull, offsets) => {
     const world = await start()
     world.wallOffMs = 8 * DAY_MS
     world.failOver()
-    world.shard.shed(() => true)
+    world.shard.shed(() => true, isFull)
     await world.runFor(10)
-    expect(await world.offsets('g')).toEqual({ 'orders-0': 5 })
+    expect(await world.offsets('g')).toEqual(offsets)
   })
 
   test('leave the metrics, until the group commits again', async () => {
