@@ -159,6 +159,8 @@ it.each([
   await scene.world.run(
     member.transform(client.producer({ transactionalId: 'tx' }), handler, { signal: stop.signal }),
   )
+  // The markers reach the replicas after the commit has returned.
+  await scene.world.clock.advance(1000)
   expect([(await scene.read('out')).map(({ value }) => value), await scene.committed()]).toEqual([
     output,
     output.length,
