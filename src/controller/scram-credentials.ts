@@ -126,19 +126,25 @@ export const alterScramCredentials: Operation<CredentialChanges, Response> = {
   reject: rejectCredentialChanges,
 }
 
-/** Refuses to delete a credential of the last super user. Any other counts unless it is deleted, because it may have a certificate. */
+/**
+ * Refuses to delete a credential of the last super user. One without stored credentials counts unless it is deleted, because it
+ * may have a certificate. One with them needs all of this user's mechanisms, because it may be half deleted.
+ */
 function findLockout(
   user: string,
   { superUsers = [], deletions }: CredentialChanges,
   image: ClusterImage,
 ): Rejection | null {
-  const remains = (name: string): boolean =>
-    !deletions.some((each) => each.name === name) &&
-    (image.scramCredentials.has(name) || !image.retiredPasswords.has(name))
+  const mechanisms = [...(image.scramCredentials.get(user)?.keys() ?? [])]
+  const remains = (name: string): boolean => {
+    if (deletions.some((each) => each.name === name)) return false
+    const stored = image.scramCredentials.get(name)
+    return stored ? mechanisms.every((each) => stored.has(each)) : !image.retiredPasswords.has(name)
+  }
   if (!superUsers.includes(user) || superUsers.some(remains)) return null
   return new Rejection(
     'POLICY_VIOLATION',
-    'It is the last super user. Change its password instead, or first add another to super.users',
+    'It is the last super user with these mechanisms. Change its password instead, or first add another to super.users',
   )
 }
 
