@@ -28,7 +28,7 @@ it('answers a user who deletes itself, and refuses the last super user', async (
   })
   const admin = clientOf(broker.bootstrap, credentials('PLAIN')).admin()
   for (const user of ['admin', 'bob']) await admin.setUser(user, { password: `${user}-password` })
-    // This is the state in the middle of a deletion.
+  // This is the state in the middle of a deletion.
   await admin.deleteUser('bob', { mechanism: 'SCRAM-SHA-256' })
   await expect(admin.deleteUser('admin')).rejects.toThrow('last super user')
   await admin.setUser('bob', { password: 'bob-password' })

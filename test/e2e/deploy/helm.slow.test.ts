@@ -85,8 +85,10 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     const argsOf = async (values) =>
       (await render(values))('StatefulSet').spec.template.spec.containers[0].args
     await expect(argsOf({ httpGateway: { enabled: true } })).rejects.toThrow('no topics are listed')
-const settings = { 'http.gateway.post.topics': 'hooks' }
-expect(await argsOf({ httpGateway: { enabled: true }, settings })).toContain('--set=http.gateway.enable=true')
+    const settings = { 'http.gateway.post.topics': 'hooks' }
+    expect(await argsOf({ httpGateway: { enabled: true }, settings })).toContain(
+      '--set=http.gateway.enable=true',
+    )
     expect((await argsOf({})).join()).not.toContain('gateway')
   })
 

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { Prng } from '../../../../src/env/sim/prng.ts'
 import { repeat, startScene, untilAborted } from '../../../client/group/service-scene.ts'
 
-const SEEDS = process.env['SEED'] === undefined ? ['1', '2', '3', '4'] : [process.env['SEED']]
+const SEEDS = process.env['SEED'] === undefined ? ['2', '3', '4', '5'] : [process.env['SEED']]
 const PARTITIONS = [0, 1, 2, 3, 4, 5]
 const RECORD_COUNT = 300
 const CONCURRENCY = 2
