@@ -63,6 +63,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'BrokerHeartbeatRequest.openedMetadataOffset': 'Logs are created after their metadata is applied',
   'BrokerHeartbeatRequest.isDiskStalled': 'The controller fences a broker whose disk hangs',
   'BrokerHeartbeatRequest.diskSyncMs': 'The controller relieves a broker whose disk is slow',
+  'BrokerHeartbeatRequest.minInsyncReplicas': 'The controller raises the stored minimum to that of the files',
   'BrokerHeartbeatRequest.reachableBrokers':
     'The controller hands a leadership to a broker that followers reach',
   'DescribeQuorumResponse.topics.partitions.refusingIds': 'Health names the nodes with newer metadata',

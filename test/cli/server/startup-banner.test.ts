@@ -1,5 +1,6 @@
 /** The sample commands of `millrace start` go to the broker that it has started. */
 import { PassThrough } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import { expect, it } from 'vitest'
 import { printClusterPlace } from '../../../cli/server/startup-banner.ts'
 import { Terminal } from '../../../cli/terminal/terminal.ts'
@@ -12,7 +13,7 @@ it('names the default address if commands would go elsewhere', async () => {
     const stream = new PassThrough()
     const listeners = [{ port: 9092, bootstrap: 'localhost:9092', url: null }]
     await printClusterPlace({ out: new Terminal(stream, {}), environment }, [{ listeners }], 'data')
-    return /topic create events.*/.exec(String(stream.read()))[0]
+    return /topic create events.*/.exec(await text(stream.end()))[0]
   }
   const explicit = 'topic create events -b localhost:9092'
   expect(await sampleWith(home)).toBe('topic create events')

@@ -12,7 +12,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('K', 1, 10),
   ...numbered('SR', 1, 4),
   ...numbered('T', 1, 8),
-  ...numbered('O', 1, 8),
+  ...numbered('O', 1, 9),
   ...numbered('MR', 1, 11),
   'W1',
   ...numbered('J', 1, 14), // docs/development/jobs-design.md
