@@ -25,6 +25,7 @@ export type OraclePartition = Mutable<PartitionImage>
 export class OracleController {
   readonly brokers = new Map<number, BrokerImage>()
   topicId = ''
+  readonly deletedTopicIds = new Set<string>()
   partitions: OraclePartition[] = []
   configs: ReadonlyMap<string, string>
   image: ClusterImage = EMPTY_IMAGE
@@ -38,7 +39,9 @@ export class OracleController {
   }
 
   createTopic(topicId: string, replicas: readonly (readonly number[])[]): void {
+    if (this.topicId !== '') this.deletedTopicIds.add(this.topicId)
     this.topicId = topicId
+
     this.partitions = replicas.map((ids) => ({
       leader: null,
       leaderEpoch: 0,

@@ -74,6 +74,7 @@ export class ReplicaCluster {
     this.invariants = new ReplicaInvariants(this.controller, (id) => this.life(id))
     this.#ports = {
       settings: { ...SETTINGS, ...options.settings },
+      deletedTopicIds: this.controller.deletedTopicIds,
       isr: (life) => this.#isrPort(life),
       linkTo: (life, leaderId) => this.links.linkFrom(life, leaderId),
       onEpochSpent: (life) => this.#renewEpochs(life),

@@ -7,6 +7,7 @@ import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'
 import type { SimNode } from '../../../src/env/sim/sim-node.ts'
 import { MetadataFollower } from '../../../src/broker/cluster/metadata-follower.ts'
 import { PartitionRegistry } from '../../../src/broker/partitions/partition-registry.ts'
+import { removeDeletedLogs } from '../../../src/broker/partitions/stray-logs.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../../src/log/log-config.ts'
 import { LogManager } from '../../../src/log/manager/log-manager.ts'
 import { EMPTY_IMAGE, type ClusterImage } from '../../../src/metadata/cluster-image.ts'
@@ -34,7 +35,9 @@ export interface LifePorts {
   readonly settings: NodeSettings
   readonly isr: (life: NodeLife) => IsrPort
   readonly linkTo: (life: NodeLife, leaderId: number) => FetchLink
+  readonly deletedTopicIds: ReadonlySet<string>
   readonly onEpochSpent: (life: NodeLife) => void
+
   readonly onError: (error: unknown) => void
 }
 
@@ -114,9 +117,15 @@ export class NodeLife {
   /** Takes an image; older ones than it has are left out. */
   learn(image: ClusterImage): void {
     if (image.endOffset <= this.#image.endOffset) return
+    const { deletedTopicIds, onError } = this.#ports
+    // As the broker does before its first delta.
+    if (this.#image === EMPTY_IMAGE && deletedTopicIds.size > 0)
+      this.follower
+        .between(() => removeDeletedLogs(this.env.logger, this.logs, deletedTopicIds))
+        .catch(onError)
     const delta = compareImages(this.#image, image)
     this.#image = image
-    this.follower.follow(delta).catch((error: unknown) => this.#ports.onError(error))
+    this.follower.follow(delta).catch(onError)
   }
 
   /** What this node has of a partition, whoever leads it; null if nothing. */
