@@ -5,4 +5,4 @@
  */
 export { follow } from './env/browser/follow.ts'
 export type { FollowOptions, StreamRecord, StreamReset } from './env/browser/follow.ts'
-export type { JobOutcome } from './base/job-outcome.ts'
+export type { JobOutcome } from './queue-model/job-outcome.ts'

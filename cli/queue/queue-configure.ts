@@ -2,7 +2,7 @@
 import { Command, Option } from 'commander'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, QueueSettings, QueueSettingsChange } from '../../src/index.ts'
-import { namesOf, queueTopics } from '../../src/base/queue-topics.ts'
+import { namesOf, queueTopics } from '../../src/queue-model/queue-topics.ts'
 import { parseCount, parseDuration, parseWhole } from '../arguments.ts'
 import { addConnectOptions, findTopicMissing, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'

@@ -1,7 +1,7 @@
 /** `millrace queue delete`. */
 import { Command } from 'commander'
 import type { Client, QueueDescription } from '../../src/index.ts'
-import { namesOf, queueTopics } from '../../src/base/queue-topics.ts'
+import { namesOf, queueTopics } from '../../src/queue-model/queue-topics.ts'
 import { millraceCommand, nameOrPlaceholder } from '../../src/base/shell-command.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'

@@ -1,5 +1,5 @@
 /** The settings of a queue, and the group configs that store them. */
-import { arePriorities, PRIORITIES_RULE } from '../base/queue-topics.ts'
+import { arePriorities, PRIORITIES_RULE } from '../queue-model/queue-topics.ts'
 import { checkOptions, flag, oneOf, show } from './check-options.ts'
 import { ClientError } from './client-error.ts'
 import { wholeNumber } from './client-options.ts'

@@ -5,7 +5,7 @@
  * Only keys and values that the tables in metadata/ accept are stored, so a client cannot make a config name a
  * class or an address (docs/development/faults.md X9, X10). Each broker confines the paths of its own keystores.
  */
-import { mergePriorities } from '../base/queue-topics.ts'
+import { mergePriorities } from '../queue-model/queue-topics.ts'
 import {
   APPEND_OPERATION,
   DELETE_OPERATION,

@@ -1,5 +1,5 @@
 /** Finds or cancels a job by its name, as a queue's handle does, but at every priority and without setting up the queue. */
-import { DEFAULT_PRIORITY } from '../base/queue-topics.ts'
+import { DEFAULT_PRIORITY } from '../queue-model/queue-topics.ts'
 import type { Client, Job, JobStatus, QueueDescription } from '../client.ts'
 import { Admin } from '../client/admin/admin.ts'
 import { show } from '../client/check-options.ts'

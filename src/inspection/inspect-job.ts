@@ -1,7 +1,7 @@
 /** Everything that is known about one job, including what it waits for. */
 import { QUEUE_LIMITS } from '../health/queue-limit-notes.ts'
 import { humanCount } from '../base/human-count.ts'
-import type { JobOutcome } from '../base/job-outcome.ts'
+import type { JobOutcome } from '../queue-model/job-outcome.ts'
 import type { Client, ConsumerRecord, GroupMember, Job, QueueDescription, QueueOffset } from '../client.ts'
 import { readJobsFrom } from '../client/admin/admin-jobs.ts'
 import { Admin } from '../client/admin/admin.ts'

@@ -1,7 +1,7 @@
 /** Formats and parses a job's position (`topic:partition:offset`), and matches search text, for the CLI and the console. */
 import type { Client, QueueDescription, QueueOffset } from '../client.ts'
 import { ClientError } from '../client/client-error.ts'
-import { priorityOfTopic } from '../base/queue-topics.ts'
+import { priorityOfTopic } from '../queue-model/queue-topics.ts'
 
 export interface ReadOptions {
   readonly signal?: AbortSignal | undefined

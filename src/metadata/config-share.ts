@@ -1,6 +1,6 @@
 /** The group settings that govern delivery in a share group: Kafka's (KIP-932, KIP-1191), and Millrace's delays. */
 import type { Principal } from '../security/principal.ts'
-import { arePriorities, DEFAULT_PRIORITY, PRIORITIES_RULE } from '../base/queue-topics.ts'
+import { arePriorities, DEFAULT_PRIORITY, PRIORITIES_RULE } from '../queue-model/queue-topics.ts'
 import {
   booleanConfig,
   defineConfig,

@@ -1,5 +1,5 @@
 /** The topics that a copy takes along with a queue's topic. Backups, restores and mirrors all select by this rule. */
-import { namesOf, queueTopics } from '../base/queue-topics.ts'
+import { namesOf, queueTopics } from '../queue-model/queue-topics.ts'
 import type { Configs } from './copied-configs.ts'
 
 export interface QueueSource {

@@ -5,7 +5,7 @@
  * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and those for conditional writes
  * and queues are ours. Ranges are Kafka's or wider.
  */
-import { QUEUE_OWNER_CONFIG } from '../base/queue-topics.ts'
+import { QUEUE_OWNER_CONFIG } from '../queue-model/queue-topics.ts'
 import {
   booleanConfig,
   ConfigTable,

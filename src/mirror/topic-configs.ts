@@ -1,5 +1,5 @@
 /** Which configs a mirrored topic takes from its source. Pure. */
-import { QUEUE_OWNER_CONFIG } from '../base/queue-topics.ts'
+import { QUEUE_OWNER_CONFIG } from '../queue-model/queue-topics.ts'
 import type { ConfigEntry } from '../client/admin/admin-types.ts'
 import { acceptConfigs, copyRuleOf, describeRefused } from '../metadata/copied-configs.ts'
 import { sourceConfigsOf } from '../transfer/described-configs.ts'

@@ -3,7 +3,7 @@
  * (docs/applications/queues/flows.md).
  */
 import { readJson, writeJson } from '../base/json-text.ts'
-import type { JobOutcome } from '../base/job-outcome.ts'
+import type { JobOutcome } from '../queue-model/job-outcome.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from './batch-builder.ts'
 import { isReplacement, JOB_REDRIVES_HEADER } from './job-names.ts'

@@ -1,5 +1,5 @@
 /** Extracts the configs that backups and mirrors copy from DescribeConfigs results. */
-import { QUEUE_OWNER_CONFIG } from '../base/queue-topics.ts'
+import { QUEUE_OWNER_CONFIG } from '../queue-model/queue-topics.ts'
 import type {
   AdminOptions,
   ConfigDescription,

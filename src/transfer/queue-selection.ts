@@ -1,6 +1,6 @@
 /** Finds the other topics of the queues that a selection touches, in a running cluster. */
 import { mapConcurrently } from '../base/map-concurrently.ts'
-import { ownDeadLetterTopic } from '../base/queue-topics.ts'
+import { ownDeadLetterTopic } from '../queue-model/queue-topics.ts'
 import type { AdminOptions } from '../client/admin/admin-types.ts'
 import { BackupClient } from '../client/backup/backup-client.ts'
 import { readGroupPositions, type PositionQuery } from '../client/backup/read-group-positions.ts'

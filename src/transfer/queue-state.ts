@@ -1,20 +1,19 @@
 /** Translates the positions of groups and queues to a copied log that is shorter than the original or has different offsets. */
-import { type PackedRetries } from '../bytes/packed-retries.ts'
+import { type PackedRetries } from '../queue-model/packed-retries.ts'
 import { crc32c } from '../bytes/crc32c.ts'
 import { isSameBytes } from '../bytes/is-same-bytes.ts'
 import { groupBy } from '../base/group-by.ts'
 import { decodeHandled, progressOf, redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
 import type { Position } from '../client/backup/read-group-positions.ts'
 import {
-  CANCELLED_STATE,
   moveBounds,
   moveMarks,
   moveSpans,
-  NO_MARKS,
   retriesOf,
   unpackMarks,
   type QueueDelivery,
 } from '../protocol/messages/queue-delivery.ts'
+import { NO_MARKS, RecordState } from '../queue-model/record-ranges.ts'
 
 /** Limits a consumer group's or queue's position to a log that ends at `endOffset`. */
 export function clampPosition<P extends Position>(position: P, endOffset: number): P {
@@ -89,7 +88,7 @@ export function countRepeats({ offset, delivery, depth = 0 }: Position, endOffse
   if (delivery === undefined) return Math.max(0, endOffset - offset - depth)
   const unfinishedCount =
     delivery.ranges
-      .filter(({ state }) => state !== CANCELLED_STATE)
+      .filter(({ state }) => state !== RecordState.CANCELLED)
       .reduce((sum, range) => sum + range.endOffset - range.startOffset, 0) +
     delivery.spans.reduce((sum, span) => sum + span.recordCount, 0)
   return Math.max(0, delivery.nextOffset - offset - unfinishedCount - retriesOf(delivery).count)

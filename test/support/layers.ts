@@ -23,7 +23,7 @@ const ADAPTERS = ['env/node', 'env/memory', 'env/sim', 'env/browser'] as const
 
 const BELOW_BROKER = [
   ...['placement', 'security', 'coordinator', 'replication', 'controller', 'raft', 'metadata'],
-  ...['rpc', 'log', 'schemas', 'records', 'protocol', ...BASE],
+  ...['rpc', 'log', 'schemas', 'records', 'protocol', 'queue-model', ...BASE],
 ] as const
 
 /** Services have no access to connections: they use `broker/calls`. */
@@ -77,6 +77,12 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     level: 1,
+    folders: ['queue-model'],
+    purpose: 'what clients and brokers share about a queue: its topics, settings and delivery state',
+    mayImport: ['bytes', 'base'],
+  },
+  {
+    level: 1,
     folders: ['env'],
     purpose: 'interfaces for clock, randomness, files, network and logger',
     mayImport: ['base'],
@@ -115,13 +121,13 @@ export const LAYERS: readonly Layer[] = [
     level: 2,
     folders: ['protocol'],
     purpose: 'schema language, one file per message, error table, headers',
-    mayImport: ['bytes', 'base'],
+    mayImport: ['queue-model', 'bytes', 'base'],
   },
   {
     level: 2,
     folders: ['records'],
     purpose: 'record batch v2: read in place, build, iterate, validate, compress',
-    mayImport: ['bytes', 'base'],
+    mayImport: ['queue-model', 'bytes', 'base'],
   },
   {
     level: 2,
@@ -157,19 +163,19 @@ export const LAYERS: readonly Layer[] = [
     level: 4,
     folders: ['metadata'],
     purpose: 'metadata records, the immutable cluster image, snapshots',
-    mayImport: ['security', 'protocol', 'bytes', 'base'],
+    mayImport: ['security', 'protocol', 'queue-model', 'bytes', 'base'],
   },
   {
     level: 4,
     folders: ['client'],
     purpose: 'connection pool, metadata cache, producer, consumer, admin; Node and browser',
-    mayImport: ['security', 'rpc', 'schemas', 'protocol', 'records', ...BASE],
+    mayImport: ['security', 'rpc', 'schemas', 'protocol', 'records', 'queue-model', ...BASE],
   },
   {
     level: 5,
     folders: ['controller'],
     purpose: 'the active controller: commands in, records out; one file per concern',
-    mayImport: ['placement', 'security', 'raft', 'metadata', 'protocol', ...BASE],
+    mayImport: ['placement', 'security', 'raft', 'metadata', 'protocol', 'queue-model', ...BASE],
   },
   {
     level: 5,
@@ -188,7 +194,7 @@ export const LAYERS: readonly Layer[] = [
     level: 6,
     folders: ['groups', 'transactions', 'keys', 'registry'].map((name) => `services/${name}/state`),
     purpose: "a service's state machine",
-    mayImport: ['coordinator', 'metadata', 'schemas', 'records', 'protocol', ...BASE],
+    mayImport: ['coordinator', 'metadata', 'schemas', 'records', 'protocol', 'queue-model', ...BASE],
   },
   {
     level: 6,
@@ -278,6 +284,7 @@ export const LAYERS: readonly Layer[] = [
       'schemas',
       'protocol',
       'records',
+      'queue-model',
       ...BASE,
       ...ADAPTERS,
     ],
@@ -292,31 +299,41 @@ export const LAYERS: readonly Layer[] = [
     level: 11,
     folders: ['health'],
     purpose: 'the rules that assess a cluster, shared by the command and the console',
-    mayImport: ['client.ts', 'placement', 'base'],
+    mayImport: ['client.ts', 'placement', 'queue-model', 'base'],
   },
   {
     level: 12,
     folders: ['inspection'],
     purpose: 'finds and explains jobs and dead letters, for the command and the console',
-    mayImport: ['client.ts', 'client', 'health', 'records', 'protocol', 'base'],
+    mayImport: ['client.ts', 'client', 'health', 'records', 'protocol', 'queue-model', 'base'],
   },
   {
     level: 12,
     folders: ['transfer'],
     purpose: 'copies a cluster: the kinds of state, backups, restores and declared state',
-    mayImport: ['client', 'health', 'metadata', 'security', 'schemas', 'records', 'protocol', ...BASE],
+    mayImport: [
+      'client',
+      'health',
+      'metadata',
+      'security',
+      'schemas',
+      'records',
+      'protocol',
+      'queue-model',
+      ...BASE,
+    ],
   },
   {
     level: 12,
     folders: ['mirror'],
     purpose: 'copies another cluster with its offsets, switches to the copy, and returns',
-    mayImport: ['transfer', 'client', 'health', 'metadata', 'records', 'protocol', ...BASE],
+    mayImport: ['transfer', 'client', 'health', 'metadata', 'records', 'protocol', 'queue-model', ...BASE],
   },
   {
     level: 12,
     folders: ['console'],
     purpose: 'the web console, a page that every broker serves',
-    mayImport: ['browser.ts', 'inspection', 'health', 'schemas', 'base'],
+    mayImport: ['browser.ts', 'inspection', 'health', 'schemas', 'queue-model', 'base'],
   },
   {
     level: null,
@@ -330,6 +347,7 @@ export const LAYERS: readonly Layer[] = [
       'transfer',
       'mirror',
       'placement',
+      'queue-model',
       'base',
       'env/node/launch',
       'bench/core',
@@ -406,6 +424,7 @@ export const BROWSER_FOLDERS: readonly string[] = [
   ...[
     'base',
     'bytes',
+    'queue-model',
     'protocol',
     'records',
     'schemas',

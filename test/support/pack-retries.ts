@@ -1,5 +1,5 @@
 /** Packed retries for tests that need many without running the jobs. */
-import { PackedRetries } from '../../src/bytes/packed-retries.ts'
+import { PackedRetries } from '../../src/queue-model/packed-retries.ts'
 
 /** Returns a packed table in which the offsets from 0 up to `count` wait for their second delivery. */
 export function packRetries(count: number, dueMs: number): Uint8Array {

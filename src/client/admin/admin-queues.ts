@@ -1,6 +1,6 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
 import { humanCount } from '../../base/human-count.ts'
-import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../base/queue-topics.ts'
+import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../queue-model/queue-topics.ts'
 import { REACHED_LIMITS } from '../../protocol/messages/share-state.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'

@@ -6,7 +6,7 @@ import {
   ownDeadLetterTopic,
   QUEUE_OWNER_CONFIG,
   queueTopics,
-} from '../../base/queue-topics.ts'
+} from '../../queue-model/queue-topics.ts'
 import { checkList, checkOptions, show } from '../check-options.ts'
 import { ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'

@@ -1,5 +1,5 @@
 /** Copies records that a consumer cannot deserialize or process to a dead-letter topic. */
-import { DEAD_LETTER_CONFIGS } from '../../base/queue-topics.ts'
+import { DEAD_LETTER_CONFIGS } from '../../queue-model/queue-topics.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { isOffsetCondition } from '../../records/append-conditions.ts'
 import { brokerError, ClientError, isTooLarge, toError } from '../client-error.ts'

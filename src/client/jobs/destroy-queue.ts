@@ -6,7 +6,7 @@
  * - Topics are deleted before the group, so that an interrupted call makes no finished job run again. Another call completes it.
  */
 import { pushAll } from '../../base/arrays.ts'
-import { namesOf, QUEUE_OWNER_CONFIG, queueTopics } from '../../base/queue-topics.ts'
+import { namesOf, QUEUE_OWNER_CONFIG, queueTopics } from '../../queue-model/queue-topics.ts'
 import { millraceCommand } from '../../base/shell-command.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { show } from '../check-options.ts'

@@ -1,6 +1,6 @@
 /** The requests that find single jobs, at the leaders of their partitions and of the outcome topic. Control plane. */
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
-import { outcomeTopic } from '../../base/queue-topics.ts'
+import { outcomeTopic } from '../../queue-model/queue-topics.ts'
 import { OUTCOME_PARTITION, parseOutcome, type StoredOutcome } from '../../records/job-outcomes.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'

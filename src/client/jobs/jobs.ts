@@ -1,6 +1,6 @@
 /** The handle of one queue: it adds, finds and runs jobs through a producer, admin requests and workers. Its parts are loaded on first use. */
 import { loadModule } from '../../base/module-loads.ts'
-import { DEFAULT_PRIORITY } from '../../base/queue-topics.ts'
+import { DEFAULT_PRIORITY } from '../../queue-model/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { isConditionHeader } from '../../records/append-conditions.ts'
 import { JOB_NAME_HEADER, JOB_REDRIVES_HEADER, JOB_REPLACES_HEADER } from '../../records/job-names.ts'

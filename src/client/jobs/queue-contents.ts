@@ -1,7 +1,7 @@
 /** Counts and lists the jobs of a handle's queue, and reads their values from the log. Control plane. */
 import { groupBy } from '../../base/group-by.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import { DEFAULT_PRIORITY, namesOf, priorityTopic, queueTopics } from '../../base/queue-topics.ts'
+import { DEFAULT_PRIORITY, namesOf, priorityTopic, queueTopics } from '../../queue-model/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'

@@ -6,7 +6,7 @@
  * - Priorities and outcomes are only added, because a broker with older metadata may report an earlier state.
  * - The worker subscribes only to a topic that exists and that it may read. Any other could end its `run`.
  */
-import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../base/queue-topics.ts'
+import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../queue-model/queue-topics.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'

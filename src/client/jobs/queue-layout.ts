@@ -1,5 +1,5 @@
 /** Describes a queue's topics, and maps priorities and jobs to their topics and outcome streams. */
-import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../base/queue-topics.ts'
+import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../queue-model/queue-topics.ts'
 import { outcomeKey, type JobIdentity } from '../../records/job-outcomes.ts'
 import { oneOf } from '../check-options.ts'
 import type { JobStatus, OutcomeStream } from './jobs-types.ts'

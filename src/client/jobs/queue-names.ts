@@ -4,7 +4,7 @@
  * Invariant: an add looks up the name before it sends its job, and afterwards cancels only the jobs that it found. So a crash between
  * the steps leaves both jobs, and two simultaneous replacements cannot cancel each other.
  */
-import { DEFAULT_PRIORITY, priorityTopic } from '../../base/queue-topics.ts'
+import { DEFAULT_PRIORITY, priorityTopic } from '../../queue-model/queue-topics.ts'
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { abortable } from '../abortable-waits.ts'
 import { cancelJob } from '../admin/admin-jobs.ts'

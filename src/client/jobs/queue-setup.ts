@@ -1,5 +1,5 @@
 /** The first use of `client.jobs()`: creates a missing queue, or adds what an existing one lacks. Control plane. */
-import { DEFAULT_PRIORITY, mergePriorities, namesOf, queueTopics } from '../../base/queue-topics.ts'
+import { DEFAULT_PRIORITY, mergePriorities, namesOf, queueTopics } from '../../queue-model/queue-topics.ts'
 import { describeConfigs } from '../admin/admin-configs.ts'
 import { describeShareGroup, forEachGroup } from '../admin/admin-groups.ts'
 import type { NewQueue, QueuePartition } from '../admin/admin-queue-types.ts'

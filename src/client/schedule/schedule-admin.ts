@@ -5,7 +5,7 @@ import {
   SCHEDULE_KEY_PREFIX,
   SCHEDULE_REMOVED,
   scheduleKey,
-} from '../../base/schedule-keys.ts'
+} from '../../queue-model/schedule-keys.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import type { KeyCallOptions, KeyEntry } from '../keys/key-types.ts'

@@ -12,7 +12,7 @@ import {
   SCHEDULE_REMOVED,
   scheduleKey,
   type ScheduleTime,
-} from '../../base/schedule-keys.ts'
+} from '../../queue-model/schedule-keys.ts'
 import type { Admin } from '../admin/admin.ts'
 import { pause, settledBy } from '../abortable-waits.ts'
 import { checkOptions, oneOf, show } from '../check-options.ts'

@@ -1,7 +1,8 @@
 /** The delivery state of a share partition as one cluster hands it to another. See docs/development/share-design.md. */
 import { assert } from '../../base/assert.ts'
-import { PackedRetries, RETRIES_MAX } from '../../bytes/packed-retries.ts'
-import { OffsetRuns } from '../../bytes/offset-runs.ts'
+import { PackedRetries, RETRIES_MAX } from '../../queue-model/packed-retries.ts'
+import { OffsetRuns } from '../../queue-model/offset-runs.ts'
+import { NO_MARKS, RecordState } from '../../queue-model/record-ranges.ts'
 import { array, bool, bytes, int16, int64, int8, struct, type Infer } from '../schema/fields.ts'
 
 /** Delayed records that are tracked together; see src/services/queues/delivery/delay-spans.ts. */
@@ -42,17 +43,9 @@ export type QueueDelivery = Readonly<
   Omit<DecodedDelivery, 'marks' | 'retries'> & Partial<Pick<DecodedDelivery, 'marks' | 'retries'>>
 >
 
-/**
- * The range state for cancelled records that the leader has not passed yet. Such a range may lie beyond `nextOffset`. Needs
- * `millrace.version` 5.
- */
-export const CANCELLED_STATE = 7
-const DELAYED_STATE = 2
-/** The states of a range: available, delayed, rejected, exhausted and cancelled. */
-const COPIED_STATES: readonly number[] = [0, DELAYED_STATE, 3, 4, CANCELLED_STATE]
+const { AVAILABLE, DELAYED, REJECTED, EXHAUSTED, CANCELLED } = RecordState
+const COPIED_STATES: readonly number[] = [AVAILABLE, DELAYED, REJECTED, EXHAUSTED, CANCELLED]
 const DELIVERY_COUNT_MAX = 32_000
-
-export const NO_MARKS = new Uint8Array()
 
 /** Returns the same delivery state, with the packed set of cancelled offsets (`marks`) converted to cancelled ranges. */
 export function unpackMarks(delivery: QueueDelivery): QueueDelivery {
@@ -62,7 +55,7 @@ export function unpackMarks(delivery: QueueDelivery): QueueDelivery {
     .within({ startOffset: 0, endOffset: Infinity })
     .map((run) => ({
       ...run,
-      state: CANCELLED_STATE,
+      state: CANCELLED,
       deliveryCount: 0,
       dueMs: 0,
       isSuspect: false,
@@ -91,7 +84,7 @@ export function unpackRetries<D extends QueueDelivery>(delivery: D): D {
     .map(({ offset, ...retry }) => ({
       startOffset: offset,
       endOffset: offset + 1,
-      state: DELAYED_STATE,
+      state: DELAYED,
       ...retry,
     }))
   const ranges = delivery.ranges.concat(delayed).sort((a, b) => a.startOffset - b.startOffset)
@@ -121,7 +114,7 @@ export function findDeliveryProblem(delivery: QueueDelivery): string | null {
         [startOffset, endOffset, dueMs].every(isCount) &&
         startOffset >= (list[index - 1]?.endOffset ?? 0) &&
         startOffset < endOffset &&
-        (endOffset <= nextOffset || ('state' in rest && rest.state === CANCELLED_STATE)),
+        (endOffset <= nextOffset || ('state' in rest && rest.state === CANCELLED)),
     )
   if (!isCount(nextOffset) || !isCount(deadLetteredCount)) return 'an offset or a count is invalid'
   if (!isAscending(ranges) || !isAscending(spans)) return 'its ranges overlap or exceed the next offset'

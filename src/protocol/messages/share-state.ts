@@ -38,7 +38,7 @@ export const recordRanges = array(
 /** The ranges of a share partition's delayed records. Needs `millrace.version` 3. */
 export const delaySpans = array(delaySpan, { tag: 0 })
 
-/** See src/services/groups/state/share/stored-types.ts. */
+/** See src/queue-model/stored-types.ts. */
 export const jobCountsShape = {
   droppedCount: int64(),
   expiredCount: int64(),
@@ -52,7 +52,7 @@ export const keyOrderShape = {
   hotKeyCount: int64(), // the number of records queued for the key with the longest queue; 0 unless records blocked by their keys nearly fill the partition's window of tracked records
 }
 
-/** See `StoredCancellations` in src/services/groups/state/share/stored-types.ts. A broker of 0.7.0 ignores these fields. */
+/** See `StoredCancellations` in src/queue-model/stored-types.ts. A broker of 0.7.0 ignores these fields. */
 export const cancellationsShape = { unreported: bytes(), isAuthorized: bool(), requestIds: array(int64()) }
 
 /** The limit that keeps a share partition from delivering its newer records. */

@@ -5,7 +5,7 @@
  * Invariant: the decision depends only on the token and the record, because the client chooses where its stream starts.
  */
 import { groupBy } from '../../base/group-by.ts'
-import { outcomeTopic } from '../../base/queue-topics.ts'
+import { outcomeTopic } from '../../queue-model/queue-topics.ts'
 import { isOutcomeOf, type JobIdentity } from '../../records/job-outcomes.ts'
 import { JOB_SCOPE_KEY } from '../../security/token-format.ts'
 import type { RecordEvent } from './record-event.ts'

@@ -7,7 +7,7 @@
  */
 import { backgroundClock } from '../../base/wait.ts'
 import type { RequestContext } from '../../broker/services.ts'
-import type { OffsetSpan } from '../../bytes/offset-runs.ts'
+import type { OffsetSpan } from '../../queue-model/offset-runs.ts'
 import type { Cancel, Clock } from '../../env/index.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { CHANGED_JOBS_MAX } from '../../protocol/messages/queue-jobs.ts'

@@ -10,7 +10,7 @@ import {
   RecordRanges,
   RecordState,
   type OffsetSpan,
-} from '../groups/state/share/record-ranges.ts'
+} from '../../queue-model/record-ranges.ts'
 import type { StoredState } from '../groups/state/share/stored-state.ts'
 import { emptyReport, type AttemptReport } from './partition/attempts.ts'
 

@@ -3,7 +3,7 @@
  * consumer is running. The caller bounds the series.
  */
 import type { SharePosition } from '../groups/group-metrics.ts'
-import { RecordState, sizeOf } from '../groups/state/share/record-ranges.ts'
+import { RecordState, sizeOf } from '../../queue-model/record-ranges.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { histogramSamples, labelsOf, type MetricFamily } from '../../base/metric-family.ts'
 import { JOB_BOUNDS_MS } from '../../protocol/messages/share-state.ts'

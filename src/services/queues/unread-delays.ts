@@ -4,11 +4,11 @@
  */
 import type { PeerCall } from '../../broker/calls/peer-call.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
-import { OffsetRuns } from '../../bytes/offset-runs.ts'
+import { OffsetRuns } from '../../queue-model/offset-runs.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { RecordError } from '../../records/record-error.ts'
-import { sizeOf, spanOf } from '../groups/state/share/record-ranges.ts'
+import { sizeOf, spanOf } from '../../queue-model/record-ranges.ts'
 import type { StoredState } from '../groups/state/share/stored-state.ts'
 import { batchesOf, hasRecordsToDeliver, loadCodecs } from './partition/acquisition.ts'
 import { IndexedBatch } from './partition/indexed-batch.ts'

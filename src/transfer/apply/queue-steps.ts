@@ -6,7 +6,7 @@ import type { Client } from '../../client/client.ts'
 import { ClientError } from '../../client/client-error.ts'
 import { warnIfCompacted, warnOfDropping } from '../../client/dead-letter-warnings.ts'
 import { groupConfigsOf, SETTING_NAMES, typeOfSetting } from '../../client/queue-settings.ts'
-import { namesOf, queueTopics } from '../../base/queue-topics.ts'
+import { namesOf, queueTopics } from '../../queue-model/queue-topics.ts'
 import { requestsOf } from '../cluster-queries.ts'
 import {
   DeclarationError,

@@ -19,7 +19,7 @@ import {
   QUEUE_OWNER_CONFIG,
   queueTopics,
   type QueueTopic,
-} from '../../base/queue-topics.ts'
+} from '../../queue-model/queue-topics.ts'
 import { isMillrace, requestsOf } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import {

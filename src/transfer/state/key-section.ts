@@ -5,7 +5,7 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
-import { parseScheduleKey } from '../../base/schedule-keys.ts'
+import { parseScheduleKey } from '../../queue-model/schedule-keys.ts'
 import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'

@@ -8,7 +8,7 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
-import { parseScheduleKey, parseScheduleTime, SCHEDULE_REMOVED } from '../../base/schedule-keys.ts'
+import { parseScheduleKey, parseScheduleTime, SCHEDULE_REMOVED } from '../../queue-model/schedule-keys.ts'
 import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'

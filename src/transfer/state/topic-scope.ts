@@ -1,5 +1,5 @@
 /** What belongs to a selection of topics: their groups, schemas, schedules and ACLs. Pure. */
-import { parseScheduleKey, scheduleKey } from '../../base/schedule-keys.ts'
+import { parseScheduleKey, scheduleKey } from '../../queue-model/schedule-keys.ts'
 import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../../base/subject-names.ts'
 import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
 import { covers, EVERYONE, type Acl } from './acl-patterns.ts'

@@ -9,7 +9,7 @@ import {
   RETRY_AFTER_MS_MAX,
 } from '../../../protocol/messages/share-acknowledge.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import type { OffsetSpan } from '../../groups/state/share/record-ranges.ts'
+import type { OffsetSpan } from '../../../queue-model/record-ranges.ts'
 
 export interface AcknowledgementBatch {
   readonly firstOffset: number

@@ -12,9 +12,9 @@
  * - A cut never moves back, and passes a waiting record only when that record enters the window.
  * - A record of a span is either waiting in the span or tracked by the window, never both.
  */
-import type { DelaySpan } from '../../groups/state/share/stored-types.ts'
+import type { DelaySpan } from '../../../queue-model/stored-types.ts'
 import { byDueTime, DUE_TIME_BYTES, DueTimes, type DelayedRecord } from './due-times.ts'
-import { findSpan, sizeOf, type OffsetSpan } from '../../groups/state/share/record-ranges.ts'
+import { findSpan, sizeOf, type OffsetSpan } from '../../../queue-model/record-ranges.ts'
 
 /**
  * The initial length of a delay span (a range of offsets whose delayed records are tracked together), in offsets. Short spans are

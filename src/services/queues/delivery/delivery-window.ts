@@ -15,8 +15,8 @@
  *   before its last delivery.
  * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
  */
-import { RETRIES_MAX, type PackedRetries } from '../../../bytes/packed-retries.ts'
-import type { OffsetRuns } from '../../../bytes/offset-runs.ts'
+import { RETRIES_MAX, type PackedRetries } from '../../../queue-model/packed-retries.ts'
+import type { OffsetRuns } from '../../../queue-model/offset-runs.ts'
 import type { Clock, Random } from '../../../env/index.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
 import { ACKNOWLEDGE_TYPES, ATTEMPT_USES } from '../../../protocol/messages/share-acknowledge.ts'
@@ -45,9 +45,9 @@ import {
   withStorableReasons,
   type OffsetSpan,
   type RecordRange,
-} from '../../groups/state/share/record-ranges.ts'
+} from '../../../queue-model/record-ranges.ts'
 import type { DelayedRecord } from './due-times.ts'
-import { NO_COUNTS, type DelaySpan, type JobCounts } from '../../groups/state/share/stored-types.ts'
+import { NO_COUNTS, type DelaySpan, type JobCounts } from '../../../queue-model/stored-types.ts'
 import { KeyOrder } from './key-order.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED, PACKED } = RecordState

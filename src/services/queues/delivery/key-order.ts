@@ -17,8 +17,8 @@ import {
   spanOf,
   type OffsetSpan,
   type RecordRange,
-} from '../../groups/state/share/record-ranges.ts'
-import { NOTHING_BLOCKED, type KeyOrderReport } from '../../groups/state/share/stored-types.ts'
+} from '../../../queue-model/record-ranges.ts'
+import { NOTHING_BLOCKED, type KeyOrderReport } from '../../../queue-model/stored-types.ts'
 
 const { AVAILABLE, ACQUIRED, FINISHED } = RecordState
 

@@ -14,7 +14,7 @@ import {
   SUSPECT,
   type OffsetSpan,
   type RecordRange,
-} from '../../groups/state/share/record-ranges.ts'
+} from '../../../queue-model/record-ranges.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
 import {

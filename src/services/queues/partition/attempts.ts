@@ -5,7 +5,7 @@
 import type { Clock } from '../../../env/index.ts'
 import type { RequestOf } from '../../../protocol/apis.ts'
 import { JOB_BOUNDS_MS } from '../../../protocol/messages/share-state.ts'
-import type { OffsetSpan, RecordRange } from '../../groups/state/share/record-ranges.ts'
+import type { OffsetSpan, RecordRange } from '../../../queue-model/record-ranges.ts'
 import type { AttemptEnd } from '../delivery/delivery-window.ts'
 import type { IndexedBatch } from './indexed-batch.ts'
 

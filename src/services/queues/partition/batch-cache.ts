@@ -10,7 +10,7 @@
 import { replaceRange } from '../../../base/arrays.ts'
 import { baseOffsetAt } from '../../../records/batch-header.ts'
 import type { CodecSet } from '../../../records/compression/codec-set.ts'
-import { indexAfter } from '../../groups/state/share/record-ranges.ts'
+import { indexAfter } from '../../../queue-model/record-ranges.ts'
 import { IndexedBatch } from './indexed-batch.ts'
 
 /** One broker's memory budget for cached batches, outside the JavaScript heap. */

@@ -9,11 +9,11 @@
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Requester } from '../../../broker/authorization/authorizer.ts'
-import { OffsetRuns, type OffsetSpan } from '../../../bytes/offset-runs.ts'
+import { OffsetRuns, type OffsetSpan } from '../../../queue-model/offset-runs.ts'
 import type { Cancel } from '../../../env/index.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import { spanOf } from '../../groups/state/share/record-ranges.ts'
-import { NO_CANCELLATIONS, type StoredCancellations } from '../../groups/state/share/stored-types.ts'
+import { spanOf } from '../../../queue-model/record-ranges.ts'
+import { NO_CANCELLATIONS, type StoredCancellations } from '../../../queue-model/stored-types.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
 import { mayWriteOutcomes, writeOutcomes, type EndedJob, type OutcomeSource } from './outcome-writer.ts'
 

@@ -1,5 +1,5 @@
 /** Builds the batch that copies failed records to a dead-letter topic, with the headers of KIP-1191 and the worker's error. */
-import { RecordState, type OffsetSpan, type RecordRange } from '../../groups/state/share/record-ranges.ts'
+import { RecordState, type OffsetSpan, type RecordRange } from '../../../queue-model/record-ranges.ts'
 import { isOffsetCondition } from '../../../records/append-conditions.ts'
 import { BatchBuilder, type RecordHeader, type RecordInput } from '../../../records/batch-builder.ts'
 import { attributesAt, baseOffsetAt, lastOffsetAt } from '../../../records/batch-header.ts'

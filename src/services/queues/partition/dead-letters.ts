@@ -11,12 +11,7 @@
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
-import {
-  hasFailed,
-  indexAfter,
-  RecordState,
-  type RecordRange,
-} from '../../groups/state/share/record-ranges.ts'
+import { hasFailed, indexAfter, RecordState, type RecordRange } from '../../../queue-model/record-ranges.ts'
 import type { Cancel, Clock, Logger, Random } from '../../../env/index.ts'
 import { configsOf, TOPIC_RESOURCE, type ClusterImage } from '../../../metadata/cluster-image.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'

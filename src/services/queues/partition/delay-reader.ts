@@ -4,7 +4,7 @@
  *
  * Invariant: the window changes only after a span was read to its end, in the turn of the last read.
  */
-import type { DelaySpan } from '../../groups/state/share/stored-types.ts'
+import type { DelaySpan } from '../../../queue-model/stored-types.ts'
 import { isWaitingIn } from '../delivery/delay-spans.ts'
 import { byDueTime, type DelayedRecord } from '../delivery/due-times.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'

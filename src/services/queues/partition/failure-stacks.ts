@@ -3,7 +3,7 @@
  * They are not stored, so a record that the next leader copies has none.
  */
 import { STACK_LENGTH_MAX } from '../../../base/stack-text.ts'
-import { findSpan, hasFailed } from '../../groups/state/share/record-ranges.ts'
+import { findSpan, hasFailed } from '../../../queue-model/record-ranges.ts'
 import type { AcknowledgementBatch } from '../delivery/acknowledgements.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
 

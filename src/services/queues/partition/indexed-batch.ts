@@ -15,7 +15,7 @@ import type { CodecSet } from '../../../records/compression/codec-set.ts'
 import { jobNameOf } from '../../../records/job-names.ts'
 import { notBeforeOf } from '../../../records/not-before.ts'
 import { readRecords, RecordCursor, type RecordView } from '../../../records/record-reader.ts'
-import type { OffsetSpan } from '../../groups/state/share/record-ranges.ts'
+import type { OffsetSpan } from '../../../queue-model/record-ranges.ts'
 
 /** The estimated memory besides the record bytes: once per batch for its objects, and per record for the index. */
 const OBJECT_BYTES = 1024

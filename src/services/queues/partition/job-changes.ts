@@ -10,7 +10,7 @@ import type { ShareFailure } from '../delivery/acknowledgements.ts'
 import { isWaitingIn } from '../delivery/delay-spans.ts'
 import { WAITING_RECORDS_MAX } from '../delivery/delivery-window.ts'
 import type { DelayedRecord } from '../delivery/due-times.ts'
-import { findSpan, hasFailed, RecordState, type RecordRange } from '../../groups/state/share/record-ranges.ts'
+import { findSpan, hasFailed, RecordState, type RecordRange } from '../../../queue-model/record-ranges.ts'
 import type { ReadBatches } from './delay-reader.ts'
 import { readAhead, type ReadAheadSource } from './read-ahead.ts'
 

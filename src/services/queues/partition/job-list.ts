@@ -3,7 +3,7 @@ import type { ResponseOf } from '../../../protocol/apis.ts'
 import { JOB_PREVIEW_BYTES, JOB_STATES } from '../../../protocol/messages/queue-jobs.ts'
 import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX } from '../../../records/record-ids.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
-import { indexAfter, RecordState } from '../../groups/state/share/record-ranges.ts'
+import { indexAfter, RecordState } from '../../../queue-model/record-ranges.ts'
 import type { ReadBatches } from './delay-reader.ts'
 
 /** The limits on what one page may read from the log. When one is reached, the page ends early. */

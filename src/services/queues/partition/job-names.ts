@@ -26,7 +26,7 @@ import {
   indexAfter,
   isReplaced,
   RecordState,
-} from '../../groups/state/share/record-ranges.ts'
+} from '../../../queue-model/record-ranges.ts'
 import { batchesOf, loadCodecs } from './acquisition.ts'
 
 /** The estimated memory of a name, besides its text. */

@@ -2,19 +2,19 @@
  * Writes the outcomes that only the leader knows: those of permanently failed jobs and of cancelled jobs. The broker has no rights of
  * its own here, so a caller must first check `mayWriteOutcomes`. Control plane.
  */
-import type { JobOutcome } from '../../../base/job-outcome.ts'
+import type { JobOutcome } from '../../../queue-model/job-outcome.ts'
 import type { Requester } from '../../../broker/authorization/authorizer.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
 import { decodeUtf8Anew } from '../../../bytes/utf8.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
 import { errorByCode, errorCode, type ErrorName } from '../../../protocol/errors.ts'
-import { outcomeTopic } from '../../../base/queue-topics.ts'
+import { outcomeTopic } from '../../../queue-model/queue-topics.ts'
 import { BatchBuilder } from '../../../records/batch-builder.ts'
 import { jobNameOf } from '../../../records/job-names.ts'
 import { OUTCOME_PARTITION, outcomeRecord } from '../../../records/job-outcomes.ts'
 import { RecordError } from '../../../records/record-error.ts'
 import type { Partition } from '../../../replication/partition.ts'
-import { findSpan } from '../../groups/state/share/record-ranges.ts'
+import { findSpan } from '../../../queue-model/record-ranges.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
 import type { ReadBatches } from './delay-reader.ts'
 

@@ -18,7 +18,7 @@ import {
   RecordState,
   SUSPECT,
   type RecordRange,
-} from '../../groups/state/share/record-ranges.ts'
+} from '../../../queue-model/record-ranges.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
@@ -42,7 +42,7 @@ import {
   type DelaySpan,
   type JobCounts,
   type StoredCancellations,
-} from '../../groups/state/share/stored-types.ts'
+} from '../../../queue-model/stored-types.ts'
 import { Attempts } from './attempts.ts'
 import { BatchCache, type BatchBudget } from './batch-cache.ts'
 import { Cancellations } from './cancellations.ts'
@@ -56,7 +56,7 @@ import type { JobWatches } from '../job-watches.ts'
 import { nameText } from '../../../records/job-names.ts'
 import { writeOutcomes, type EndedJob } from './outcome-writer.ts'
 import { readAhead } from './read-ahead.ts'
-import { OffsetRuns } from '../../../bytes/offset-runs.ts'
+import { OffsetRuns } from '../../../queue-model/offset-runs.ts'
 import { listJobs, type JobPage, type JobQuery } from './job-list.ts'
 
 /**

@@ -8,9 +8,9 @@
  *   never rolled back.
  */
 import { backoffMs } from '../../../base/backoff.ts'
-import type { DelaySpan } from '../../groups/state/share/stored-types.ts'
+import type { DelaySpan } from '../../../queue-model/stored-types.ts'
 import type { DeliveryWindow } from '../delivery/delivery-window.ts'
-import type { RecordRange } from '../../groups/state/share/record-ranges.ts'
+import type { RecordRange } from '../../../queue-model/record-ranges.ts'
 import type { Cancel, Clock, Random } from '../../../env/index.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 

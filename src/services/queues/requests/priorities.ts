@@ -1,5 +1,5 @@
 /** Which partitions of a share session a fetch may take records from, in a queue with priorities. */
-import { priorityOfTopic } from '../../../base/queue-topics.ts'
+import { priorityOfTopic } from '../../../queue-model/queue-topics.ts'
 import type { SharePartition } from '../partition/share-partition.ts'
 import type { SessionPartition } from '../share-sessions.ts'
 import type { ShareCall } from './share-acknowledge.ts'

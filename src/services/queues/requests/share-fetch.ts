@@ -6,7 +6,7 @@
  */
 import { Turns } from '../../../base/turns.ts'
 import type { ShareFailure } from '../delivery/acknowledgements.ts'
-import type { RecordRange } from '../../groups/state/share/record-ranges.ts'
+import type { RecordRange } from '../../../queue-model/record-ranges.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import {

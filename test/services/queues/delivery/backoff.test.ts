@@ -4,7 +4,7 @@ import {
   DeliveryWindow,
   WAITING_RECORDS_MAX,
 } from '../../../../src/services/queues/delivery/delivery-window.ts'
-import { RecordRanges } from '../../../../src/services/groups/state/share/record-ranges.ts'
+import { RecordRanges } from '../../../../src/queue-model/record-ranges.ts'
 import { resolveConfigs } from '../../../../src/metadata/config-resolution.ts'
 import { shareConfigShape } from '../../../../src/metadata/config-share.ts'
 import { ACKNOWLEDGE_TYPES } from '../../../../src/protocol/messages/share-acknowledge.ts'

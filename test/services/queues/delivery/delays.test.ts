@@ -7,7 +7,7 @@ import { DelaySpans, isWaitingIn } from '../../../../src/services/queues/deliver
 import { ZERO_UUID } from '../../../../src/bytes/uuid.ts'
 import { encodeCoordinatorRecord } from '../../../../src/services/groups/state/records/coordinator-record.ts'
 import { StoredState } from '../../../../src/services/groups/state/share/stored-state.ts'
-import { findSpan, PACKED_MARKS_MAX } from '../../../../src/services/groups/state/share/record-ranges.ts'
+import { findSpan, PACKED_MARKS_MAX } from '../../../../src/queue-model/record-ranges.ts'
 import { DeliveryWindow } from '../../../../src/services/queues/delivery/delivery-window.ts'
 import { byDueTime } from '../../../../src/services/queues/delivery/due-times.ts'
 import { seedFromEnv } from '../../../support/seed.ts'

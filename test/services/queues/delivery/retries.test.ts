@@ -1,6 +1,6 @@
 /** Packed retries, in a delivery window and in its stored state, against a model with one entry for each job. */
 import { expect, it } from 'vitest'
-import { PackedRetries, RETRIES_MAX } from '../../../../src/bytes/packed-retries.ts'
+import { PackedRetries, RETRIES_MAX } from '../../../../src/queue-model/packed-retries.ts'
 import { ZERO_UUID } from '../../../../src/bytes/uuid.ts'
 import { Prng } from '../../../../src/env/sim/prng.ts'
 import { findLimitNotes } from '../../../../src/health/queue-limit-notes.ts'
@@ -11,7 +11,7 @@ import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
 } from '../../../../src/services/groups/state/records/coordinator-record.ts'
-import { RecordState, spanOf } from '../../../../src/services/groups/state/share/record-ranges.ts'
+import { RecordState, spanOf } from '../../../../src/queue-model/record-ranges.ts'
 import { ShareGroup } from '../../../../src/services/groups/state/share/share-group.ts'
 import { DeliveryWindow } from '../../../../src/services/queues/delivery/delivery-window.ts'
 import { packRetries } from '../../../support/pack-retries.ts'

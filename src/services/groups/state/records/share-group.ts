@@ -71,7 +71,7 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
   resetEpoch: int32({ tag: OWN_TAG_FIRST, fallback: -1 }), // for a state without an owner: the leader epoch in which it was reset
   counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST + 1 }),
   keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 2 }),
-  marks: bytes({ tag: OWN_TAG_FIRST + 3 }), // run-length encoded cancelled offsets, used in snapshots instead of cancelled ranges; see src/bytes/offset-runs.ts
+  marks: bytes({ tag: OWN_TAG_FIRST + 3 }), // run-length encoded cancelled offsets, used in snapshots instead of cancelled ranges; see src/queue-model/offset-runs.ts
   // In a snapshot: the ShareRetries records that hold its packed retries, the CRC-32C of their joined bytes, and their offsets.
   retries: struct(
     { firstPart: int16(), partCount: int16(), checksum: int32(), startOffset: int64(), endOffset: int64() },
@@ -87,5 +87,5 @@ export const ShareRetriesKey = message('ShareRetriesKey', VERSION_0, {
   part: int16(),
 })
 
-/** A part of the bytes of src/bytes/packed-retries.ts. It has no effect until a snapshot refers to it. */
+/** A part of the bytes of src/queue-model/packed-retries.ts. It has no effect until a snapshot refers to it. */
 export const ShareRetriesValue = message('ShareRetriesValue', VERSION_0, { bytes: bytes() })

@@ -18,12 +18,12 @@ import type { RequestOf, ResponseInputOf } from '../../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../../protocol/errors.ts'
 import type { GroupContext } from '../group-context.ts'
 import { CoordinatorFailure } from '../../../../coordinator/shard-context.ts'
-import { RecordState, type RecordRange } from './record-ranges.ts'
+import { RecordState, type RecordRange } from '../../../../queue-model/record-ranges.ts'
 import { ShareGroup, type ShareRecord } from './share-group.ts'
 import type { ShareGroups } from './share-groups.ts'
 import { NO_EPOCH, NO_OFFSET, type StoredState } from './stored-state.ts'
 import { isHeldBy } from './held-topics.ts'
-import { largerCounts } from './stored-types.ts'
+import { largerCounts } from '../../../../queue-model/stored-types.ts'
 
 type OffsetsQuery = RequestOf<'DescribeShareGroupOffsets'>['groups'][number]
 type AlterResult = ResponseInputOf<'AlterShareGroupOffsets'>['responses'][number]['partitions'][number]

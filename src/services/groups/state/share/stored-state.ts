@@ -12,34 +12,34 @@ import { REACHED_LIMITS } from '../../../../protocol/messages/share-state.ts'
 import { joinBytes } from '../../../../bytes/join-bytes.ts'
 import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import { crc32c } from '../../../../bytes/crc32c.ts'
-import { PackedRetries } from '../../../../bytes/packed-retries.ts'
+import { PackedRetries } from '../../../../queue-model/packed-retries.ts'
 import { minOf } from '../../../../base/arrays.ts'
-import { OffsetRuns, type OffsetSpan } from '../../../../bytes/offset-runs.ts'
+import { OffsetRuns, type OffsetSpan } from '../../../../queue-model/offset-runs.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
 import {
   moveBounds,
   moveMarks,
   moveSpans,
-  NO_MARKS,
   retriesOf,
   type QueueDelivery,
 } from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import {
+  NO_MARKS,
   gapsOf,
   isReplaced,
   plainRange,
   RecordRanges,
   RecordState,
   withStorableReasons,
-} from './record-ranges.ts'
+} from '../../../../queue-model/record-ranges.ts'
 import {
   NO_CANCELLATIONS,
   NO_COUNTS,
   NOTHING_BLOCKED,
   type DelaySpan,
   type JobCounts,
-} from './stored-types.ts'
+} from '../../../../queue-model/stored-types.ts'
 
 export type StateRecord = CoordinatorRecordOf<'ShareState' | 'ShareRetries'>
 export type StateValue = CoordinatorValueOf<'ShareState'>

@@ -1,7 +1,7 @@
 /** The parts that hold packed retries, when the coordinator's log rejects or loses one. */
 import { expect, it } from 'vitest'
 import { silentLogger } from '../../../../../src/env/index.ts'
-import { NO_MARKS } from '../../../../../src/protocol/messages/queue-delivery.ts'
+import { NO_MARKS } from '../../../../../src/queue-model/record-ranges.ts'
 import { packRetries } from '../../../../support/pack-retries.ts'
 import { TestShard } from '../test-shard.ts'
 import { idOf } from '../topics-image.ts'

@@ -6,11 +6,7 @@ import {
   encodeCoordinatorRecord,
 } from '../../../../../src/services/groups/state/records/coordinator-record.ts'
 import { DeliveryWindow } from '../../../../../src/services/queues/delivery/delivery-window.ts'
-import {
-  plainRange,
-  RecordRanges,
-  RecordState,
-} from '../../../../../src/services/groups/state/share/record-ranges.ts'
+import { plainRange, RecordRanges, RecordState } from '../../../../../src/queue-model/record-ranges.ts'
 import { assignShares } from '../../../../../src/services/groups/state/share/share-assignor.ts'
 import { StoredState } from '../../../../../src/services/groups/state/share/stored-state.ts'
 import { Prng } from '../../../../../src/env/sim/prng.ts'

@@ -3,11 +3,7 @@ import { expect, it } from 'vitest'
 import { acknowledgementBatches } from '../../../../../src/client/queue/lease-table.ts'
 import { RecordLease } from '../../../../../src/client/queue/record-lease.ts'
 import { RejectError } from '../../../../../src/index.ts'
-import {
-  plainRange,
-  RecordRanges,
-  RecordState,
-} from '../../../../../src/services/groups/state/share/record-ranges.ts'
+import { plainRange, RecordRanges, RecordState } from '../../../../../src/queue-model/record-ranges.ts'
 import { FailureStacks } from '../../../../../src/services/queues/partition/failure-stacks.ts'
 import { QueueWorld } from '../../../support/queue-world.ts'
 

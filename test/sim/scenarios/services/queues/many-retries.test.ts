@@ -1,5 +1,5 @@
 /** More jobs wait for a retry than a snapshot's ranges can hold. */
-import { PackedRetries } from '../../../../../src/bytes/packed-retries.ts'
+import { PackedRetries } from '../../../../../src/queue-model/packed-retries.ts'
 import { expect, it, vi } from 'vitest'
 import { writeQueuePositions } from '../../../../../src/client/admin/admin-queues.ts'
 import { Admin } from '../../../../../src/client/admin/admin.ts'

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { Prng } from '../../../../../src/env/sim/prng.ts'
 import { findQueueNotes } from '../../../../../src/health/queue-findings.ts'
 import { text } from '../../../../../src/index.ts'
-import { CANCELLED_STATE } from '../../../../../src/protocol/messages/queue-delivery.ts'
+import { RecordState } from '../../../../../src/queue-model/record-ranges.ts'
 import { queueKind } from '../../../../../src/transfer/state/positions.ts'
 import { seedFromEnv } from '../../../../support/seed.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
@@ -40,7 +40,7 @@ describe('cancelling', () => {
       const { version, groups } = world.backup.manifest
       const { marks, ranges } = groups.find(({ groupId }) => groupId === 'q').offsets[0].delivery
       expect([version, marks.length > 0]).toEqual([6, true])
-      expect(ranges.filter(({ state }) => state === CANCELLED_STATE)).toEqual([])
+      expect(ranges.filter(({ state }) => state === RecordState.CANCELLED)).toEqual([])
       await world.leap(DAY_MS + 20_000)
       expect(sorted(await world.work(8000, { concurrency: 200 }))).toEqual(
         range(2400)

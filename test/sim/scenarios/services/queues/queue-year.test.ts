@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { BackupClient } from '../../../../../src/client/backup/backup-client.ts'
 import { Prng } from '../../../../../src/env/sim/prng.ts'
 import { DEDUPLICATION_ID_HEADER, RejectError, text } from '../../../../../src/index.ts'
-import { CANCELLED_STATE } from '../../../../../src/protocol/messages/queue-delivery.ts'
+import { RecordState } from '../../../../../src/queue-model/record-ranges.ts'
 import { IdTable } from '../../../../../src/services/deduplication/id-table.ts'
 import { JobNames } from '../../../../../src/services/queues/partition/job-names.ts'
 import { seedFromEnv } from '../../../../support/seed.ts'
@@ -183,7 +183,7 @@ async function measure(world) {
     partitions.reduce((sum, { topic, sizeBytes }) => sum + (isCounted(topic) ? sizeBytes : 0), 0)
   return {
     rangeCount: ranges.length + spans.length,
-    markCount: ranges.filter(({ state }) => state === CANCELLED_STATE).length,
+    markCount: ranges.filter(({ state }) => state === RecordState.CANCELLED).length,
     groupCount: (await world.run(admin.listGroups())).length,
     jobBytes: bytesOf((topic) => topic === 'q' || topic === 'q-priority-urgent'),
     outcomeBytes: bytesOf((topic) => topic === 'q-outcomes'),

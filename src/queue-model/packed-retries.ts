@@ -11,7 +11,7 @@
  * Invariant: pages are ascending and disjoint, and unless there is only one, each has at least `PAGE_COUNT.min` retries.
  */
 import { replaceRange } from '../base/arrays.ts'
-import { joinBytes } from './join-bytes.ts'
+import { joinBytes } from '../bytes/join-bytes.ts'
 import type { OffsetSpan } from './offset-runs.ts'
 
 export interface Retry {

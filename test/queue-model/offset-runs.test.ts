@@ -1,7 +1,7 @@
 /** The set that holds the marks of cancelled records, and its packed form. */
 import { expect, it } from 'vitest'
 import { Prng } from '../../src/env/sim/prng.ts'
-import { OffsetRuns } from '../../src/bytes/offset-runs.ts'
+import { OffsetRuns } from '../../src/queue-model/offset-runs.ts'
 import { seedFromEnv } from '../support/seed.ts'
 
 const ALL = { startOffset: 0, endOffset: Infinity }

@@ -8,10 +8,11 @@
  *
  * Data plane: a change costs a binary search and one splice.
  */
-import { PackedRetries, type Retry } from '../../../../bytes/packed-retries.ts'
-import { replaceRange } from '../../../../base/arrays.ts'
-import { OffsetRuns, type OffsetSpan } from '../../../../bytes/offset-runs.ts'
-import { CANCELLED_STATE, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
+import { PackedRetries, type Retry } from './packed-retries.ts'
+import { replaceRange } from '../base/arrays.ts'
+import { OffsetRuns, type OffsetSpan } from './offset-runs.ts'
+
+export const NO_MARKS = new Uint8Array()
 
 /** The delivery states of a record. The numbers are part of the stored format. */
 export const RecordState = {
@@ -27,9 +28,9 @@ export const RecordState = {
   FINISHED: 5,
   /**
    * Cancelled. Used instead of `FINISHED` where a finished record would look like a waiting one: inside a delay span, or at an
-   * offset that delivery has not reached yet.
+   * offset that delivery has not reached yet. Such a range may lie beyond `nextOffset`.
    */
-  CANCELLED: CANCELLED_STATE,
+  CANCELLED: 7,
   /** In retry backoff, and kept among the packed retries. `dueMs` is on the wall clock.  */
   PACKED: 8,
 } as const
