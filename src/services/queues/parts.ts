@@ -3,14 +3,16 @@ import { slotsPerUser } from '../../broker/authorization/restricted-user.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { ChargedStateKind } from '../../broker/limits/state-accounts.ts'
 import type { GroupServices } from '../groups/parts.ts'
-import type { OutcomeIndex } from './outcome-index.ts'
-import type { ShareCoordination } from './share-coordination.ts'
+import type { OutcomeIndex } from './leader/outcome-index.ts'
+import type { ShareCoordination } from './leader/share-coordination.ts'
+import type { QueueCoordinator } from './coordinator/queue-coordinator.ts'
 
 /** The estimated memory of a loaded share partition, excluding its record ranges. */
 const SHARE_PARTITION_BYTES = 4096
 
 export interface QueueParts {
   readonly shares: ShareCoordination
+  readonly queueCoordinator: QueueCoordinator
   readonly outcomes: OutcomeIndex
   /** Share sessions are keyed by `shareSessionKey`, and share partitions by group ID. */
   readonly queueKinds: Readonly<Record<'shareSession' | 'sharePartitions', ChargedStateKind<string>>>

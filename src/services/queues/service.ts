@@ -3,32 +3,29 @@
  *
  * @see docs/development/share-design.md
  */
-import { FIND_DELAYED } from './unread-delays.ts'
+import { FIND_DELAYED } from './backlog/unread-delays.ts'
 import { SAMPLE_TIMEOUT_MS } from '../../broker/http/scrape-sampler.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import type { GroupParts } from '../groups/parts.ts'
-import { NamedAppends } from './named-appends.ts'
-import { COUNT_NAMES, findFixedTopics } from './fixed-topics.ts'
-import { FIND_READY, findReadyAges } from './oldest-ready.ts'
+import { NamedAppends } from './leader/named-appends.ts'
+import { COUNT_NAMES, findFixedTopics } from './topics/fixed-topics.ts'
+import { FIND_READY } from './backlog/oldest-ready.ts'
 import type { SharePosition } from '../groups/group-metrics.ts'
 import type { StoredState } from '../groups/state/share/stored-state.ts'
-import { OutcomeIndex } from './outcome-index.ts'
+import { OutcomeIndex } from './leader/outcome-index.ts'
 import { queueStateKinds, type QueueParts } from './parts.ts'
-import { QueueHolds } from './queue-holds.ts'
-import { releaseHolds } from './release-holds.ts'
+import { QueueHolds } from './topics/queue-holds.ts'
+import { releaseHolds } from './topics/release-holds.ts'
 import { shareApis } from './requests/share-apis.ts'
-import {
-  DESCRIBE_QUEUE,
-  FIND_TRUNCATION,
-  OPEN_STATE,
-  TAKE_PERMITS,
-  WRITE_DEAD_LETTERS,
-  WRITE_STATE,
-} from './share-calls.ts'
-import { ShareCoordination } from './share-coordination.ts'
-import { activityFamilies, shareFamilies } from './share-metrics.ts'
+import { DESCRIBE_QUEUE, OPEN_STATE, TAKE_PERMITS, WRITE_STATE } from './coordinator/coordinator-calls.ts'
+import { ShareCoordination } from './leader/share-coordination.ts'
+import { activityFamilies, shareFamilies } from './coordinator/share-metrics.ts'
+import { FIND_TRUNCATION } from './coordinator/leader-links.ts'
+import { QueueCoordinator } from './coordinator/queue-coordinator.ts'
+import { findReadyAges } from './coordinator/ready-ages.ts'
+import { WRITE_DEAD_LETTERS } from './leader/share-links.ts'
 
 export const queueService: ServiceDefinition<
   QueueParts & Pick<ServicePorts, 'findFixedTopics' | 'jobNames'>,
@@ -53,6 +50,7 @@ export const queueService: ServiceDefinition<
   create(env, node) {
     const { groups } = node
     const shares = new ShareCoordination(env, node, env.monitor?.heapLimitBytes)
+    const queueCoordinator = new QueueCoordinator(env.clock, node, (groupId) => shares.configOf(groupId))
     const outcomes = new OutcomeIndex(env.clock, env.random)
     const queueKinds = queueStateKinds(node.config, shares)
     node.retention.holds.add(new QueueHolds(env.clock, node))
@@ -64,6 +62,7 @@ export const queueService: ServiceDefinition<
     return {
       parts: {
         shares,
+        queueCoordinator,
         outcomes,
         queueKinds,
         jobNames: new NamedAppends(env.clock, node.partitions, shares),
@@ -73,7 +72,7 @@ export const queueService: ServiceDefinition<
       stateKinds: Object.values(queueKinds),
       async sample() {
         const states = places().map(({ state }) => state)
-        ages = await findReadyAges({ clock: env.clock, image: node.image, shares }, states)
+        ages = await findReadyAges({ clock: env.clock, image: node.image, queueCoordinator }, states)
         sampledMs = env.clock.monotonicMs()
       },
       metrics(findEnd) {
@@ -82,12 +81,13 @@ export const queueService: ServiceDefinition<
         if (env.clock.monotonicMs() - sampledMs > 2 * SAMPLE_TIMEOUT_MS) ages.clear()
         return [
           ...shareFamilies(reported, findEnd, env.clock.wallTimeMs()),
-          ...activityFamilies(reported, shares, ages),
+          ...activityFamilies(reported, queueCoordinator, ages),
         ]
       },
       drain: () => shares.sessions.keepLocks(),
       close() {
         shares.close()
+        queueCoordinator.close()
         outcomes.close()
       },
     }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { JobWatches } from '../../../src/services/queues/job-watches.ts'
+import { JobWatches } from '../../../src/services/queues/partition/job-watches.ts'
 
 const CONNECTION = { isEnding: false, watchEnd() {}, unwatchEnd() {} }
 const PARTITION = {}

@@ -7,7 +7,7 @@
 import { Alarm } from '../../../base/alarm.ts'
 import type { Clock, Random } from '../../../env/index.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
-import type { PermitRequest } from '../rate-schedule.ts'
+import type { PermitRequest } from '../delivery/rate-schedule.ts'
 
 /** How long permits stay valid, in ms: long enough for a worker to fetch, but too short to save up a burst. */
 const PERMIT_MS = 500

@@ -11,7 +11,7 @@ import { NO_JOB } from '../../../protocol/messages/queue-jobs.ts'
 import { outcomeTopic } from '../../../queue-model/queue-topics.ts'
 import { isOlderJob, OUTCOME_PARTITION, parseOutcome } from '../../../records/job-outcomes.ts'
 import type { RecordView } from '../../../records/record-reader.ts'
-import type { Candidates } from '../outcome-index.ts'
+import type { Candidates } from '../leader/outcome-index.ts'
 import type { QueueServices } from '../parts.ts'
 import { COORDINATOR_WAIT_MS } from '../partition/state-writer.ts'
 

@@ -1,7 +1,7 @@
 /** Which partitions of a share session a fetch may take records from, in a queue with priorities. */
 import { priorityOfTopic } from '../../../queue-model/queue-topics.ts'
 import type { SharePartition } from '../partition/share-partition.ts'
-import type { SessionPartition } from '../share-sessions.ts'
+import type { SessionPartition } from '../leader/share-sessions.ts'
 import type { ShareCall } from './share-acknowledge.ts'
 
 /** How long a partition holds back lower priorities while it is unavailable, and while it searches its log, in ms. */

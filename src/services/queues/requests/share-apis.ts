@@ -20,9 +20,9 @@ import {
   handleShareGroupDescribe,
   handleShareGroupHeartbeat,
   shareGroupFailures,
-} from '../share-group-requests.ts'
+} from '../coordinator/share-group-requests.ts'
 import { shareRules } from './share-rules.ts'
-import { CLOSE_EPOCH, OPEN_EPOCH, shareSessionKey } from '../share-sessions.ts'
+import { CLOSE_EPOCH, OPEN_EPOCH, shareSessionKey } from '../leader/share-sessions.ts'
 import { outcomeOf } from '../../../controller/operation.ts'
 import type { QueueServices } from '../parts.ts'
 import { BY_REQUEST, BY_STATE, CALL_BYTES, type RetainedItem } from '../../../broker/handlers/api-limits.ts'

@@ -21,7 +21,7 @@ import type { Partition } from '../../../replication/partition.ts'
 import type { RequestContext } from '../../../broker/services.ts'
 import type { AcquireRequest, Acquisition } from '../partition/acquisition.ts'
 import { byPriority, holdsBack } from './priorities.ts'
-import type { Loaded } from '../share-coordination.ts'
+import type { Loaded } from '../leader/share-coordination.ts'
 import { SharePartition } from '../partition/share-partition.ts'
 import {
   CLOSE_EPOCH,
@@ -30,7 +30,7 @@ import {
   SESSION_PARTITIONS_MAX,
   type SessionPartition,
   type ShareSession,
-} from '../share-sessions.ts'
+} from '../leader/share-sessions.ts'
 import { responseBudgetAvailable } from '../../../broker/handlers/records/fetch.ts'
 import { LeaderHints } from '../../../broker/handlers/records/leader-hints.ts'
 import {

@@ -3,7 +3,7 @@ import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ResponseInputOf } from '../../../protocol/apis.ts'
 import { GROUP_OPERATIONS } from '../../../broker/handlers/authorized-operations.ts'
 import type { ShareApi } from './share-apis.ts'
-import { shareGroupFailures } from '../share-group-requests.ts'
+import { shareGroupFailures } from '../coordinator/share-group-requests.ts'
 import {
   checkSubscription,
   failPartitions,

@@ -104,7 +104,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'silent-coordinator-holds-nothing',
-    file: 'src/services/queues/queue-holds.ts',
+    file: 'src/services/queues/topics/queue-holds.ts',
     find: 'startOffset ?? 0',
     replace: 'startOffset ?? Infinity',
     what: 'a queue whose coordinator is down counts as finished',

@@ -21,7 +21,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'duplicate-name-unconfirmed',
-    file: 'src/services/queues/named-appends.ts',
+    file: 'src/services/queues/leader/named-appends.ts',
     find: ', confirm: () => areCurrent(sources)',
     replace: '',
     what: 'a duplicate is reported from a state that may be stale',
@@ -231,7 +231,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'outcome-index-keeps-deleted',
-    file: 'src/services/queues/outcome-index.ts',
+    file: 'src/services/queues/leader/outcome-index.ts',
     find: 'index.table.expire({ offset: partition.startOffset, timestamp: -Infinity })',
     replace: '',
     what: 'the index keeps the outcomes that retention has deleted',
@@ -261,7 +261,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'keep-replaces',
-    file: 'src/services/queues/named-appends.ts',
+    file: 'src/services/queues/leader/named-appends.ts',
     find: 'if (holder !== null && !isReplacement) duplicates.push([index, holder])',
     replace: 'if (false) duplicates.push([index, holder])',
     what: 'an add that should keep the job of its name replaces it',

@@ -180,7 +180,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'rate-limit-per-partition',
-    file: 'src/services/queues/share-coordination.ts',
+    file: 'src/services/queues/coordinator/queue-coordinator.ts',
     find: 'this.#schedules.get(group) ?? new RateSchedule()',
     replace: 'new RateSchedule()',
     what: 'the coordinator forgets the turns that it has granted',

@@ -1,7 +1,7 @@
 /** The limits of names and outcomes: memory, marks and a full disk. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { PACKED_MARKS_MAX } from '../../../../../src/queue-model/record-ranges.ts'
-import { OutcomeIndex } from '../../../../../src/services/queues/outcome-index.ts'
+import { OutcomeIndex } from '../../../../../src/services/queues/leader/outcome-index.ts'
 import { queueService } from '../../../../../src/services/queues/service.ts'
 import { DAY_MS, QueueWorld } from '../../../support/queue-world.ts'
 

@@ -2,13 +2,13 @@
  * Tells retention where the unfinished jobs of the queues in a topic's `retention.share.groups` begin. It asks their coordinators, so it
  * needs no worker and no state on the leader. Control plane.
  */
-import type { Hold, HoldSource } from '../../broker/retention-port.ts'
-import type { NodeParts } from '../../broker/service.ts'
-import type { Clock } from '../../env/index.ts'
-import type { GroupCoordination } from '../groups/group-coordination.ts'
-import type { TopicConfig } from '../../metadata/topic-config.ts'
-import type { Partition } from '../../replication/partition.ts'
-import { DESCRIBE_QUEUE } from './share-calls.ts'
+import type { Hold, HoldSource } from '../../../broker/retention-port.ts'
+import type { NodeParts } from '../../../broker/service.ts'
+import type { Clock } from '../../../env/index.ts'
+import type { GroupCoordination } from '../../groups/group-coordination.ts'
+import type { TopicConfig } from '../../../metadata/topic-config.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import { DESCRIBE_QUEUE } from '../coordinator/coordinator-calls.ts'
 
 const TIMEOUT_MS = 2000
 /** The pause after a failed request. Otherwise each partition would delay the retention of other topics by a timeout. */

@@ -2,10 +2,10 @@
  * Removes a deleted queue from `retention.share.groups`. Only an explicit deletion triggers this, because a queue that is merely
  * missing may be about to be restored. Control plane.
  */
-import type { NodeParts } from '../../broker/service.ts'
-import { TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
-import { SUBTRACT_OPERATION } from '../../metadata/config-codes.ts'
-import { isHeldBy, RETAINING_GROUPS } from '../groups/state/share/held-topics.ts'
+import type { NodeParts } from '../../../broker/service.ts'
+import { TOPIC_RESOURCE } from '../../../metadata/cluster-image.ts'
+import { SUBTRACT_OPERATION } from '../../../metadata/config-codes.ts'
+import { isHeldBy, RETAINING_GROUPS } from '../../groups/state/share/held-topics.ts'
 
 const TIMEOUT_MS = 5000
 

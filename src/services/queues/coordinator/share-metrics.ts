@@ -2,15 +2,15 @@
  * Metrics of the share groups that this broker coordinates. They come from the stored state, so they are there even when no
  * consumer is running. The caller bounds the series.
  */
-import type { SharePosition } from '../groups/group-metrics.ts'
-import { RecordState, sizeOf } from '../../queue-model/record-ranges.ts'
-import { groupBy } from '../../base/group-by.ts'
-import { histogramSamples, labelsOf, type MetricFamily } from '../../base/metric-family.ts'
-import { JOB_BOUNDS_MS } from '../../protocol/messages/share-state.ts'
-import type { StoredState } from '../groups/state/share/stored-state.ts'
-import { emptyReport } from './partition/attempts.ts'
+import type { SharePosition } from '../../groups/group-metrics.ts'
+import { RecordState, sizeOf } from '../../../queue-model/record-ranges.ts'
+import { groupBy } from '../../../base/group-by.ts'
+import { histogramSamples, labelsOf, type MetricFamily } from '../../../base/metric-family.ts'
+import { JOB_BOUNDS_MS } from '../../../protocol/messages/share-state.ts'
+import type { StoredState } from '../../groups/state/share/stored-state.ts'
+import { emptyReport } from '../partition/attempts.ts'
 import { addReport } from './queue-activity.ts'
-import type { ShareCoordination } from './share-coordination.ts'
+import type { QueueCoordinator } from './queue-coordinator.ts'
 
 /** The most pairs of group and topic that get histograms, which take 30 samples together. */
 const HISTOGRAMS_MAX = 1000
@@ -102,7 +102,7 @@ export function shareFamilies(
 /** The metrics of attempts. They are summed over the partitions of a topic, to bound the series. @param ages - From `findReadyAges`. */
 export function activityFamilies(
   places: readonly SharePosition[],
-  shares: ShareCoordination,
+  coordinator: QueueCoordinator,
   ages: ReadonlyMap<StoredState, number>,
 ): MetricFamily[] {
   const topics = Array.from(
@@ -111,7 +111,7 @@ export function activityFamilies(
       const totals = emptyReport()
       let ageMs = 0
       for (const { state } of some) {
-        addReport(totals, shares.activityOf(state).totals)
+        addReport(totals, coordinator.activityOf(state).totals)
         ageMs = Math.max(ageMs, ages.get(state) ?? 0)
       }
       const isKnown = ageMs > 0 || some.every(({ state }) => ages.has(state))
@@ -166,7 +166,7 @@ export function activityFamilies(
       ({ age }) => age,
     ),
     family('millrace_share_paused', '1 if the share group is paused.', ({ labels }) =>
-      Number(shares.configOf(labels.consumergroup).isPaused),
+      Number(coordinator.configOf(labels.consumergroup).isPaused),
     ),
   ]
 }

@@ -5,11 +5,11 @@
  * if the member asked for one. The connection of a
  * forwarded session is on another broker, so such a session ends after a time without requests.
  */
-import type { RequestContext } from '../../broker/services.ts'
-import { DeadlineQueue } from '../../coordinator/deadline-queue.ts'
-import type { ShareFailure } from './delivery/acknowledgements.ts'
-import type { Clock } from '../../env/index.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import type { RequestContext } from '../../../broker/services.ts'
+import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
+import type { ShareFailure } from '../delivery/acknowledgements.ts'
+import type { Clock } from '../../../env/index.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
 
 export const OPEN_EPOCH = 0
 export const CLOSE_EPOCH = -1

@@ -5,7 +5,7 @@
  *
  * Nothing is stored, so after a failover each partition may get one extra turn. Synchronous.
  */
-import type { ShareConfig } from '../../metadata/config-share.ts'
+import type { ShareConfig } from '../../../metadata/config-share.ts'
 
 /**
  * The default length of a turn (a time slot for which a partition leader gets rate limit permits), in ms. A turn carries the

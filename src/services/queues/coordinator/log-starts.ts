@@ -3,19 +3,19 @@
  * while it has the share partition loaded; with this, they are also reported while no worker runs. It changes no delivery state.
  * Control plane.
  */
-import { groupBy } from '../../base/group-by.ts'
-import { EARLIEST } from '../../broker/calls/leader-offsets.ts'
-import type { Cancel, Clock } from '../../env/index.ts'
-import type { SharePosition } from '../groups/group-metrics.ts'
-import { NO_OFFSET, type StoredState } from '../groups/state/share/stored-state.ts'
-import type { ShareLinks } from './share-links.ts'
+import { groupBy } from '../../../base/group-by.ts'
+import { EARLIEST } from '../../../broker/calls/leader-offsets.ts'
+import type { Cancel, Clock } from '../../../env/index.ts'
+import type { SharePosition } from '../../groups/group-metrics.ts'
+import { NO_OFFSET, type StoredState } from '../../groups/state/share/stored-state.ts'
+import type { LeaderLinks } from './leader-links.ts'
 
 /** The refresh interval, in ms, which is how far the metrics can lag behind retention. */
 const INTERVAL_MS = 30_000
 
 export interface LogStartPorts {
   readonly clock: Clock
-  readonly links: ShareLinks
+  readonly links: LeaderLinks
   readonly places: () => Iterable<SharePosition>
   readonly onDefect: (error: Error) => void
 }

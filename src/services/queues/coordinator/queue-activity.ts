@@ -2,7 +2,7 @@
  * What a coordinator has seen of one share partition: its attempts, and since when its records are ready. Nothing here is stored.
  * It survives a change of the partition's leader, and starts from zero when the group's coordinator moves.
  */
-import type { RequestOf } from '../../protocol/apis.ts'
+import type { RequestOf } from '../../../protocol/apis.ts'
 import {
   gapsOf,
   hasStarted,
@@ -10,9 +10,9 @@ import {
   RecordRanges,
   RecordState,
   type OffsetSpan,
-} from '../../queue-model/record-ranges.ts'
-import type { StoredState } from '../groups/state/share/stored-state.ts'
-import { emptyReport, type AttemptReport } from './partition/attempts.ts'
+} from '../../../queue-model/record-ranges.ts'
+import type { StoredState } from '../../groups/state/share/stored-state.ts'
+import { emptyReport, type AttemptReport } from '../partition/attempts.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, FINISHED, PACKED } = RecordState
 /** The most ranges whose times are kept. Further retries count as ready from `sinceMs` on. */

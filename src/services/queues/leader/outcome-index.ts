@@ -4,17 +4,17 @@
  *
  * Invariant: a matching fingerprint is never enough. Each candidate is read from the log, and its key is compared.
  */
-import { sleep, within } from '../../base/wait.ts'
-import { decodeUtf8Anew } from '../../bytes/utf8.ts'
-import type { Clock, Random } from '../../env/index.ts'
-import { CodecSet } from '../../records/compression/codec-set.ts'
-import { PROGRESS_HEADER } from '../../records/job-outcomes.ts'
-import { RecordError } from '../../records/record-error.ts'
-import { decodeRecords, type RecordView } from '../../records/record-reader.ts'
-import type { Partition } from '../../replication/partition.ts'
-import { Fingerprints } from '../deduplication/fingerprints.ts'
-import { IdTable } from '../deduplication/id-table.ts'
-import { batchesOf, hasRecordsToDeliver, loadCodecs } from './partition/acquisition.ts'
+import { sleep, within } from '../../../base/wait.ts'
+import { decodeUtf8Anew } from '../../../bytes/utf8.ts'
+import type { Clock, Random } from '../../../env/index.ts'
+import { CodecSet } from '../../../records/compression/codec-set.ts'
+import { PROGRESS_HEADER } from '../../../records/job-outcomes.ts'
+import { RecordError } from '../../../records/record-error.ts'
+import { decodeRecords, type RecordView } from '../../../records/record-reader.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import { Fingerprints } from '../../deduplication/fingerprints.ts'
+import { IdTable } from '../../deduplication/id-table.ts'
+import { batchesOf, hasRecordsToDeliver, loadCodecs } from '../partition/acquisition.ts'
 
 /**
  * The memory limit for the indexes of all outcome topics on a broker, outside the JavaScript heap: 8.4 million records. Beyond

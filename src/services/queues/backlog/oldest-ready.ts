@@ -1,19 +1,17 @@
 /**
- * Finds how long the oldest ready record of a share partition has waited. The coordinator knows that for retries and delays. For
- * other records it has the partition's leader read the log, so no worker is needed, and no delivery state changes. Control plane.
+ * Reads a backlog on its leader, to find the record that is ready first. No worker is needed, and no delivery state changes. Control
+ * plane.
  */
-import { groupBy } from '../../base/group-by.ts'
-import type { PeerCall } from '../../broker/calls/peer-call.ts'
-import { storageErrorOf } from '../../broker/storage-error.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
-import { CodecSet } from '../../records/compression/codec-set.ts'
-import { RecordError } from '../../records/record-error.ts'
-import { findSpan, indexAfter } from '../../queue-model/record-ranges.ts'
-import { NO_OFFSET, type StoredState } from '../groups/state/share/stored-state.ts'
-import { batchesOf, hasRecordsToDeliver, loadCodecs } from './partition/acquisition.ts'
-import { IndexedBatch } from './partition/indexed-batch.ts'
-import { visibleEndOffset } from './partition/share-partition.ts'
-import type { QueueServices } from './parts.ts'
+import type { PeerCall } from '../../../broker/calls/peer-call.ts'
+import { storageErrorOf } from '../../../broker/storage-error.ts'
+import type { RequestOf, ResponseOf } from '../../../protocol/apis.ts'
+import { CodecSet } from '../../../records/compression/codec-set.ts'
+import { RecordError } from '../../../records/record-error.ts'
+import { findSpan, indexAfter } from '../../../queue-model/record-ranges.ts'
+import { batchesOf, hasRecordsToDeliver, loadCodecs } from '../partition/acquisition.ts'
+import { IndexedBatch } from '../partition/indexed-batch.ts'
+import { visibleEndOffset } from '../partition/share-partition.ts'
+import type { BacklogServices } from './backlog-services.ts'
 
 type Query = RequestOf<'FindReady'>['partitions'][number]
 type Found = ResponseOf<'FindReady'>['partitions'][number]
@@ -22,10 +20,8 @@ type Found = ResponseOf<'FindReady'>['partitions'][number]
 const READ_BYTES = { first: 4096, next: 262_144, partition: 4 * 2 ** 20 }
 /** How long a leader starts further reads for one call, in ms. */
 const SEARCH_MS = 500
-/** The most offset ranges in one call. Each partition gets at least one. */
-const SPANS_MAX = 10_000
 
-export const FIND_READY: PeerCall<'FindReady', QueueServices> = {
+export const FIND_READY: PeerCall<'FindReady', BacklogServices> = {
   api: 'FindReady',
   connection: 'offsets',
   timeoutMs: 2000,
@@ -38,59 +34,9 @@ export const FIND_READY: PeerCall<'FindReady', QueueServices> = {
   },
 }
 
-/** @returns The ages in ms, which are 0 if no record is ready. A state whose age is unknown is left out. */
-export async function findReadyAges(
-  { clock, image, shares }: Pick<QueueServices, 'clock' | 'image' | 'shares'>,
-  states: readonly StoredState[],
-): Promise<Map<StoredState, number>> {
-  const spanCount = Math.ceil(SPANS_MAX / states.length)
-  const searches = states.flatMap((state) => {
-    const { head, logStartOffset, key } = state
-    const topic = image().topicsById.get(key.topicId)
-    if (topic === undefined || head.nextOffset === NO_OFFSET) return []
-    const activity = shares.activityOf(state)
-    if (activity.scan?.head !== head || activity.scan.logStartOffset !== logStartOffset)
-      activity.scan = { head, logStartOffset, nextOffset: 0, readyMs: Infinity, isFinal: false }
-    const { scan } = activity
-    const { readyMs, spans } = activity.findReady(state)
-    const first = indexAfter(spans, scan.nextOffset)
-    const query = {
-      groupId: key.groupId,
-      topicName: topic.name,
-      partition: key.partition,
-      fromOffset: scan.nextOffset,
-      unreadOffset: head.nextOffset,
-      readyMs: scan.readyMs,
-      spans: spans.slice(first, first + spanCount),
-    }
-    const leaderId = topic.partitions[key.partition]?.leader ?? null
-    return { state, scan, readyMs, query, leaderId, isComplete: scan.isFinal }
-  })
-  const open = searches.filter(({ isComplete }) => !isComplete)
-  await Promise.all(
-    Array.from(
-      groupBy(open, ({ leaderId }) => leaderId),
-      async ([leaderId, some]) => {
-        const results = await shares.links.findReady(leaderId, { partitions: some.map(({ query }) => query) })
-        for (const [index, { isAtEnd, ...progress }] of results.entries()) {
-          const one = some[index]!
-          if (progress.nextOffset >= one.scan.nextOffset) Object.assign(one.scan, progress)
-          one.isComplete = isAtEnd || progress.isFinal
-        }
-      },
-    ),
-  )
-  const ages = new Map<StoredState, number>()
-  for (const { state, scan, readyMs, isComplete } of searches) {
-    const ageMs = Math.max(0, Math.floor(clock.wallTimeMs() - Math.min(readyMs, scan.readyMs)))
-    if (isComplete || ageMs > 0) ages.set(state, ageMs)
-  }
-  return ages
-}
-
 /** Reads records in the order of their offsets, until one was added after the earliest time found. */
 async function search(
-  { clock, logger, partitions, shares }: QueueServices,
+  { clock, logger, partitions, shares }: BacklogServices,
   { groupId, topicName, partition: index, fromOffset, unreadOffset, readyMs, spans }: Query,
   endMs: number,
 ): Promise<Found> {

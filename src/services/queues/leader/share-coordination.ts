@@ -2,36 +2,32 @@
  * Share groups on this broker as a partition leader: its share sessions, and the share partitions that it has loaded from their
  * coordinators. A share partition is loaded by the first request that needs it.
  */
-import { GROUP_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
-import type { NodeParts } from '../../broker/service.ts'
-import type { GroupCoordination } from '../groups/group-coordination.ts'
-import { DESCRIBE_QUEUE, OPEN_STATE } from './share-calls.ts'
-import type { ShareFailure } from './delivery/acknowledgements.ts'
-import { NO_OFFSET, type StoredState } from '../groups/state/share/stored-state.ts'
-import type { Clock, Logger, Random } from '../../env/index.ts'
-import { configsOf, GROUP_RESOURCE } from '../../metadata/cluster-image.ts'
-import { groupLayers } from '../../metadata/config-groups.ts'
-import { resolveConfigs } from '../../metadata/config-resolution.ts'
-import { shareConfigShape, type ShareConfig } from '../../metadata/config-share.ts'
-import type { ConfigEntries } from '../../metadata/config-table.ts'
-import { errorByCode, type ErrorName } from '../../protocol/errors.ts'
-import { CodecSet } from '../../records/compression/codec-set.ts'
-import type { Partition } from '../../replication/partition.ts'
-import type { Requester } from '../../broker/authorization/authorizer.ts'
-import { storageErrorOf } from '../../broker/storage-error.ts'
-import type { DeadLetterPorts } from './partition/dead-letters.ts'
-import { isTransient } from './partition/state-writer.ts'
+import { GROUP_KEY_TYPE } from '../../../broker/coordinator/coordinator-kind.ts'
+import type { NodeParts } from '../../../broker/service.ts'
+import type { GroupCoordination } from '../../groups/group-coordination.ts'
+import { DESCRIBE_QUEUE, OPEN_STATE } from '../coordinator/coordinator-calls.ts'
+import type { ShareFailure } from '../delivery/acknowledgements.ts'
+import { NO_OFFSET } from '../../groups/state/share/stored-state.ts'
+import type { Clock, Logger, Random } from '../../../env/index.ts'
+import { configsOf, GROUP_RESOURCE } from '../../../metadata/cluster-image.ts'
+import { groupLayers } from '../../../metadata/config-groups.ts'
+import { resolveConfigs } from '../../../metadata/config-resolution.ts'
+import { shareConfigShape, type ShareConfig } from '../../../metadata/config-share.ts'
+import type { ConfigEntries } from '../../../metadata/config-table.ts'
+import { errorByCode, type ErrorName } from '../../../protocol/errors.ts'
+import { CodecSet } from '../../../records/compression/codec-set.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import type { Requester } from '../../../broker/authorization/authorizer.ts'
+import { storageErrorOf } from '../../../broker/storage-error.ts'
+import type { DeadLetterPorts } from '../partition/dead-letters.ts'
+import { isTransient } from '../partition/state-writer.ts'
 import { ShareLinks } from './share-links.ts'
-import { BROKER_STACK_BYTES_MAX } from './partition/failure-stacks.ts'
-import { SharePartition, visibleEndOffset } from './partition/share-partition.ts'
+import { BROKER_STACK_BYTES_MAX } from '../partition/failure-stacks.ts'
+import { SharePartition, visibleEndOffset } from '../partition/share-partition.ts'
 import { ShareSessions } from './share-sessions.ts'
-import { DUE_TIMES_BYTES_MAX } from './delivery/due-times.ts'
-import { CACHED_BATCH_BYTES_MAX, type BatchCache } from './partition/batch-cache.ts'
-import { JobWatches } from './job-watches.ts'
-import { LogStarts } from './log-starts.ts'
-import { QueueActivity } from './queue-activity.ts'
-import { RateSchedule, type PermitRequest } from './rate-schedule.ts'
-import type { ShareGroup } from '../groups/state/share/share-group.ts'
+import { DUE_TIMES_BYTES_MAX } from '../delivery/due-times.ts'
+import { CACHED_BATCH_BYTES_MAX, type BatchCache } from '../partition/batch-cache.ts'
+import { JobWatches } from '../partition/job-watches.ts'
 
 /**
  * The most leader epochs sent to the coordinator on load. A log truncation is detected if a worker returns within this many
@@ -63,7 +59,6 @@ export type Loaded = SharePartition | (ShareFailure & { readonly cause?: ErrorNa
 export class ShareCoordination {
   readonly links: ShareLinks
   readonly sessions: ShareSessions
-  readonly logStarts: LogStarts
   readonly watches: JobWatches
   readonly #budgets = {
     batches: { freeBytes: CACHED_BATCH_BYTES_MAX, caches: new Set<BatchCache>() },
@@ -76,9 +71,6 @@ export class ShareCoordination {
   readonly #parts: ShareCoordinationParts
   /** The loaded share partitions, by group ID and partition. A promise stands for a load in progress. */
   readonly #loaded = new Map<string, Map<Partition, SharePartition | Promise<Loaded>>>()
-  /** The rate limit schedules of the groups that this broker coordinates. An entry is garbage-collected with its group or shard. */
-  readonly #schedules = new WeakMap<ShareGroup, RateSchedule>()
-  readonly #activities = new WeakMap<StoredState, QueueActivity>()
   readonly #configs = new WeakMap<ConfigEntries, ShareConfig>()
   #isClosed = false
 
@@ -92,12 +84,6 @@ export class ShareCoordination {
     this.#parts = parts
     this.watches = new JobWatches(clock, heapLimitBytes)
     this.links = new ShareLinks(parts.calls, image)
-    this.logStarts = new LogStarts({
-      clock,
-      onDefect,
-      links: this.links,
-      places: () => parts.groups.sharePlaces(),
-    })
     const codecs = new CodecSet({ canWrite: false })
     this.#ports = { clock, logger, random, authorizer, image, onDefect, links: this.links, codecs }
     this.sessions = new ShareSessions({
@@ -119,21 +105,6 @@ export class ShareCoordination {
       this.#configs.set(entries, config)
     }
     return config
-  }
-
-  /** Runs on the group's coordinator. */
-  activityOf(state: StoredState): QueueActivity {
-    let activity = this.#activities.get(state)
-    if (activity === undefined)
-      this.#activities.set(state, (activity = new QueueActivity(this.#ports.clock.wallTimeMs())))
-    return activity
-  }
-
-  /** Grants rate limit permits to a partition leader. Runs on the group's coordinator. */
-  takePermits(groupId: string, group: ShareGroup, request: PermitRequest): { count: number; waitMs: number } {
-    const schedule = this.#schedules.get(group) ?? new RateSchedule()
-    this.#schedules.set(group, schedule)
-    return schedule.take(request, this.configOf(groupId), this.#ports.clock.monotonicMs())
   }
 
   /**
@@ -203,7 +174,6 @@ export class ShareCoordination {
   close(): void {
     this.#isClosed = true
     this.sessions.close()
-    this.logStarts.close()
     for (const partitions of [...this.#loaded.values()])
       for (const each of [...partitions.values()]) if (each instanceof SharePartition) each.close()
     this.watches.close()

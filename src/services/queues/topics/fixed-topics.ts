@@ -2,19 +2,19 @@
  * Refuses to add partitions to a topic of a queue with order per key, or with unfinished named jobs: a key or a name would move
  * while its older jobs are unfinished. Control plane.
  */
-import type { NodeParts } from '../../broker/service.ts'
-import { mapConcurrently } from '../../base/map-concurrently.ts'
-import { sleep } from '../../base/wait.ts'
-import type { Clock } from '../../env/index.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import type { PeerCall } from '../../broker/calls/peer-call.ts'
-import type { QueueServices } from './parts.ts'
-import { handleFindJobs } from './requests/job-apis.ts'
-import { GROUP_RESOURCE, resourceOfKey, type ClusterImage } from '../../metadata/cluster-image.ts'
-import { isCopy } from '../../metadata/mirrored-topics.ts'
-import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
-import type { ShareCoordination } from './share-coordination.ts'
-import { isHeldBy } from '../groups/state/share/held-topics.ts'
+import type { NodeParts } from '../../../broker/service.ts'
+import { mapConcurrently } from '../../../base/map-concurrently.ts'
+import { sleep } from '../../../base/wait.ts'
+import type { Clock } from '../../../env/index.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import type { PeerCall } from '../../../broker/calls/peer-call.ts'
+import type { QueueServices } from '../parts.ts'
+import { handleFindJobs } from '../requests/job-apis.ts'
+import { GROUP_RESOURCE, resourceOfKey, type ClusterImage } from '../../../metadata/cluster-image.ts'
+import { isCopy } from '../../../metadata/mirrored-topics.ts'
+import { CONSUMER_OFFSETS_TOPIC } from '../../../metadata/topic-name.ts'
+import type { ShareCoordination } from '../leader/share-coordination.ts'
+import { isHeldBy } from '../../groups/state/share/held-topics.ts'
 
 /** The error text for an ordered topic. It omits the queue's name, because the caller may not be authorized to describe the queue. */
 const ORDERED =

@@ -1,21 +1,21 @@
 /** The requests that a share group's coordinator handles: heartbeats, descriptions and the offset admin APIs (KIP-932). */
-import { findReadyAges } from './oldest-ready.ts'
+import { findReadyAges } from './ready-ages.ts'
 import type { QueueActivity } from './queue-activity.ts'
-import { countUnreadDelays } from './unread-delays.ts'
-import { LATEST } from '../../broker/calls/leader-offsets.ts'
-import type { GroupShard } from '../groups/state/group-shard.ts'
-import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
-import type { ShareFailure } from './delivery/acknowledgements.ts'
-import { RecordState } from '../../queue-model/record-ranges.ts'
-import type { DescribedShareGroup } from '../groups/state/share/share-groups.ts'
-import type { TopicStates } from '../groups/state/share/share-states.ts'
-import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
-import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import type { Handler } from '../../broker/services.ts'
-import { GROUP_OPERATIONS } from '../../broker/handlers/authorized-operations.ts'
-import { namedOnce } from '../../broker/handlers/named-once.ts'
-import type { QueueServices } from './parts.ts'
+import { countUnreadDelays } from './delay-counts.ts'
+import { LATEST } from '../../../broker/calls/leader-offsets.ts'
+import type { GroupShard } from '../../groups/state/group-shard.ts'
+import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
+import type { ShareFailure } from '../delivery/acknowledgements.ts'
+import { RecordState } from '../../../queue-model/record-ranges.ts'
+import type { DescribedShareGroup } from '../../groups/state/share/share-groups.ts'
+import type { TopicStates } from '../../groups/state/share/share-states.ts'
+import { NO_OFFSET } from '../../groups/state/share/stored-state.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import type { Handler } from '../../../broker/services.ts'
+import { GROUP_OPERATIONS } from '../../../broker/handlers/authorized-operations.ts'
+import { namedOnce } from '../../../broker/handlers/named-once.ts'
+import type { CoordinatorServices } from './queue-coordinator.ts'
 
 type GroupOffsets = ResponseInputOf<'DescribeShareGroupOffsets'>['groups'][number]
 
@@ -51,7 +51,7 @@ export const shareGroupFailures = {
   }),
 }
 
-export const handleShareGroupHeartbeat: Handler<'ShareGroupHeartbeat', QueueServices> = (
+export const handleShareGroupHeartbeat: Handler<'ShareGroupHeartbeat', CoordinatorServices> = (
   services,
   request,
   context,
@@ -65,7 +65,7 @@ export const handleShareGroupHeartbeat: Handler<'ShareGroupHeartbeat', QueueServ
   )
 }
 
-export const handleShareGroupDescribe: Handler<'ShareGroupDescribe', QueueServices> = async (
+export const handleShareGroupDescribe: Handler<'ShareGroupDescribe', CoordinatorServices> = async (
   services,
   request,
 ) => {
@@ -96,7 +96,7 @@ function isReadable(
 }
 
 export async function handleDescribeShareGroupOffsets(
-  services: QueueServices,
+  services: CoordinatorServices,
   request: RequestOf<'DescribeShareGroupOffsets'>,
 ): Promise<ResponseInputOf<'DescribeShareGroupOffsets'>> {
   const groups = namedOnce(request.groups, (query) => JSON.stringify(query)).map((query) =>
@@ -119,7 +119,7 @@ export async function handleDescribeShareGroupOffsets(
   return { groups: await Promise.all(groups) }
 }
 
-export const handleAlterShareGroupOffsets: Handler<'AlterShareGroupOffsets', QueueServices> = (
+export const handleAlterShareGroupOffsets: Handler<'AlterShareGroupOffsets', CoordinatorServices> = (
   services,
   request,
 ) =>
@@ -130,7 +130,7 @@ export const handleAlterShareGroupOffsets: Handler<'AlterShareGroupOffsets', Que
     shareGroupFailures.changeOffsets,
   )
 
-export const handleDeleteShareGroupOffsets: Handler<'DeleteShareGroupOffsets', QueueServices> = (
+export const handleDeleteShareGroupOffsets: Handler<'DeleteShareGroupOffsets', CoordinatorServices> = (
   services,
   request,
 ) =>
@@ -142,7 +142,7 @@ export const handleDeleteShareGroupOffsets: Handler<'DeleteShareGroupOffsets', Q
   )
 
 async function withShard<Result>(
-  { groups }: QueueServices,
+  { groups }: CoordinatorServices,
   groupId: string,
   use: (shard: GroupShard) => Promise<Result>,
   fail: (failure: FailureFields) => NoInfer<Result>,
@@ -164,14 +164,14 @@ async function withShard<Result>(
  * other fields are still reported.
  */
 async function describeTopic(
-  services: QueueServices,
+  services: CoordinatorServices,
   { topicName, topicId, states: stored }: TopicStates,
   { includeDelivery }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<GroupOffsets['topics'][number]> {
-  const { shares } = services
-  const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
+  const { queueCoordinator } = services
+  const checked = await Promise.all(stored.map((state) => queueCoordinator.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
-  const responding = await shares.logStarts.refresh(topicName, states)
+  const responding = await queueCoordinator.logStarts.refresh(topicName, states)
   // Read the delivery states before querying the leaders for end offsets. The states keep changing, and this order ensures that
   // no end offset is older than its state.
   const described = states.map((state, index) => ({
@@ -194,7 +194,7 @@ async function describeTopic(
       deadLetterError: state.head.deadLetterError,
     },
   }))
-  const endOffsets = await shares.links.logOffsets(topicName, responding, LATEST)
+  const endOffsets = await queueCoordinator.links.logOffsets(topicName, responding, LATEST)
   const behind = states.filter(
     ({ key }, index) =>
       (endOffsets.get(key.partition) ?? 0) > described[index]!.nextOffset &&
@@ -211,7 +211,9 @@ async function describeTopic(
     const endOffset = endOffsets.get(partition.partitionIndex)
     return {
       ...partition,
-      ...(hasActivity && { activity: describeActivity(shares.activityOf(state), ages.get(state), nowMs) }),
+      ...(hasActivity && {
+        activity: describeActivity(queueCoordinator.activityOf(state), ages.get(state), nowMs),
+      }),
       delayedCount: partition.delayedCount + (unreadCounts.get(partition.partitionIndex) ?? 0),
       lag: endOffset === undefined ? NO_OFFSET : Math.max(0, Math.max(endOffset, nextOffset) - finishedCount),
     }

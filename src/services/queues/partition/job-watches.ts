@@ -5,12 +5,12 @@
  *
  * Invariant: a notice has `isFinished` only if the end of its job is committed.
  */
-import { backgroundClock } from '../../base/wait.ts'
-import type { RequestContext } from '../../broker/services.ts'
-import type { OffsetSpan } from '../../queue-model/offset-runs.ts'
-import type { Cancel, Clock } from '../../env/index.ts'
-import type { ResponseOf } from '../../protocol/apis.ts'
-import { CHANGED_JOBS_MAX } from '../../protocol/messages/queue-jobs.ts'
+import { backgroundClock } from '../../../base/wait.ts'
+import type { RequestContext } from '../../../broker/services.ts'
+import type { OffsetSpan } from '../../../queue-model/offset-runs.ts'
+import type { Cancel, Clock } from '../../../env/index.ts'
+import type { ResponseOf } from '../../../protocol/apis.ts'
+import { CHANGED_JOBS_MAX } from '../../../protocol/messages/queue-jobs.ts'
 
 /** A watched job takes about 400 bytes. A broker gives them a 64th of its heap limit, and keeps at most 100,000. */
 const BUDGET = { entryBytes: 400, heapFraction: 1 / 64, countMax: 100_000 }

@@ -2,18 +2,18 @@
  * Refuses a record whose name belongs to an unfinished job, unless the record is a replacement. Any queue in the topic's
  * `retention.share.groups` can hold the name, because the new record would replace the job in all of them. Data plane.
  */
-import { within } from '../../base/wait.ts'
-import { duplicateFailure, type ConditionFailure } from '../../broker/produce/conditional-append.ts'
-import type { AppendNote } from '../../broker/produce/deduplication-port.ts'
-import type { JobNamesPort } from '../../broker/produce/job-names-port.ts'
-import type { NodeParts } from '../../broker/service.ts'
-import type { Clock } from '../../env/index.ts'
-import { overLimitMessage, type NamedRecord } from '../../records/job-names.ts'
-import type { Original } from '../../records/record-ids.ts'
-import type { Partition } from '../../replication/partition.ts'
+import { within } from '../../../base/wait.ts'
+import { duplicateFailure, type ConditionFailure } from '../../../broker/produce/conditional-append.ts'
+import type { AppendNote } from '../../../broker/produce/deduplication-port.ts'
+import type { JobNamesPort } from '../../../broker/produce/job-names-port.ts'
+import type { NodeParts } from '../../../broker/service.ts'
+import type { Clock } from '../../../env/index.ts'
+import { overLimitMessage, type NamedRecord } from '../../../records/job-names.ts'
+import type { Original } from '../../../records/record-ids.ts'
+import type { Partition } from '../../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
-import { NOTED_PERCENT } from './partition/job-names.ts'
-import { SharePartition } from './partition/share-partition.ts'
+import { NOTED_PERCENT } from '../partition/job-names.ts'
+import { SharePartition } from '../partition/share-partition.ts'
 
 /**
  * How long an append waits for the job names to load, in ms. Later batches of the same connection wait with it. After that, the
