@@ -161,10 +161,8 @@ export function addSettingOptions(command: Command): void {
     .option('--retry-jitter <percent>', 'shorten each delay at random by up to this much', (text) =>
       parseWhole(text, 0, 100),
     )
-    .option(
-      '--priorities <list>',
-      'most urgent first, such as urgent,normal; only `queue create` creates their topics',
-      (text) => text.split(',').map((name) => name.trim()),
+    .option('--priorities <list>', 'most urgent first, such as urgent,normal', (text) =>
+      text.split(',').map((name) => name.trim()),
     )
     .option('--outcomes', 'store the progress and results of jobs in the topic NAME-outcomes')
     .option('--no-outcomes', 'do not store them')

@@ -21,13 +21,13 @@ export function createCommand(context: Context): Command {
     .description(
       'Create a queue, its topic and the topic NAME-dead-letters. The queue starts at the beginning, honours delays, and tries a job ' +
         '10 times over 8 minutes. Its topic deduplicates by ID and keeps unfinished jobs beyond retention.ms. It is safe to repeat: ' +
-        'given settings are applied, and no job is changed.',
+        'given settings are applied, no priority is removed, and no job is changed.',
     )
     .argument('<group>', 'queue name')
     .option('-t, --topic <topic>', "the topic of its jobs (default: the queue's name)")
     .option('-p, --partitions <count>', "partitions of a new topic (default: the cluster's)", parseCount)
     .option('-r, --replication-factor <count>', "replicas of new topics (default: the cluster's)", parseCount)
-    .option('--deduplication-window <time>', 'how long an ID is remembered (default: 5m)', parseDuration)
+    .option('--deduplication-window <time>', 'how long an ID is remembered (default: 15m)', parseDuration)
   addSettingOptions(command)
   return addConnectOptions(command).action((groupId: string, options: CreateOptions) =>
     withClient(context, options, async (client) => {

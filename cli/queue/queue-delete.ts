@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import type { Client, QueueDescription } from '../../src/index.ts'
 import { namesOf, queueTopics } from '../../src/queue-model/queue-topics.ts'
 import { millraceCommand, nameOrPlaceholder } from '../../src/base/shell-command.ts'
+import { deleteIdleQueue } from '../../src/transfer/delete-queue.ts'
 import { addConnectOptions, withClient, type ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { requireConfirmation, yesOption } from '../terminal/confirm.ts'
@@ -20,13 +21,13 @@ export function deleteCommand(context: Context): Command {
   const command = new Command('delete')
     .summary('delete queues')
     .description(
-      'Permanently delete queues that have no workers, with the state of their records. Without --with-data, their topics and settings remain, ' +
-        'so a new queue of the same name runs the finished jobs again.',
+      'Permanently delete queues that have no workers. Without --with-data, a queue must have no unfinished jobs, and its topics and settings remain. ' +
+        'A new queue of the same name runs only the jobs that were added since.',
     )
     .argument('<groups...>', 'queue names')
     .option(
       '--with-data',
-      'also delete the settings, schedules, redrive progress, and the topics that the queue created and no other group uses',
+      'also delete the unfinished jobs, settings, schedules, redrive progress, and the topics that the queue created and no other group uses',
     )
     .addOption(yesOption())
   return addConnectOptions(command).action((groupIds: string[], options: DeleteOptions) =>
@@ -44,17 +45,21 @@ async function deleteQueues(
 ): Promise<void> {
   const queues: QueueDescription[] = []
   for (const groupId of new Set(groupIds)) queues.push(await getQueue(client, groupId))
+  for (const { groupId } of queues) await deleteIdleQueue(client, groupId, true)
   const depth = queues.reduce((sum, queue) => sum + (queue.depth ?? 0), 0)
   const effect = `This deletes ${counted(queues.length, 'queue')} (${queues.map(({ groupId }) => groupId).join(', ')}) with ${counted(depth, 'unfinished record')}`
   await requireConfirmation(context, options, { action: 'delete queues', effect })
   for (const { groupId, settings, partitions } of queues) {
-    await client.admin().deleteGroups([groupId])
+    const keepsEnds = await deleteIdleQueue(client, groupId, false)
     await context.out.line(`Deleted queue ${printable(groupId)}`)
     const topics = namesOf(queueTopics(groupId, settings, partitions), 'main', 'priority', 'outcomes')
     if (topics.length === 0) continue
     const command = millraceCommand('queue delete', nameOrPlaceholder(groupId), '--with-data')
+    const risk = keepsEnds
+      ? ''
+      : ', so a new queue of this name can run their finished and cancelled jobs again'
     await context.err.note(
-      `Its topics remain, including ${topics.join(', ')}, so a new queue of this name can run their finished and cancelled jobs again. To delete those that the queue created, run \`${command}\``,
+      `Its topics remain, including ${topics.join(', ')}${risk}. To delete those that the queue created, run \`${command}\``,
     )
   }
 }
@@ -90,10 +95,6 @@ async function destroyQueues(
     for (const { topic, reason, command } of keptTopics)
       await context.err.note(
         `Kept topic ${topic}, because ${printable(reason)}. To delete it, run \`${command}\``,
-      )
-    if (keptTopics.length > 0)
-      await context.err.note(
-        'While those topics remain, a new queue of this name can run their finished jobs again, and list their handled dead letters',
       )
   }
 }

@@ -1,4 +1,5 @@
 /** The settings of a queue, and the group configs that store them. */
+import { QUEUE_CONFIGS } from '../queue-model/queue-configs.ts'
 import { arePriorities, PRIORITIES_RULE } from '../queue-model/queue-topics.ts'
 import { checkOptions, flag, oneOf, show } from './check-options.ts'
 import { ClientError } from './client-error.ts'
@@ -52,27 +53,27 @@ export type QueueSettingsChange = {
 
 type SettingType = 'number' | 'boolean' | 'string' | 'list'
 
-const CONFIGS: Readonly<Record<keyof QueueSettings, readonly [key: string, type: SettingType]>> = {
-  from: ['share.auto.offset.reset', 'string'],
-  isolation: ['share.isolation.level', 'string'],
-  lockDurationMs: ['share.record.lock.duration.ms', 'number'],
-  deliveryLimit: ['share.delivery.count.limit', 'number'],
-  inFlightMax: ['share.partition.max.record.locks', 'number'],
-  retryBackoffMs: ['share.retry.backoff.ms', 'number'],
-  retryBackoffMaxMs: ['share.retry.backoff.max.ms', 'number'],
-  retryJitterPercent: ['share.retry.jitter.percent', 'number'],
-  delays: ['share.not.before.enable', 'boolean'],
-  orderByKey: ['share.key.order.enable', 'boolean'],
-  adaptivePrefetch: ['share.adaptive.prefetch.enable', 'boolean'],
-  paused: ['share.paused', 'boolean'],
-  rateLimit: ['share.rate.limit.records', 'number'],
-  rateLimitIntervalMs: ['share.rate.limit.interval.ms', 'number'],
-  priorities: ['share.priorities', 'list'],
-  outcomes: ['share.outcomes.enable', 'boolean'],
-  deadLetterTopic: ['errors.deadletterqueue.topic.name', 'string'],
+const TYPES: Readonly<Record<keyof QueueSettings, SettingType>> = {
+  from: 'string',
+  isolation: 'string',
+  lockDurationMs: 'number',
+  deliveryLimit: 'number',
+  inFlightMax: 'number',
+  retryBackoffMs: 'number',
+  retryBackoffMaxMs: 'number',
+  retryJitterPercent: 'number',
+  delays: 'boolean',
+  orderByKey: 'boolean',
+  adaptivePrefetch: 'boolean',
+  paused: 'boolean',
+  rateLimit: 'number',
+  rateLimitIntervalMs: 'number',
+  priorities: 'list',
+  outcomes: 'boolean',
+  deadLetterTopic: 'string',
 }
 
-export const SETTING_NAMES = Object.keys(CONFIGS) as (keyof QueueSettings)[]
+export const SETTING_NAMES = Object.keys(TYPES) as (keyof QueueSettings)[]
 const RESETS = { beginning: 'earliest', end: 'latest' } as const
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. The broker checks the ranges. */
@@ -85,13 +86,13 @@ export function groupConfigsOf(change: QueueSettingsChange): Record<string, stri
   const configs: Record<string, string | null> = {}
   for (const name of SETTING_NAMES) {
     const value = change[name]
-    if (value !== undefined) configs[CONFIGS[name][0]] = value === null ? null : configValue(name, value)
+    if (value !== undefined) configs[QUEUE_CONFIGS[name]] = value === null ? null : configValue(name, value)
   }
   return configs
 }
 
 export function typeOfSetting(name: keyof QueueSettings): SettingType {
-  return CONFIGS[name][1]
+  return TYPES[name]
 }
 
 /** Omits the settings that the broker does not have. */
@@ -99,7 +100,7 @@ export function settingsOf(
   configs: readonly { name: string; value: string | null }[],
 ): Partial<QueueSettings> {
   const entries = SETTING_NAMES.flatMap((name): [string, unknown][] => {
-    const [key, type] = CONFIGS[name]
+    const [key, type] = [QUEUE_CONFIGS[name], TYPES[name]]
     const text = configs.find((config) => config.name === key)?.value ?? null
     if (text === null) return []
     if (name === 'from')
@@ -111,7 +112,7 @@ export function settingsOf(
 }
 
 function configValue(name: keyof QueueSettings, value: QueueSettings[keyof QueueSettings]): string {
-  const [, type] = CONFIGS[name]
+  const type = TYPES[name]
   if (type === 'number') return String(wholeNumber(name, value as number, 0))
   if (type === 'boolean') return String(flag(name, value as boolean))
   if (type === 'list') {

@@ -45,14 +45,15 @@ import {
   type ConfigEntries,
   type ConfigTable,
 } from '../metadata/config-table.ts'
-import { ImageBuilder } from '../metadata/image-builder.ts'
+
 import { checkInternalEntries, protectedEntries } from '../metadata/internal-configs.ts'
 import { ITEMS_PER_REQUEST_MAX } from '../metadata/limits.ts'
-import { decodeMetadataRecord, encodeMetadataRecord, type MetadataRecordInput } from '../metadata/records.ts'
+import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import { isInternalIn } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import {
+  imageAfter,
   layersBelowTopic,
   outcomeOf,
   Rejection,
@@ -151,9 +152,7 @@ function partitionChangesBy(
   { image, settings }: DecisionContext,
 ): MetadataRecordInput[] {
   if (!records.some((record) => record.kind === 'config' && record.name === MIN_INSYNC_REPLICAS)) return []
-  const builder = new ImageBuilder(image)
-  for (const record of records) builder.replay(decodeMetadataRecord(encodeMetadataRecord(record)))
-  const after = builder.finish(image.endOffset + records.length, image.epoch).image
+  const after = imageAfter(image, records)
   const context = { image: after, settings }
   return changesIn(
     context,

@@ -47,6 +47,7 @@ import { renewLeaderEpochs, type LeaderEpochsRenewed, type RenewLeaderEpochs } f
 import { LogReports } from './log-reports.ts'
 import { findMinIsrChange, raiseMinIsr } from './minimum-isr.ts'
 import { createPartitions } from './partitions.ts'
+import { commitQueue, creationOf } from './queues.ts'
 import { allocateProducerIds, type AllocateProducerIds, type ProducerIdBlock } from './producer-ids.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from './reassignments.ts'
 import { awaitsRegistrations, createTopics, deleteTopics } from './topics.ts'
@@ -214,12 +215,22 @@ export class Controller {
     return this.#processor.loader.deletedTopicIds
   }
 
-  async createTopics(request: RequestOf<'CreateTopics'>): Promise<ResponseOf<'CreateTopics'>> {
+  createTopics(request: RequestOf<'CreateTopics'>): Promise<ResponseOf<'CreateTopics'>> {
+    return this.#create(request, () => this.#processor.run(createTopics, request, request.timeoutMs))
+  }
+
+  commitQueue(request: RequestOf<'CommitQueue'>): Promise<ResponseOf<'CommitQueue'>> {
+    return this.#create(creationOf(request), () =>
+      this.#processor.run(commitQueue, request, request.timeoutMs),
+    )
+  }
+
+  async #create<R>(request: RequestOf<'CreateTopics'>, run: () => Promise<R>): Promise<R> {
     if (this.#awaitsRegistrations(request)) await this.#whenRegistered(request)
     // Do not leave a due minimum to the next round: the new topics' placement and first writes depend on it. They may also be the
     // first topics with enough replicas for it.
     const before = this.#raiseMinIsr()
-    const creation = this.#processor.run(createTopics, request, request.timeoutMs)
+    const creation = run()
     const after = this.#raiseMinIsr()
     if (before !== null || after !== null) await Promise.all([before, after])
     return creation

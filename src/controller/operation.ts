@@ -9,7 +9,8 @@ import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { brokerLayers, type ConfigLayer } from '../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../metadata/config-table.ts'
 import type { NodeFeatures } from '../metadata/features.ts'
-import type { MetadataRecordInput } from '../metadata/records.ts'
+import { ImageBuilder } from '../metadata/image-builder.ts'
+import { decodeMetadataRecord, encodeMetadataRecord, type MetadataRecordInput } from '../metadata/records.ts'
 import { errorCode, type ErrorName } from '../protocol/errors.ts'
 import type { DiskCondition } from './disk-conditions.ts'
 import type { LogReport } from './log-comparison.ts'
@@ -116,6 +117,14 @@ export function layersBelowTopic({
   settings,
 }: Pick<DecisionContext, 'image' | 'settings'>): readonly ConfigLayer[] {
   return brokerLayers(image, settings.nodeId, settings.staticEntries)
+}
+
+/** The image that these records would lead to, for a decision that builds on its own earlier records. */
+export function imageAfter(image: ClusterImage, records: readonly MetadataRecordInput[]): ClusterImage {
+  if (records.length === 0) return image
+  const builder = new ImageBuilder(image)
+  for (const record of records) builder.replay(decodeMetadataRecord(encodeMetadataRecord(record)))
+  return builder.finish(image.endOffset + records.length, image.epoch).image
 }
 
 /** Names that occur more than once. */

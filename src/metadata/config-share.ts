@@ -155,6 +155,18 @@ export const shareConfigShape = {
     documentation:
       'Whether a dead letter has the key, value and headers of the original, or only its origin.',
   }),
+  declaredSettings: defineConfig<ReadonlyMap<string, string | null>>(
+    {
+      name: 'share.declared.settings',
+      fallback: '',
+      lengthMax: 4096,
+      documentation:
+        'Set by the broker: the settings that handles last declared. A handle stores only a setting that differs from these.',
+    },
+    'string',
+    'left to the broker',
+    parseDeclared,
+  ),
   deadLetterSetter: defineConfig<DeadLetterSetter | null>(
     {
       name: 'errors.deadletterqueue.set.by',
@@ -182,6 +194,18 @@ function parseSetter(text: string): DeadLetterSetter | null | undefined {
     return isValid ? { principal, clientHost } : undefined
   } catch {
     // Not JSON, or not an object with a principal.
+    return undefined
+  }
+}
+
+function parseDeclared(text: string): ReadonlyMap<string, string | null> | undefined {
+  try {
+    const entries = Object.entries(JSON.parse(text || '{}') as Record<string, string | null>)
+    return entries.every(([, value]) => value === null || typeof value === 'string')
+      ? new Map(entries)
+      : undefined
+  } catch {
+    // Not JSON, or not an object.
     return undefined
   }
 }

@@ -22,6 +22,9 @@ export const LATEST_VERSION_LEVEL = 10
 /** The level from which replication follows the size of the cluster (replication-defaults.ts), and partitions have a `lossCount`. */
 export const DURABLE_DEFAULTS_LEVEL = 10
 
+/** The level from which a queue stores the settings that handles have declared, and where it ended when it was deleted. */
+export const QUEUE_OWNERSHIP_LEVEL = 10
+
 /** The levels below `FLOOR_LEVEL` that change the meaning of stored data. */
 export const FormerLevel = {
   /** Elections compare the logs of the last eligible replicas. */

@@ -87,6 +87,12 @@ import { BalanceClusterRequest, BalanceClusterResponse } from './messages/balanc
 import { BrokerHeartbeatRequest, BrokerHeartbeatResponse } from './messages/broker-heartbeat.ts'
 import { BrokerRegistrationRequest, BrokerRegistrationResponse } from './messages/broker-registration.ts'
 import { DescribeQuorumRequest, DescribeQuorumResponse } from './messages/describe-quorum.ts'
+import {
+  AlterQueueRequest,
+  AlterQueueResponse,
+  CommitQueueRequest,
+  CommitQueueResponse,
+} from './messages/alter-queue.ts'
 import { DrainBrokerRequest, DrainBrokerResponse } from './messages/drain-broker.ts'
 import { ElectLeadersRequest, ElectLeadersResponse } from './messages/elect-leaders.ts'
 import { ForwardRequest, ForwardResponse } from './messages/forward.ts'
@@ -488,7 +494,9 @@ const table = {
   RestoreBatches: api('RestoreBatches', 1033, RestoreBatchesRequest, RestoreBatchesResponse),
   ExportCredentials: api('ExportCredentials', 1034, ExportCredentialsRequest, ExportCredentialsResponse),
 
-  // Queues: 1070 to 1079.
+  // Queues: 1070 to 1089.
+  AlterQueue: api('AlterQueue', 1080, AlterQueueRequest, AlterQueueResponse),
+  CommitQueue: peerApi('CommitQueue', 1081, CommitQueueRequest, CommitQueueResponse),
   ListJobs: api('ListJobs', 1070, ListJobsRequest, ListJobsResponse),
   CancelJob: api('CancelJob', 1071, CancelJobRequest, CancelJobResponse),
   ChangeJobs: api('ChangeJobs', 1072, ChangeJobsRequest, ChangeJobsResponse),

@@ -50,3 +50,6 @@ export function parseOverLimit(message: string | null): number | null {
   const index = / \(record (\d+) of its batch\)$/.exec(message ?? '')?.[1]
   return index === undefined ? null : Number(index)
 }
+
+/** How the refusal of a named job ends if no queue reads its topic, as after a deletion. */
+export const NO_READER = 'Run millrace queue create'

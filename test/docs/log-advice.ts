@@ -58,7 +58,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'client.dead_letters_compacted':
     'The dead-letter topic is compacted, so that earlier dead letters of a key get lost. Choose another topic, or run the command in the message.',
   'client.dead_letters_dropped': 'Nothing is needed if failed jobs may be lost.',
-  'client.priority_removed': 'Alternatively, cancel its jobs.',
+
   'apply.priority_not_extended': 'Remove the cause that the error names, and apply the file again.',
   'client.delay_ignored': 'The job runs now instead of at its due time.',
   'client.drain_timeout':
@@ -71,8 +71,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The queue runs without that [setting](../applications/queues/settings.md). Remove it from the call of `client.jobs`, or use a Millrace cluster.',
   'client.queue_topic_kept':
     'The topic keeps its records, and a new queue of the same name runs its jobs again. If nothing needs them, run the logged command.',
-  'client.priorities_unchecked':
-    'A process that replaced or reordered the priorities at the same moment may have overwritten the list. Check it with `millrace queue describe`, or restart the process.',
+
   'client.queue_setup_retry': 'The worker starts once the cluster is available.',
   'client.retry_delay_ignored':
     'The job is retried after the backoff of its queue. The broker is Apache Kafka or another product.',

@@ -187,6 +187,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.hotKeyCount': 'The waiting records of that key',
   'AlterShareGroupOffsetsRequest.topics.partitions.delivery': 'The delivery state of a copy',
   'AlterShareGroupOffsetsRequest.keepsPositions': 'Only partitions without a position get one',
+  'ShareGroupHeartbeatRequest.needsQueue': 'A join does not create the group',
   'AlterShareGroupOffsetsResponse.storesDelivery': 'The delivery states were stored',
 }
 

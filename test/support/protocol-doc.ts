@@ -24,6 +24,7 @@ const DEVIATIONS = [
   'FindCoordinator key type 100 names the coordinator of the key store, which serves the APIs from 1010 to 1018.',
   'DescribeShareGroupOffsets responses have Millrace-specific tagged fields for each partition: `acquiredCount`, `delayedCount`, `deadLetterPendingCount`, `deadLetteredCount` and `deadLetterError` (tags 30 to 34). Tags 36 to 42 count lost, cancelled and blocked records.',
   'With `includeDelivery` (tag 30), DescribeShareGroupOffsets returns the `delivery` state of each partition (tag 35), with packed cancellations and retries. If the state has either, the request needs `acceptsPackedMarks` or `acceptsPackedRetries`. AlterShareGroupOffsets takes it (tag 30), and confirms that in `storesDelivery` (tag 30).',
+  'With `needsQueue` (tag 30), a ShareGroupHeartbeat does not create its group. AlterQueue [does](jobs-design.md#creating-and-changing-a-queue).',
   'With `keepsPositions` (tag 30), AlterShareGroupOffsets sets only the partitions that have no position. Operation 100 of IncrementalAlterConfigs sets a key only if the resource lacks it.',
   'AlterUserScramCredentials upsertions have Millrace-specific tagged fields, `storedKey` and `serverKey` (tags 30 and 31), which import the result of ExportCredentials.',
   'OpenShareState and WriteShareState replace the share coordinator APIs of Kafka (83 to 87). See [Share group design](share-design.md).',

@@ -33,6 +33,7 @@ export type ControllerApi =
   | 'BalanceCluster'
   | 'BrokerHeartbeat'
   | 'BrokerRegistration'
+  | 'CommitQueue'
   | 'CommitRemoteLog'
   | 'CreateAcls'
   | 'CreatePartitions'

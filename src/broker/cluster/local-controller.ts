@@ -15,6 +15,7 @@ import { disputeLeaders } from '../../controller/disputes.ts'
 import { electLeaders } from '../../controller/elect-leaders.ts'
 import { updateFeatures } from '../../controller/features.ts'
 import { createPartitions } from '../../controller/partitions.ts'
+import { commitQueue } from '../../controller/queues.ts'
 import { alterPartitionReassignments } from '../../controller/reassignments.ts'
 import { createTopics, deleteTopics } from '../../controller/topics.ts'
 import type { Clock } from '../../env/index.ts'
@@ -69,6 +70,7 @@ const PROPAGATION_TIMEOUT_MS = 30_000
 const AWAITS_PROPAGATION: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'AlterClientQuotas',
   'AlterConfigs',
+  'CommitQueue',
   'CreateAcls',
   'CreatePartitions',
   'CreateTopics',
@@ -83,6 +85,7 @@ const AWAITS_PROPAGATION: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
 
 /** The requests whose response also waits until the logs are created or removed. */
 const CHANGES_LOGS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
+  'CommitQueue',
   'CreatePartitions',
   'CreateTopics',
   'DeleteTopics',
@@ -190,6 +193,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       brokerEpoch: -1,
       sessionTimeoutMs: 0,
     }),
+  },
+  CommitQueue: {
+    decide: ({ controller }, request) => controller.commitQueue(request),
+    ...refusal(commitQueue),
   },
   CommitRemoteLog: {
     decide: ({ controller }, request) => controller.decide(commitRemoteLog, request),

@@ -33,7 +33,7 @@ export function askController<A extends ControllerApi & ClientApiName>(api: A): 
 }
 
 /** As `askController`, for a request that adds partitions or configs to the metadata. */
-export function askControllerToGrow<A extends GrowingApi>(api: A): Handler<A> {
+export function askControllerToGrow<A extends GrowingApi & ClientApiName>(api: A): Handler<A> {
   const ask = askController(api)
   return (services, request, context) =>
     services.limits.growMetadata(

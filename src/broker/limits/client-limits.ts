@@ -201,7 +201,7 @@ export class ClientLimits {
   }
 
   /** Logs a rejection, because many responses have no error message. */
-  report(api: ClientApiName, { principal }: Requester, limit: string): void {
+  report(api: ClientApiName | GrowingApi, { principal }: Requester, limit: string): void {
     const nowMs = this.#ports.clock.monotonicMs()
     this.#unloggedCount++
     if (nowMs - this.#loggedAtMs < LOG_INTERVAL_MS) return

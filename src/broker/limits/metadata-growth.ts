@@ -1,4 +1,5 @@
 /** Estimates an upper bound for the partitions and configs that a controller request would add to the metadata. */
+import { creationOf, resourcesOf } from '../../controller/queues.ts'
 import {
   GROUP_RESOURCE,
   liveBrokers,
@@ -11,7 +12,8 @@ import { PARTITIONS_PER_TOPIC_MAX } from '../../metadata/limits.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { addReplicas, configBytes, noMetadata, type MetadataSize } from './metadata-quota.ts'
 
-export type GrowingApi = 'CreateTopics' | 'CreatePartitions' | 'AlterConfigs' | 'IncrementalAlterConfigs'
+export type GrowingApi =
+  'CommitQueue' | 'CreateTopics' | 'CreatePartitions' | 'AlterConfigs' | 'IncrementalAlterConfigs'
 
 interface Cluster {
   readonly image: ClusterImage
@@ -47,6 +49,13 @@ export const metadataGrowth: {
   },
   AlterConfigs: configGrowth,
   IncrementalAlterConfigs: configGrowth,
+  CommitQueue(request, cluster) {
+    const size = metadataGrowth.CreateTopics(creationOf(request), cluster)
+    // A deletion only shortens the lists that it rewrites, and no limit may stop it.
+    const resources = request.deletedTopicIds.length > 0 ? [] : resourcesOf(request)
+    size.configBytes += configGrowth({ resources, validateOnly: false }).configBytes
+    return size
+  },
 }
 
 /** Estimates where the replicas of new partitions go: as assigned, or evenly over the racks and then over each rack's brokers. */

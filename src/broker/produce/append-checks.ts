@@ -38,6 +38,7 @@ import {
 import type { DeduplicationPort } from './deduplication-port.ts'
 import type { JobNamesPort } from './job-names-port.ts'
 import type { KeyConditions } from './key-conditions.ts'
+import { NO_READER } from '../../records/job-names.ts'
 import { KeyPlacement } from './key-placement.ts'
 import { isCountStale, noteCountedAppend } from './partition-count-fence.ts'
 import type { TokenFences } from './token-fences.ts'
@@ -81,7 +82,7 @@ export class AppendChecks {
     const missing = requiredChecks & ~checksOf(config)
     if (missing === 0) return null
     if ((missing & CHECKS_NAME) !== 0)
-      return "Cannot append a job with a name: the topic's retention.share.groups lists no queue. Run millrace queue create"
+      return `Cannot append a job with a name: the topic's retention.share.groups lists no queue. ${NO_READER}`
     if ((missing & CHECKS_ID) !== 0) return NOT_DEDUPLICATED
     if ((missing & CHECKS_KEY) !== 0)
       return 'Cannot append with a key condition: the topic does not check it. Set key.condition.enable=true'

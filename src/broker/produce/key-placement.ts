@@ -57,7 +57,7 @@ export class KeyPlacement {
 
   findFailure({ index, partition }: MisplacedKey, config: TopicConfig): ConditionFailure | null {
     if (config.keyPlacement !== 'refuse') return null
-    const message = `Cannot append the batch: the key of record ${index} belongs in partition ${partition}, and the topic has key.placement=refuse. ${REMEDY}`
+    const message = `Cannot append the batch: the key of record ${index} belongs in partition ${partition}, and the topic has key.placement=refuse. ${REMEDY}. If all producers agree on another placement, set key.placement=ignore`
     return { error: 'INVALID_RECORD', message }
   }
 

@@ -84,7 +84,7 @@ export interface NewQueue extends QueueSettingsChange {
   readonly partitions?: number | undefined
   /** The replication factor of the topics that are created. Default: the cluster's. */
   readonly replicationFactor?: number | undefined
-  /** How long the topic remembers the `id` of a send, in ms; 0 turns that off. Default 300,000. */
+  /** How long the topic remembers the `id` of a send, in ms; 0 turns that off. Default 900,000. */
   readonly deduplicationWindowMs?: number | undefined
   /** Further configs of the topic, such as `retention.ms`. */
   readonly topicConfigs?: Readonly<Record<string, string | number | boolean>> | undefined

@@ -1,21 +1,13 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
-import { humanCount } from '../../base/human-count.ts'
-import { namesOf, priorityOfTopic, queueTopics, type TopicSettings } from '../../queue-model/queue-topics.ts'
 import { REACHED_LIMITS } from '../../protocol/messages/share-state.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { unpackMarks, type QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
-import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
+import { checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
-import { warnIfCompacted, warnOfDropping } from '../dead-letter-warnings.ts'
-import {
-  groupConfigsOf,
-  settingsOf,
-  type QueueSettings,
-  type QueueSettingsChange,
-} from '../queue-settings.ts'
+import { groupConfigsOf, settingsOf, type QueueSettings } from '../queue-settings.ts'
 import { countOrNull, failuresOf } from './admin-answers.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { alterConfigs, describeConfigs } from './admin-configs.ts'
@@ -36,7 +28,7 @@ import type {
   QueuePartition,
 } from './admin-queue-types.ts'
 import type { AdminRequests } from './admin-requests.ts'
-import type { AdminOptions, ValidatingOptions, ListingOptions } from './admin-types.ts'
+import type { AdminOptions, ListingOptions } from './admin-types.ts'
 import { pendingRanges } from './dead-letter-ranges.ts'
 import { totalActivity } from './queue-activity.ts'
 
@@ -196,27 +188,29 @@ async function countDeadLetters(
   }
 }
 
-export async function configureQueue(
-  requests: AdminRequests,
-  groupId: string,
-  change: QueueSettingsChange,
-  options: ValidatingOptions,
-): Promise<void> {
-  checkList('Cannot configure a queue', [groupId], 'billing')
-  const set = groupConfigsOf(change)
-  const { deadLetterTopic } = change
-  const dropsDeadLetters = deadLetterTopic === null || deadLetterTopic === ''
-  // Read the old settings only for a warning, and ignore a failure, because changing a queue does not require permission to read them.
-  const before =
-    dropsDeadLetters || change.priorities !== undefined
-      ? await describeSettings(requests, groupId, options).catch(() => null)
-      : null
-  await alterConfigs(requests, [{ type: 'group', name: groupId, set }], options)
-  if (before !== null && change.priorities !== undefined)
-    await warnOfStrandedJobs(requests, groupId, before, change, options)
-  if (dropsDeadLetters && before?.deadLetterTopic)
-    warnOfDropping(requests.cluster, groupId, before.deadLetterTopic)
-  if (deadLetterTopic) await warnIfCompacted(requests.cluster, deadLetterTopic)
+/** @returns Null if the queue does not exist. */
+export async function findPartitions({
+  requests,
+  groupId,
+  options,
+}: {
+  readonly requests: AdminRequests
+  readonly groupId: string
+  readonly options: AdminOptions
+}): Promise<QueuePartition[] | null> {
+  const attempted = `Cannot use queue '${groupId}'`
+  try {
+    const [partitions] = await forEachGroup(requests, attempted, [groupId], options, async (coordinator) => {
+      await describeShareGroup(requests, coordinator, options)
+      return describePartitions(requests, coordinator, options)
+    })
+    return partitions!
+  } catch (error) {
+    // A broker without share groups has no queue either.
+    const isMissing = ['GROUP_ID_NOT_FOUND', 'UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER']
+    if (error instanceof ClientError && isMissing.includes(error.code)) return null
+    throw error
+  }
 }
 
 /**
@@ -234,7 +228,8 @@ export async function setPaused(
   await forEachGroup(requests, attempted, [groupId], options, (coordinator) =>
     describeShareGroup(requests, coordinator, options),
   )
-  await configureQueue(requests, groupId, { paused: isPaused || null }, options)
+  const set = groupConfigsOf({ paused: isPaused || null })
+  await alterConfigs(requests, [{ type: 'group', name: groupId, set }], options)
 }
 
 /**
@@ -361,7 +356,7 @@ export async function deleteQueueOffsets(
   )
 }
 
-export async function changeEmptyGroup<R extends { errorCode: number; errorMessage: string | null }>(
+async function changeEmptyGroup<R extends { errorCode: number; errorMessage: string | null }>(
   requests: AdminRequests,
   groupId: string,
   attempted: string,
@@ -379,55 +374,4 @@ export async function changeEmptyGroup<R extends { errorCode: number; errorMessa
     }),
   )
   return result!
-}
-
-/** @returns A description of the unfinished jobs of the priorities that only `before` lists; null if there are none. */
-export async function findStrandedJobs(
-  requests: AdminRequests,
-  groupId: string,
-  before: TopicSettings,
-  after: TopicSettings,
-  options: AdminOptions,
-): Promise<string | null> {
-  const kept = namesOf(queueTopics(groupId, after), 'priority')
-  const removed = namesOf(queueTopics(groupId, before), 'priority').filter((name) => !kept.includes(name))
-  if (removed.length === 0) return null
-  const [partitions] = await forEachGroup(
-    requests,
-    `Cannot count the jobs of queue '${groupId}'`,
-    [groupId],
-    options,
-    (coordinator) => describePartitions(requests, coordinator, options),
-  )
-  const found = removed.flatMap((name) => {
-    const some = partitions!.filter(({ topic, depth }) => topic === name && depth !== 0)
-    if (some.length === 0) return []
-    const priority = priorityOfTopic(groupId, before.priorities ?? [], name)
-    const first = some.find(({ depth }) => depth !== null)
-    if (first === undefined)
-      return `priority ${priority} may have unfinished jobs in topic ${name}, which is not available`
-    const count = some.reduce((sum, { depth }) => sum + (depth ?? 0), 0)
-    return `priority ${priority} has ${humanCount(count)} unfinished ${count === 1 ? 'job' : 'jobs'}, from ${name}:${first.partition}:${first.startOffset ?? 0} on`
-  })
-  return found.length === 0 ? null : found.join(', and ')
-}
-
-/** Warns of the jobs that no new worker reads, because their priority was removed. */
-export async function warnOfStrandedJobs(
-  requests: AdminRequests,
-  groupId: string,
-  before: TopicSettings,
-  after: TopicSettings,
-  options: AdminOptions,
-): Promise<void> {
-  const jobs = await findStrandedJobs(requests, groupId, before, after, options).catch((error: unknown) => {
-    // Skip the warning, because the settings are stored, and changing them needs no permission to describe the queue.
-    if (error instanceof ClientError) return null
-    throw error
-  })
-  if (jobs === null) return
-  requests.cluster.ports.logger.warn(
-    'Cannot deliver the jobs of a removed priority to new workers. List the priority again until they have finished',
-    { event: 'client.priority_removed', group: groupId, jobs },
-  )
 }

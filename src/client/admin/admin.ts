@@ -432,7 +432,7 @@ export class Admin {
 
   /**
    * Creates a queue that loses no job: its topic, a dead-letter topic and its settings. It is safe to repeat, also while workers run.
-   * A repeated call applies the given settings, adds what is missing, and changes no job.
+   * A repeated call applies the given settings, adds what is missing, removes no priority, and changes no job.
    *
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `INVALID_CONFIG`, the errors of `createTopics`, and others.
    */
@@ -441,7 +441,7 @@ export class Admin {
     queue: NewQueue = {},
     options: AdminOptions = {},
   ): Promise<CreatedQueue> {
-    const { createQueue } = await loadModule(() => import('./create-queue.ts'))
+    const { createQueue } = await loadModule(() => import('./alter-queue.ts'))
     return createQueue(this.#checked('createQueue', options), groupId, queue, options)
   }
 
@@ -461,7 +461,7 @@ export class Admin {
   /**
    * Changes settings of a queue, which need not exist yet. Null restores a default; other settings are unchanged.
    *
-   * @throws {ClientError} `INVALID_CONFIG` and others.
+   * @throws {ClientError} `INVALID_CONFIG`; `POLICY_VIOLATION` if a priority that has unfinished jobs is removed; and others.
    */
   async configureQueue(
     groupId: string,
@@ -469,7 +469,9 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<void> {
     const validateOnly = isRequested(options)
-    return callQueues('configureQueue', this.#checked('configureQueue', options, change), groupId, change, {
+    const requests = this.#checked('configureQueue', options, change)
+    const { configureQueue } = await loadModule(() => import('./alter-queue.ts'))
+    return configureQueue(requests, groupId, change, {
       ...options,
       validateOnly,
     })
@@ -945,8 +947,7 @@ export class Admin {
   }
 }
 
-type QueueCall =
-  'describeQueues' | 'configureQueue' | 'setPaused' | 'alterQueueOffsets' | 'deleteQueueOffsets'
+type QueueCall = 'describeQueues' | 'setPaused' | 'alterQueueOffsets' | 'deleteQueueOffsets'
 
 /**
  * Calls a queue function, whose module is loaded on first use. The arguments are copied first, because the application may change

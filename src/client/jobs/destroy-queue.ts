@@ -1,45 +1,39 @@
 /**
  * Deletes a queue with its topics, settings, schedules and redrive progress. Control plane.
  *
- * Invariants:
- * - A topic is deleted only if it is marked as the queue's own, and a complete list of groups shows no other user.
- * - Topics are deleted before the group, so that an interrupted call makes no finished job run again. Another call completes it.
+ * Invariant: a topic is deleted only if a complete list of groups shows no other user. The cluster checks that it is the queue's own.
  */
 import { pushAll } from '../../base/arrays.ts'
-import { namesOf, QUEUE_OWNER_CONFIG, queueTopics } from '../../queue-model/queue-topics.ts'
 import { millraceCommand } from '../../base/shell-command.ts'
-import { errorCode } from '../../protocol/errors.ts'
+import { ZERO_UUID } from '../../bytes/uuid.ts'
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { queueTopics } from '../../queue-model/queue-topics.ts'
 import { show } from '../check-options.ts'
-import { brokerError, ClientError } from '../client-error.ts'
-import { GroupCoordinator } from '../cluster/group-coordinator.ts'
+import { ClientError } from '../client-error.ts'
 import type { DestroyedQueue } from './jobs-types.ts'
 import { settingsOf } from '../queue-settings.ts'
 import type { ListSchedulesOptions, ScheduleDescription } from '../schedule/schedule-types.ts'
-import { RESOURCE_TYPES } from '../admin/admin-answers.ts'
+
 import { alterConfigs, describeConfigs } from '../admin/admin-configs.ts'
-import { isMillraceCluster } from '../admin/admin-features.ts'
+
 import { listGroupOffsets } from '../admin/admin-group-offsets.ts'
 import type { GroupListing } from '../admin/admin-group-types.ts'
-import {
-  deleteGroups,
-  describeGroups,
-  forEachGroup,
-  listGroups,
-  nonEmptyError,
-} from '../admin/admin-groups.ts'
+import { deleteGroups, describeGroups, forEachGroup, listGroups } from '../admin/admin-groups.ts'
 import { checkPermissions } from '../admin/admin-permissions.ts'
-import { describePartitions, describeSettings } from '../admin/admin-queues.ts'
+import { describePartitions, describeSettings, findPartitions } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
-import { deleteTopics, listTopics } from '../admin/admin-topics.ts'
+import { listTopics } from '../admin/admin-topics.ts'
+import { isMillraceCluster } from '../admin/admin-features.ts'
+import { alterQueue } from '../admin/alter-queue.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
 import { redriveGroupOf } from '../admin/dead-letter-ranges.ts'
-
-const RETAINING_GROUPS = 'retention.share.groups'
 
 export interface ScheduleAdmin {
   listSchedules(options: ListSchedulesOptions): Promise<ScheduleDescription[]>
   removeSchedule(topic: string, name: string, options: AdminOptions): Promise<boolean>
 }
+
+type QueueTopics = ResponseOf<'AlterQueue'>['topics']
 
 interface Call {
   readonly requests: AdminRequests
@@ -54,57 +48,67 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
   const attempted = `Cannot delete queue '${groupId}'`
   // An unmarked topic has the empty owner.
   if (groupId === '') throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: its name is empty`)
+  const destroy = async (usedTopics: string[], validateOnly: boolean): Promise<QueueTopics> => {
+    const own = { requests, groupId, attempted, options: { ...options, validateOnly } }
+    return (await alterQueue(own, 'destroy', { topics: [assumedTopic], usedTopics })).topics
+  }
   const isMillrace = await isMillraceCluster(requests, attempted, options)
   if (isMillrace) await checkRights(call, attempted)
   const groups = await listGroups(requests, options)
   const users = await findOtherUsers(call, groups, attempted)
-  const [group] = (await unlessMissing(describeGroups(requests, [groupId], options))) ?? []
-  if (group !== undefined && group.kind !== 'share')
-    throw new ClientError('GROUP_ID_NOT_FOUND', `${attempted}: it is a ${group.kind} group`)
-  const coordinator = new GroupCoordinator(requests.cluster, groupId)
-  if (group?.members.length) throw await nonEmptyError(requests, coordinator, attempted, options)
-  const read = group === undefined ? [] : await describePartitions(requests, coordinator, options)
-  const [described] = await describeConfigs(requests, [{ type: 'group', name: groupId }], options)
-  const configs = described!.configs.filter(({ source }) => source === 'group')
-  const assumed = read.length === 0 && configs.length > 0 ? [{ topic: assumedTopic }] : []
-  const named = queueTopics(groupId, settingsOf(configs), [...read, ...assumed])
-  const used = [...named.map(({ name }) => name), ...read.map(({ topic }) => topic)]
-  if (isMillrace && (group !== undefined || configs.length > 0)) {
-    // Positions in a topic that the user may not describe are hidden.
-    const hidden = namesOf(named, 'main').length === 0 ? [assumedTopic] : []
-    await checkTopicRights(call, attempted, [...new Set([...used, ...hidden])])
-  }
-
-  const deletedTopics: string[] = []
-  const keptTopics: DestroyedQueue['keptTopics'][number][] = []
   const schedules: ScheduleDescription[] = []
-  for (const { topic, owner, queues } of await readMarks(call, attempted)) {
-    if (owner !== groupId && !used.includes(topic)) continue
-    const other = users.get(topic) ?? queues.find((queue) => queue !== groupId)
-    const reason =
-      other === undefined ? "it is not marked as the queue's own" : `group ${show(other)} uses it`
-    if (other === undefined && owner === groupId) deletedTopics.push(topic)
-    else keptTopics.push({ topic, reason, command: millraceCommand('topic delete', topic) })
+  const planned = isMillrace ? await destroy([...users.keys()], true) : []
+  for (const { name: topic, isHeld, otherQueue } of planned)
     // The schedules of a topic that others use may be theirs.
-    const isOwn = other === undefined && (owner === groupId || queues.includes(groupId))
-    if (isOwn && !namesOf(named, 'outcomes', 'dead-letters').includes(topic))
+    if (isHeld && otherQueue === null && !users.has(topic))
       pushAll(schedules, await client.listSchedules({ ...options, topic }))
-  }
-
   for (const { topic, name } of schedules) await client.removeSchedule(topic, name, options)
-  for (const topic of deletedTopics) await unlessMissing(deleteTopics(requests, [topic], options))
-  for (const id of [redriveGroupOf(groupId), groupId])
-    if (groups.some((each) => each.groupId === id)) await unlessMissing(deleteGroups(requests, [id], options))
-  const set = Object.fromEntries(configs.map(({ name }) => [name, null]))
-  if (configs.length > 0) await alterConfigs(requests, [{ type: 'group', name: groupId, set }], options)
-  for (const { topic, reason, command } of keptTopics)
+  const done = await (isMillrace ? destroy([...users.keys()], false) : destroyOnKafka(call, assumedTopic))
+  if (groups.some((each) => each.groupId === redriveGroupOf(groupId)))
+    await unlessMissing(deleteGroups(requests, [redriveGroupOf(groupId)], options))
+
+  // A repeated request no longer finds all the topics that the first has found.
+  const topics = [...new Map([...planned, ...done].map((topic) => [topic.name, topic])).values()]
+  const deleted = topics.filter(({ isDeleted }) => isDeleted)
+  requests.cluster.topicsDeleted(deleted)
+  const kept = topics.filter(({ isDeleted }) => !isDeleted)
+  const keptTopics = kept.map(({ name: topic, otherQueue }) => {
+    const other = users.get(topic) ?? otherQueue
+    const reason = other === null ? "it is not marked as the queue's own" : `group ${show(other)} uses it`
+    const command = millraceCommand('topic delete', topic)
     requests.cluster.ports.logger.warn(`Kept a topic of a deleted queue, because ${reason}`, {
       event: 'client.queue_topic_kept',
       group: groupId,
       topic,
       command,
     })
-  return { deletedTopics, keptTopics }
+    return { topic, reason, command }
+  })
+  return { deletedTopics: deleted.map(({ name }) => name), keptTopics }
+}
+
+/** Kafka has no mark for a queue's own topics, so they all stay. */
+async function destroyOnKafka(
+  { requests, groupId, options }: Call,
+  assumedTopic: string,
+): Promise<QueueTopics> {
+  const read = await findPartitions({ requests, groupId, options })
+  const [described] = await describeConfigs(requests, [{ type: 'group', name: groupId }], options)
+  const configs = described!.configs.filter(({ source }) => source === 'group')
+  const [group] = (await unlessMissing(describeGroups(requests, [groupId], options))) ?? []
+  if (group !== undefined && group.kind !== 'share')
+    throw new ClientError(
+      'GROUP_ID_NOT_FOUND',
+      `Cannot delete queue '${groupId}': it is a ${group.kind} group`,
+    )
+  if (group !== undefined) await unlessMissing(deleteGroups(requests, [groupId], options))
+  const set = Object.fromEntries(configs.map(({ name }) => [name, null]))
+  if (configs.length > 0) await alterConfigs(requests, [{ type: 'group', name: groupId, set }], options)
+  const assumed = !read?.length && configs.length > 0 ? [{ topic: assumedTopic }] : []
+  const named = queueTopics(groupId, settingsOf(configs), [...(read ?? []), ...assumed])
+  return (await listTopics(requests, options))
+    .filter(({ name }) => named.some((each) => each.name === name))
+    .map(({ name }) => ({ name, topicId: ZERO_UUID, isHeld: false, otherQueue: null, isDeleted: false }))
 }
 
 async function checkRights({ requests, groupId, options }: Call, attempted: string): Promise<void> {
@@ -123,24 +127,6 @@ async function checkRights({ requests, groupId, options }: Call, attempted: stri
     throw new ClientError(
       'CLUSTER_AUTHORIZATION_FAILED',
       `${attempted}: this user cannot see whether other groups read its topics. Grant DESCRIBE on the cluster`,
-    )
-}
-
-/** Without this right, a topic seems missing or unmarked. It would outlive the group, and its finished jobs would run again. */
-async function checkTopicRights(
-  { requests, options }: Call,
-  attempted: string,
-  topics: readonly string[],
-): Promise<void> {
-  const rights = topics.map(
-    (resourceName) => ({ operation: 'DESCRIBE_CONFIGS', resourceType: 'TOPIC', resourceName }) as const,
-  )
-  const topic = topics[(await checkPermissions(requests, rights, options)).indexOf(false)]
-  if (topic !== undefined)
-    throw new ClientError(
-      'TOPIC_AUTHORIZATION_FAILED',
-      `${attempted}: this user cannot see which topics are its own. Grant DESCRIBE_CONFIGS on topic ${topic}`,
-      { topic },
     )
 }
 
@@ -167,33 +153,6 @@ async function findOtherUsers(
         users.set(name, id)
   })
   return users
-}
-
-/** Reads the marks of all topics, because a queue's settings no longer name a former priority or dead-letter topic. */
-async function readMarks(
-  { requests, options }: Call,
-  attempted: string,
-): Promise<{ topic: string; owner: string; queues: string[] }[]> {
-  const resources = (await listTopics(requests, options)).map(({ name }) => ({
-    resourceType: RESOURCE_TYPES.topic,
-    resourceName: name,
-    configurationKeys: [QUEUE_OWNER_CONFIG, RETAINING_GROUPS],
-  }))
-  const { results } = await requests.ask('DescribeConfigs', attempted, options, () => ({
-    resources,
-    includeSynonyms: false,
-  }))
-  return results.flatMap(({ resourceName: topic, errorCode: code, errorMessage, configs }) => {
-    if (code === errorCode('UNKNOWN_TOPIC_OR_PARTITION')) return []
-    if (code !== 0 && code !== errorCode('TOPIC_AUTHORIZATION_FAILED'))
-      throw brokerError(attempted, code, errorMessage, { topic })
-    const valueOf = (key: string): string => configs.find(({ name }) => name === key)?.value ?? ''
-    return {
-      topic,
-      owner: valueOf(QUEUE_OWNER_CONFIG),
-      queues: valueOf(RETAINING_GROUPS).split(',').filter(Boolean),
-    }
-  })
 }
 
 /** @returns Undefined if the group or topic does not exist. */

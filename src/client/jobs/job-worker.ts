@@ -1,13 +1,9 @@
 /** Runs the handler of `Jobs.run` in a worker of all priorities, and stores what it reports. */
-import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import { sleep } from '../../base/wait.ts'
 import { decodeUtf8Anew } from '../../bytes/utf8.ts'
 import { priorityOfTopic } from '../../queue-model/queue-topics.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { abortable } from '../abortable-waits.ts'
-import { ClientError } from '../client-error.ts'
-import type { Cluster } from '../cluster/cluster.ts'
 import {
   runConfig,
   type ConcurrencyControl,
@@ -16,6 +12,7 @@ import {
   type QueueRecord,
   type QueueRunOptions,
 } from '../queue/queue-options.ts'
+import { despiteOutage } from '../queue/worker-setup.ts'
 import { text, type Deserializer } from '../serde.ts'
 import { retryDelayOf } from './job-attempts.ts'
 import type { JobsHost } from './jobs.ts'
@@ -24,11 +21,17 @@ import { OutcomeSender } from './outcome-sender.ts'
 import { QueueFollower } from './queue-follower.ts'
 import { topicOfPriority, type QueueLayout } from './queue-layout.ts'
 
+export interface WorkerLayout extends QueueLayout {
+  /** The handle's `deliveryLimit`, if the queue may not have it. */
+  readonly deliveryLimit: number
+}
+
 export interface WorkerHost<V> extends Pick<JobsHost, 'cluster' | 'queue'> {
   readonly deserialize: Deserializer<V | null>
   /** Aborts when the handle is closed. */
   readonly stopping: AbortSignal
-  readonly prepare: () => Promise<QueueLayout>
+  /** Sets the queue up anew, because it may have been deleted since the handle's last call. */
+  readonly prepare: () => Promise<WorkerLayout>
   /** Through this, the handle changes the worker's concurrency, also while the worker is being set up. */
   readonly concurrency?: ConcurrencyControl
 }
@@ -47,38 +50,16 @@ export async function runJobs<V, R>(
   if (signals.some((signal) => signal?.aborted)) return
   const listeners = signals.map((signal) => onAbort(signal, () => stop.abort()))
   try {
-    const layout = await prepareDespiteOutage(host.cluster, host.prepare, stop.signal)
+    const layout = await despiteOutage(host.cluster, host.prepare, stop.signal)
     if (layout !== null) await work(host, layout, handler, { ...options, signal: stop.signal })
   } finally {
     for (const forget of listeners) forget()
   }
 }
 
-/**
- * Sets up the queue. Like `Queue.run`, it retries during an outage once the client has reached a broker. @returns Null if the
- * signal has aborted.
- */
-async function prepareDespiteOutage(
-  cluster: Cluster,
-  prepare: () => Promise<QueueLayout>,
-  signal: AbortSignal,
-): Promise<QueueLayout | null> {
-  const { clock, random } = cluster.ports
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await abortable(prepare(), 'Cannot run the jobs', signal)
-    } catch (error) {
-      if (signal.aborted) return null
-      if (!(error instanceof ClientError) || !error.retriable || cluster.nodes.size === 0) throw error
-      cluster.outageLog.warn('Cannot set up a queue; retrying', { event: 'client.queue_setup_retry', error })
-    }
-    await sleep(clock, backoffMs(cluster.config.backoff, attempt, random), signal)
-  }
-}
-
 async function work<V, R>(
   host: WorkerHost<V>,
-  layout: QueueLayout,
+  layout: WorkerLayout,
   handler: JobHandler<V, R>,
   { onError, onSettled, ...options }: JobsRunOptions<V>,
 ): Promise<void> {
@@ -117,7 +98,11 @@ async function work<V, R>(
   })
   queue.hooks = {
     concurrency: host.concurrency,
-    retryDelayOf: (record) => retryDelayOf(record, follower.settings, host.cluster.ports.random),
+    setUp: (signal) => abortable(host.prepare(), 'Cannot run the jobs', signal).then(() => []),
+    retryDelayOf: (record) =>
+      record.deliveryCount >= layout.deliveryLimit
+        ? 'never'
+        : retryDelayOf(record, follower.settings, host.cluster.ports.random),
     onSettings: (settings) => follower.follow(settings),
   }
   try {

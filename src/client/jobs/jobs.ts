@@ -3,7 +3,12 @@ import { loadModule } from '../../base/module-loads.ts'
 import { DEFAULT_PRIORITY } from '../../queue-model/queue-topics.ts'
 import { within } from '../../base/wait.ts'
 import { isConditionHeader } from '../../records/append-conditions.ts'
-import { JOB_NAME_HEADER, JOB_REDRIVES_HEADER, JOB_REPLACES_HEADER } from '../../records/job-names.ts'
+import {
+  JOB_NAME_HEADER,
+  JOB_REDRIVES_HEADER,
+  JOB_REPLACES_HEADER,
+  NO_READER,
+} from '../../records/job-names.ts'
 import type {
   DeadLetterOptions,
   ListJobsOptions,
@@ -50,7 +55,8 @@ import type {
 } from './jobs-types.ts'
 import type { NamedCall } from './named-jobs.ts'
 import type { QueueNames } from './queue-names.ts'
-import type { Setup } from './queue-setup.ts'
+import type { Setup, SetupAction } from './queue-setup.ts'
+import type { WorkerLayout } from './job-worker.ts'
 import { outcomeStreamOf, topicOfPriority } from './queue-layout.ts'
 
 const SETTINGS: Readonly<Record<string, true>> = {
@@ -107,6 +113,8 @@ export interface JobsHost {
 }
 
 interface Prepared extends Setup {
+  /** @throws {ClientError} If the queue is seen to lack delays, which the handle could not turn on. */
+  readonly checkDelays: () => void
   readonly results: JobResults
   /** Null unless names are unique in the whole queue. */
   readonly names: QueueNames | null
@@ -139,12 +147,13 @@ export class Jobs<V = unknown, R = unknown> {
   readonly #runs = new Set<Promise<unknown>>()
   readonly #concurrencies = new Set<ConcurrencyControl>()
   readonly #schedules = new Set<Schedule>()
-  /** The checks of added priorities that continue in the background. */
-  readonly #rechecks = new Set<Promise<unknown>>()
+
   /** Settles when the last `destroy` has ended. A setup waits for it. */
   #destroyed: Promise<unknown> = Promise.resolve()
   #callCount = 0
   #preparing: Promise<Prepared> | null = null
+  /** Whether `#preparing` completes a share group that has no settings. */
+  #isCompleting = false
   #closing: Promise<void> | null = null
   #acceptsCalls = true
 
@@ -313,7 +322,7 @@ export class Jobs<V = unknown, R = unknown> {
       const record = this.#capture(this.#producers.unnamed, value, null, job)
       await record.validation
       if (record.failure !== null) throw record.failure
-      const topic = topicOfPriority((await this.#prepare()).layout, priority)
+      const topic = topicOfPriority((await this.#prepare('declare')).layout, priority)
       const { valuePayload, headers } = record
       const schedule = await this.#host.client.schedule(name, own, {
         topic,
@@ -332,20 +341,18 @@ export class Jobs<V = unknown, R = unknown> {
   }
 
   /**
-   * Stores the handle's settings in the queue, as `createQueue` does. It removes no priority, does not turn `outcomes` off, and changes
-   * neither `partitions` nor `replicationFactor`.
+   * Stores all of the handle's settings in the queue, as `createQueue` does, even over an operator's changes. It removes no priority, and
+   * changes neither `partitions` nor `replicationFactor`.
    */
   configure(options: AdminOptions = {}): Promise<void> {
     return this.#call(async () => {
       checkOptions('the options of configure', options, CALL_OPTIONS)
       const own = copyOptions(options, CALL_OPTIONS)
-      const attempted = `Cannot configure queue '${this.name}'`
-      const { layout } = await this.#prepareWithin(attempted, own, false)
-      const { applySettings } = await loadModule(() => import('./queue-setup.ts'))
-      await applySettings(
-        { requests: this.#requests, groupId: this.name, given: this.#settings, options: own },
-        layout,
+      const { createQueue } = await loadModule(() => import('../admin/alter-queue.ts'))
+      const storing = this.#destroyed.then(() =>
+        createQueue(this.#requests, this.name, this.#settings, own, 'store'),
       )
+      await this.#waitFor(storing, `Cannot configure queue '${this.name}'`, own)
     })
   }
 
@@ -370,8 +377,7 @@ export class Jobs<V = unknown, R = unknown> {
       if (isWorking) await abortable(stopped, attempted, own.signal)
       const earlier = Promise.allSettled([stopped, this.#destroyed, this.#preparing, ...this.#adds])
       const call = { requests: this.#requests, client: this.#host.client, groupId: this.name, options: own }
-      const idle = earlier.then(() => Promise.all(this.#rechecks))
-      const destroying = abortable(idle, attempted, own.signal).then(async () => {
+      const destroying = abortable(earlier, attempted, own.signal).then(async () => {
         const { destroyQueue } = await loadModule(() => import('./destroy-queue.ts'))
         return destroyQueue(call, this.#settings.topic)
       })
@@ -393,7 +399,7 @@ export class Jobs<V = unknown, R = unknown> {
       const [ownOptions, { deserialize }] = [{ ...options }, this.#format]
       const worker = { ...this.#host, deserialize, concurrency, stopping: this.#stopping.signal }
       const { runJobs } = await loadModule(() => import('./job-worker.ts'))
-      await runJobs({ ...worker, prepare: async () => (await this.#prepare()).layout }, handler, ownOptions)
+      await runJobs({ ...worker, prepare: () => this.#prepareWorker() }, handler, ownOptions)
     }
     this.#concurrencies.add(concurrency)
     return track(this.#runs, this.#call(start)).finally(() => this.#concurrencies.delete(concurrency))
@@ -445,7 +451,7 @@ export class Jobs<V = unknown, R = unknown> {
         this.#nameScope === 'queue' ? Promise.allSettled(this.#adds) : Promise.allSettled([this.#preparing]),
       )
     await Promise.all(Object.values(this.#producers).map((producer) => producer.close()))
-    if (this.#rechecks.size > 0) await closeTimer.waitFor(Promise.all(this.#rechecks))
+
     this.#closed.abort()
     this.#host.onClosed(this)
   }
@@ -470,7 +476,9 @@ export class Jobs<V = unknown, R = unknown> {
       )
     }
     // Every add awaits the same steps, so that adds reach the producer in the order of their calls.
-    const { layout, results, names, isMillrace } = await limit(this.#prepare())
+    const prepared = await limit(this.#prepare('declare'))
+    const { layout, results, names, isMillrace } = prepared
+    if (notBefore !== undefined) prepared.checkDelays()
     record.topic = topicOfPriority(layout, priority)
     if (notBefore !== undefined && !isMillrace)
       throw new ClientError(
@@ -539,7 +547,8 @@ export class Jobs<V = unknown, R = unknown> {
     return this.#call(async () => {
       checkOptions(`the options to ${verb} a queue`, options, known)
       const own = copyOptions(options, known)
-      await this.#prepareWithin(`Cannot ${verb} queue '${this.name}'`, own)
+      // Other calls share the setup, so it continues after this call's abort or timeout.
+      await this.#waitFor(this.#prepare(), `Cannot ${verb} queue '${this.name}'`, own)
       return use(own)
     })
   }
@@ -600,52 +609,73 @@ export class Jobs<V = unknown, R = unknown> {
     }
   }
 
-  /** Waits for the setup. Other calls share it, so it continues after this call's abort or timeout. */
-  async #prepareWithin(
+  async #waitFor(
+    work: Promise<object>,
     attempted: string,
     { signal, timeoutMs }: AdminOptions,
-    warns = true,
-  ): Promise<Prepared> {
-    const preparing = abortable(this.#prepare(warns), attempted, signal)
-    if (timeoutMs === undefined) return preparing
-    const prepared = await within(this.#host.cluster.ports.clock, timeoutMs, preparing)
-    if (prepared !== undefined) return prepared
+  ): Promise<void> {
+    const waiting = abortable(work, attempted, signal)
+    const { clock } = this.#host.cluster.ports
+    if ((await (timeoutMs === undefined ? waiting : within(clock, timeoutMs, waiting))) !== undefined) return
     const message = `${attempted}: it did not respond within ${timeoutMs} ms`
     throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
   }
 
-  /** Sets up the queue once. After a failure, the next call tries again. @param warns - As for `setUpQueue`. */
-  #prepare(warns = true): Promise<Prepared> {
-    if (this.#preparing !== null) return this.#preparing
-    const preparing = this.#setUp(warns).catch((error: unknown) => {
+  /** Sets up the queue once. After a failure, the next call tries again. */
+  #prepare(action: SetupAction = 'inspect'): Promise<Prepared> {
+    const before = this.#preparing
+    if (before !== null && (this.#isCompleting || action === 'inspect')) return before
+    this.#isCompleting = action === 'declare'
+    const work = before?.then((known) => (known.isBare ? this.#setUp(action) : known)) ?? this.#setUp(action)
+    const preparing = work.catch((error: unknown) => {
       if (this.#preparing === preparing) this.#preparing = null
       throw error
     })
     return (this.#preparing = preparing)
   }
 
-  async #setUp(warns: boolean): Promise<Prepared> {
-    const [[{ setUpQueue }, { JobResults }], scope] = await Promise.all([
-      loadModule(() => Promise.all([import('./queue-setup.ts'), import('./job-results.ts')])),
+  async #prepareWorker(): Promise<WorkerLayout> {
+    // Keep an earlier setup for the other calls: replacing it could reorder the adds that await it.
+    const setup = await (this.#preparing === null ? this.#prepare('declare') : this.#setUp('declare'))
+    const { layout, formerPriorities, isMillrace, isDeclared } = setup
+    const { checkStored } = await loadSetup()
+    checkStored(setup, this.#settings, `Cannot run the jobs of queue '${this.name}'`)
+    return {
+      ...layout,
+      priorities: [...new Set([...layout.priorities, ...formerPriorities])],
+      deliveryLimit: (isMillrace && !isDeclared ? this.#settings.deliveryLimit : null) ?? Infinity,
+    }
+  }
+
+  async #setUp(action: SetupAction): Promise<Prepared> {
+    const [{ setUpQueue, checkStored }, { JobResults }, scope] = await Promise.all([
+      loadSetup(),
+      loadModule(() => import('./job-results.ts')),
       this.#nameScope === 'queue' ? loadNames() : null,
       this.#destroyed,
     ])
     const [requests, { signal }] = [this.#requests, this.#closed]
+    const attempted = `Cannot use queue '${this.name}'`
     const setup = await setUpQueue(
-      { requests, groupId: this.name, given: this.#settings, options: { signal } },
-      warns,
+      { requests, groupId: this.name, attempted, given: this.#settings, options: { signal } },
+      action,
     )
-    const { layout, recheck } = setup
-    if (recheck !== undefined)
-      void track(
-        this.#rechecks,
-        this.#keepActive(() => recheck),
-      )
+    const { layout } = setup
+    const checkDelays = (): void => {
+      try {
+        checkStored(setup, { delays: true }, 'Cannot add a job with notBefore')
+      } catch (error) {
+        // The next call looks again, because an operator may have turned delays on by then.
+        this.#preparing = null
+        throw error
+      }
+    }
     const names = scope === null ? null : new scope.QueueNames(requests, layout, signal)
-    return { ...setup, names, results: new JobResults(requests, layout, signal) }
+    return { ...setup, checkDelays, names, results: new JobResults(requests, layout, signal) }
   }
 }
 
+const loadSetup = () => loadModule(() => import('./queue-setup.ts'))
 const loadNames = () => loadModule(() => import('./queue-names.ts'))
 const loadContents = () => loadModule(() => import('./queue-contents.ts'))
 
@@ -654,6 +684,7 @@ function isGone(error: unknown): boolean {
   if (!(error instanceof ClientError)) return false
   return (
     ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID', 'GROUP_ID_NOT_FOUND'].includes(error.code) ||
+    error.message.includes(NO_READER) ||
     isGone(error.cause)
   )
 }

@@ -8,7 +8,7 @@ import { DEFAULT_PRIORITY, priorityTopic } from '../../queue-model/queue-topics.
 import { JOB_STATES, NO_JOB } from '../../protocol/messages/queue-jobs.ts'
 import { abortable } from '../abortable-waits.ts'
 import { cancelJob } from '../admin/admin-jobs.ts'
-import { describeSettings } from '../admin/admin-queues.ts'
+import { describeSettings, findPartitions } from '../admin/admin-queues.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import { ClientError } from '../client-error.ts'
 import type { Delivery } from '../producer/producer-options.ts'
@@ -17,7 +17,7 @@ import type { JobResults } from './job-results.ts'
 import type { JobStatus } from './jobs-types.ts'
 import { cancelNamedJob, findByName, getJob, type NamedCall } from './named-jobs.ts'
 import { isUnfinished, topicOfPriority, type QueueLayout } from './queue-layout.ts'
-import { findPartitions, unlessDenied } from './queue-setup.ts'
+import { unlessDenied } from './queue-setup.ts'
 
 /** How long the list of priorities is used before it is read again, in ms. Another process may add one. */
 const PRIORITIES_AGE_MS_MAX = 1000

@@ -35,9 +35,9 @@ export interface QueueOptions<K = RecordBytes | null, V = RecordBytes | null> {
   readonly group: string
   readonly topics: readonly string[]
   /**
-   * Where the group starts in partitions that it has not read before. `run` stores the value in the group's
-   * `share.auto.offset.reset` setting, so the client needs the AlterConfigs permission on the group. Default: the
-   * stored value, initially 'end'.
+   * Where the queue starts in partitions that it has not read before. `run` stores the value in the group's
+   * `share.auto.offset.reset` setting, which needs ALTER_CONFIGS on the group. Default: the stored value; in a new queue
+   * 'beginning', or 'end' on Kafka.
    */
   readonly from?: 'beginning' | 'end' | undefined
   /** The key deserializer, such as `text`. If it throws or rejects, the record is retried. Default `bytes`. */
@@ -115,8 +115,16 @@ export type ReportedSettings = Partial<
   >
 >
 
+/** How a worker creates its queue again. */
+export interface WorkerSetup {
+  /** @returns The worker's topics that do not exist yet. */
+  readonly setUp: (signal: AbortSignal) => Promise<readonly string[]>
+  /** The result of the last call. */
+  readonly missingTopics: readonly string[]
+}
+
 /** What `client.jobs` adds to a worker. Its handler also gets a `HookedContext`. */
-export interface WorkerHooks {
+export interface WorkerHooks extends Pick<WorkerSetup, 'setUp'> {
   readonly concurrency: ConcurrencyControl | undefined
   /** The delay after a failed attempt, in ms: null for the queue's backoff, and 'never' if the attempt was the job's last. */
   retryDelayOf(record: QueueRecord): number | null | 'never'

@@ -24,10 +24,10 @@ import { FetchSlots } from './fetch-slots.ts'
 import { HandlerPool } from './handler-pool.ts'
 import { LeaseTable, type LockTimes } from './lease-table.ts'
 import { partitionKey, type RecordLease, type SharePartition } from './record-lease.ts'
-import type { QueueConfig, RunConfig } from './queue-options.ts'
+import type { QueueConfig, RunConfig, WorkerSetup } from './queue-options.ts'
 import { ShareMembership } from './share-membership.ts'
 import { ShareSession, type SessionHost } from './share-session.ts'
-import { storeStart } from './store-start.ts'
+
 import { EarlyJobs } from './early-jobs.ts'
 
 /** How long a drain that has timed out waits for the broker to confirm the last acknowledgements, in ms. */
@@ -67,7 +67,11 @@ export class QueueWorker<K, V> {
   #hasStoppedWaiting = false
 
   /** @param onReady - Called once, when every assigned partition has been fetched. */
-  constructor(cluster: Cluster, config: QueueConfig<K, V> & RunConfig<K, V>, onReady: () => void) {
+  constructor(
+    cluster: Cluster,
+    config: QueueConfig<K, V> & RunConfig<K, V> & WorkerSetup,
+    onReady: () => void,
+  ) {
     this.#cluster = cluster
     this.#config = config
     this.#topics = config.topics
@@ -89,12 +93,9 @@ export class QueueWorker<K, V> {
       cluster.metadata.updateSoon('no leader')
       this.#route()
     })
-    this.#membership = new ShareMembership(cluster, config, {
-      onAssignment: (assignment) => {
-        this.#assignment = assignment
-        this.#route()
-      },
-      onGroupRecreated: (signal) => storeStart(cluster, config, signal),
+    this.#membership = new ShareMembership(cluster, config, (assignment) => {
+      this.#assignment = assignment
+      this.#route()
     })
     this.#pool = new HandlerPool(
       cluster,

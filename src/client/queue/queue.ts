@@ -18,7 +18,7 @@ import {
   type WorkerHooks,
 } from './queue-options.ts'
 import { QueueWorker } from './queue-worker.ts'
-import { storeStart } from './store-start.ts'
+import { despiteOutage, setUpWorker } from './worker-setup.ts'
 
 /**
  * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own.
@@ -54,7 +54,7 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Joins the group and calls the handler for each record, renewing the record's lock while the handler runs. When the
+   * Creates an unknown queue with the defaults of `createQueue`, joins its group and calls the handler for each record, renewing the record's lock while the handler runs. When the
    * signal is aborted or the queue is closed, the worker drains: it finishes the records that it has acquired. `run`
    * then leaves the group and resolves. Errors of the handler and broker failures do not end `run`.
    *
@@ -142,17 +142,16 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
 
   async #work(config: RunConfig<K, V>, signal: AbortSignal): Promise<void> {
     const cluster = this.#cluster
-    const { group, from } = this.#config
-    if (from !== null) {
-      await storeStart(cluster, this.#config, signal).catch((error: unknown) => {
-        if (!signal.aborted) throw error
-      })
-    }
-    if (signal.aborted) return
+    const { group } = this.#config
+    const { hooks } = this
+    const setUp = hooks?.setUp ?? ((until: AbortSignal) => setUpWorker(cluster, this.#config, until))
+    // A handle has just set the queue up.
+    const missingTopics = hooks === undefined ? await despiteOutage(cluster, () => setUp(signal), signal) : []
+    if (missingTopics === null || signal.aborted) return
     const handler = tracedHandler(cluster.config.clientId, group, config.handler as RecordHandler<K, V>)
     const worker = new QueueWorker(
       cluster,
-      { ...this.#config, ...config, handler, hooks: this.hooks },
+      { ...this.#config, ...config, handler, hooks, setUp, missingTopics },
       () => {
         this.#isReady = true
         for (const { resolve } of this.#readyWaiters.splice(0)) resolve()

@@ -5,11 +5,13 @@
  * before an assignment change, or before the member was fenced, can still be acknowledged.
  */
 import { backoffMs } from '../../base/backoff.ts'
+import { NO_QUEUE } from '../../protocol/messages/share-group-heartbeat.ts'
 import { pause } from '../abortable-waits.ts'
 import { subscriptionError, ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { TopicIdPartitions } from '../group/membership/membership.ts'
+import type { WorkerSetup } from './queue-options.ts'
 
 const JOINING = 0
 const LEAVING = -1
@@ -32,11 +34,7 @@ const FENCED: ReadonlySet<string> = new Set([
   'GROUP_ID_NOT_FOUND',
 ])
 
-interface ShareHost {
-  onAssignment(assignment: readonly TopicIdPartitions[]): void
-  /** Called before the first assignment from a cluster that may have lost the group. A rejection fails the heartbeat. */
-  onGroupRecreated(signal: AbortSignal): Promise<void>
-}
+type OnAssignment = (assignment: readonly TopicIdPartitions[]) => void
 
 export class ShareMembership {
   readonly memberId: string
@@ -46,7 +44,10 @@ export class ShareMembership {
   #sentTopics: readonly string[] | null = null
   /** Ends the pause between two heartbeats. */
   #wake: AbortController | null = null
-  readonly #host: ShareHost
+  readonly #onAssignment: OnAssignment
+  readonly #setUp: WorkerSetup['setUp']
+  /** The number of topics that were missing at the last setup. The queue adopts each when it is first assigned. */
+  #missingCount: number
   /** The `Cluster.generation` (count of cluster switches) and the topic IDs at the last assignment that had partitions. */
   #generation: number
   #topicIds: ReadonlySet<string> = new Set()
@@ -63,13 +64,20 @@ export class ShareMembership {
 
   constructor(
     cluster: Cluster,
-    { group, topics }: { readonly group: string; readonly topics: readonly string[] },
-    host: ShareHost,
+    {
+      group,
+      topics,
+      setUp,
+      missingTopics,
+    }: { readonly group: string; readonly topics: readonly string[] } & WorkerSetup,
+    onAssignment: OnAssignment,
   ) {
     this.memberId = cluster.ports.random.uuid()
     this.#coordinator = new GroupCoordinator(cluster, group)
     this.#topics = topics
-    this.#host = host
+    this.#onAssignment = onAssignment
+    this.#setUp = setUp
+    this.#missingCount = missingTopics.length
     this.#generation = cluster.generation
   }
 
@@ -117,10 +125,22 @@ export class ShareMembership {
         // may have been in a lost response.
         const isFull = this.#epoch === JOINING || this.#failureCount > 0 || topics !== this.#sentTopics
         const subscribedTopicNames = isFull ? topics : null
-        return { groupId, memberId: this.memberId, memberEpoch: this.#epoch, subscribedTopicNames }
+        const needsQueue = this.#epoch === JOINING
+        return {
+          groupId,
+          memberId: this.memberId,
+          memberEpoch: this.#epoch,
+          subscribedTopicNames,
+          needsQueue,
+        }
       },
       { timeoutMs: HEARTBEAT_TIMEOUT_MS, signal },
     )
+    // The queue was deleted. A join that created the group would leave it with Kafka's defaults.
+    if (this.#epoch === JOINING && response.errorMessage?.endsWith(NO_QUEUE) === true) {
+      this.#missingCount = (await this.#setUp(signal)).length
+      return backoffMs(cluster.config.backoff, ++this.#failureCount, cluster.ports.random)
+    }
     if (response.errorCode !== 0) {
       this.#coordinator.handleTransientError(response.errorCode)
       throw subscriptionError(`Cannot join or stay in share group '${groupId}'`, response, this.#topics)
@@ -132,7 +152,7 @@ export class ShareMembership {
       this.#hasPartitions = response.assignment.topicPartitions.length > 0
       if (response.assignment.topicPartitions.length >= this.#topics.length) this.#awaitsTopic = false
       if (this.#hasPartitions) await this.#checkForReset(response.assignment.topicPartitions, signal)
-      this.#host.onAssignment(response.assignment.topicPartitions)
+      this.#onAssignment(response.assignment.topicPartitions)
     }
     const isAssigned = this.#hasPartitions && !this.#awaitsTopic
     this.#emptyCount = isAssigned ? 0 : this.#emptyCount + 1
@@ -144,14 +164,14 @@ export class ShareMembership {
   }
 
   /**
-   * Notifies the worker if the cluster may have lost the group, as after being wiped and restarted. Such a cluster can keep its
+   * Repeats the setup if an awaited topic has appeared, or the cluster may have lost the group, as after being wiped and restarted. Such a cluster can keep its
    * cluster ID. The only signs are then that the member is fenced, and that the assigned topics have new IDs.
    */
   async #checkForReset(assignment: readonly TopicIdPartitions[], signal: AbortSignal): Promise<void> {
     const { generation } = this.#coordinator.cluster
     const hasNewTopic = assignment.some(({ topicId }) => !this.#topicIds.has(topicId))
-    if (generation !== this.#generation || (this.#wasFenced && hasNewTopic))
-      await this.#host.onGroupRecreated(signal)
+    if (generation !== this.#generation || ((this.#wasFenced || this.#missingCount > 0) && hasNewTopic))
+      this.#missingCount = (await this.#setUp(signal)).length
     this.#generation = generation
     this.#topicIds = new Set(assignment.map(({ topicId }) => topicId))
     this.#wasFenced = false

@@ -3,7 +3,11 @@
  *
  * v1 the first stable version
  */
-import { array, int16, int32, message, string, struct, uuid, type Infer } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
+import { array, bool, int16, int32, message, string, struct, uuid, type Infer } from '../schema/fields.ts'
+
+/** How the message ends if a join with `needsQueue` finds no group. The same error code also stands for a group of another type. */
+export const NO_QUEUE = 'the queue does not exist'
 
 export const ShareGroupHeartbeatRequest = message(
   'ShareGroupHeartbeatRequest',
@@ -15,6 +19,7 @@ export const ShareGroupHeartbeatRequest = message(
     // The following fields are null if they have not changed since the last heartbeat.
     rackId: string({ nullable: '1+', fallback: null }),
     subscribedTopicNames: array(string(), { nullable: '1+', fallback: null }),
+    needsQueue: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // Millrace extension: a join does not create the group
   },
 )
 export type ShareGroupHeartbeatRequest = Infer<typeof ShareGroupHeartbeatRequest>

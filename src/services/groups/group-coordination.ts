@@ -2,6 +2,7 @@
  * Group coordination on this broker. This module finds a group's coordinator, creates `__consumer_offsets` on first use, and
  * holds a shard for each partition of that topic that this broker leads.
  */
+import type { ErrorName } from '../../protocol/errors.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import { GROUP_CODEC } from './state/group-codec.ts'
 import { GroupShard } from './state/group-shard.ts'
@@ -33,8 +34,8 @@ export type GroupCoordinationParts = RetentionParts &
   Pick<NodeParts, 'config' | 'image' | 'partitions' | 'controller' | 'calls'>
 
 export class GroupCoordination {
-  /** Called once a share group's deletion is committed. DeleteGroups waits for the returned promise. */
-  onShareGroupDeleted: (groupId: string) => Promise<void> = () => Promise.resolve()
+  /** Deletes a share group. The queue service replaces it, because a queue has more than its group. */
+  deleteShareGroup = (shard: GroupShard, groupId: string): Promise<ErrorName> => shard.deleteGroup(groupId)
   readonly #topic: InternalTopic
   readonly #image: () => ClusterImage
   readonly #coordinators: Coordinators<CoordinatorRecord, GroupShard>

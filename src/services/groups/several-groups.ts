@@ -117,12 +117,10 @@ export async function handleDeleteGroups(
     const error = await ask<ErrorName>(
       services,
       groupId,
-      async (shard) => {
-        const isQueue = shard.shareGroups.find(groupId) !== null
-        const outcome = await shard.deleteGroup(groupId)
-        if (isQueue && outcome === 'NONE') await services.groups.onShareGroupDeleted(groupId)
-        return outcome
-      },
+      (shard) =>
+        shard.shareGroups.find(groupId) === null
+          ? shard.deleteGroup(groupId)
+          : services.groups.deleteShareGroup(shard, groupId),
       (refusal) => refusal,
     )
     return { groupId, errorCode: errorCode(error) }

@@ -3,6 +3,7 @@ import { slotsPerUser } from '../../broker/authorization/restricted-user.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { ChargedStateKind } from '../../broker/limits/state-accounts.ts'
 import type { GroupServices } from '../groups/parts.ts'
+import type { QueueChanges } from './setup/queue-changes.ts'
 import type { OutcomeIndex } from './leader/outcome-index.ts'
 import type { ShareCoordination } from './leader/share-coordination.ts'
 import type { QueueCoordinator } from './coordinator/queue-coordinator.ts'
@@ -14,6 +15,7 @@ export interface QueueParts {
   readonly shares: ShareCoordination
   readonly queueCoordinator: QueueCoordinator
   readonly outcomes: OutcomeIndex
+  readonly queueChanges: QueueChanges
   /** Share sessions are keyed by `shareSessionKey`, and share partitions by group ID. */
   readonly queueKinds: Readonly<Record<'shareSession' | 'sharePartitions', ChargedStateKind<string>>>
 }

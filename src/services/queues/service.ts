@@ -17,7 +17,7 @@ import type { StoredState } from '../groups/state/share/stored-state.ts'
 import { OutcomeIndex } from './leader/outcome-index.ts'
 import { queueStateKinds, type QueueParts } from './parts.ts'
 import { QueueHolds } from './topics/queue-holds.ts'
-import { releaseHolds } from './topics/release-holds.ts'
+import { QueueChanges } from './setup/queue-changes.ts'
 import { shareApis } from './requests/share-apis.ts'
 import { DESCRIBE_QUEUE, OPEN_STATE, TAKE_PERMITS, WRITE_STATE } from './coordinator/coordinator-calls.ts'
 import { ShareCoordination } from './leader/share-coordination.ts'
@@ -54,7 +54,8 @@ export const queueService: ServiceDefinition<
     const outcomes = new OutcomeIndex(env.clock, env.random)
     const queueKinds = queueStateKinds(node.config, shares)
     node.retention.holds.add(new QueueHolds(env.clock, node))
-    groups.onShareGroupDeleted = (groupId) => releaseHolds(node, groupId)
+    const queueChanges = new QueueChanges(node)
+    groups.deleteShareGroup = (shard, groupId) => queueChanges.deleteGroup(shard, groupId)
     const places = (): SharePosition[] =>
       [...groups.reportedPositions()].filter((position) => 'state' in position)
     let ages = new Map<StoredState, number>()
@@ -64,6 +65,7 @@ export const queueService: ServiceDefinition<
         shares,
         queueCoordinator,
         outcomes,
+        queueChanges,
         queueKinds,
         jobNames: new NamedAppends(env.clock, node.partitions, shares),
         findFixedTopics: (names) => findFixedTopics(env.clock, node, shares, names),

@@ -1,13 +1,21 @@
 /** Compares a declared queue with a cluster, and has the cluster validate its change. */
 import type { ConfigEntry } from '../../client/admin/admin-types.ts'
-import { previewQueue, TIERED } from '../../client/admin/create-queue.ts'
-import { findStrandedJobs } from '../../client/admin/admin-queues.ts'
+
+import { alterQueue, createQueue } from '../../client/admin/alter-queue.ts'
 import type { Client } from '../../client/client.ts'
 import { ClientError } from '../../client/client-error.ts'
 import { warnIfCompacted, warnOfDropping } from '../../client/dead-letter-warnings.ts'
-import { groupConfigsOf, SETTING_NAMES, typeOfSetting } from '../../client/queue-settings.ts'
+import {
+  groupConfigsOf,
+  SETTING_NAMES,
+  settingsOf,
+  typeOfSetting,
+  type QueueSettings,
+} from '../../client/queue-settings.ts'
+import { findNamingProblem, newQueueConfigs, TIERED } from '../../queue-model/queue-configs.ts'
 import { namesOf, queueTopics } from '../../queue-model/queue-topics.ts'
 import { requestsOf } from '../cluster-queries.ts'
+import { codeOf } from '../transfer-error.ts'
 import {
   DeclarationError,
   describeChange,
@@ -26,6 +34,8 @@ export const QUEUE_SETTING_TYPES: ReadonlyMap<string, string> = new Map(
 export interface QueueTopicPlan {
   readonly declared: DeclaredTopic
   readonly steps: readonly Step[]
+  /** The creation of the topic, if the queue's step makes it. */
+  readonly withQueue?: readonly Difference[]
   /** The queues that the topic's `retention.share.groups` already lists, so that retention keeps their unfinished jobs. */
   readonly adoptedBy: readonly string[]
 }
@@ -46,27 +56,19 @@ export async function planQueue(
   planPriority: (topic: string) => Promise<PriorityPlan>,
 ): Promise<Step[]> {
   const { name, topic, settings, path } = declared
-  const { replicationFactor, configs } = topicPlan.declared
-  // The earlier step that creates or changes the queue's topic has already set these configs. They are passed again so that no
-  // default of `createQueue` replaces a declared value.
+  const { partitions, replicationFactor, configs } = topicPlan.declared
+  // Pass the configs even if an earlier step sets them, so that no default of `createQueue` replaces a declared value.
   const topicConfigs = Object.fromEntries(
     Array.from(configs).flatMap(([key, { value }]) => (value === null ? [] : [[key, value]])),
   )
-  const queue = { ...settings, topic, replicationFactor, topicConfigs }
-  const { isNew, changes, deadLetterTopic, stored, final } = await located(
+  const queue = { ...settings, topic, partitions, replicationFactor, topicConfigs }
+  const { isNew, changes, final } = await located(
     declared,
-    previewQueue(requestsOf(client), name, queue),
+    preview(client, declared),
     namesOfSettings(declared),
   )
+  const { deadLetterTopic = '' } = final
   await (isNew ? located(declared, checkMayRead(client, name)) : checkTopic(client, declared))
-  const stranded = isNew
-    ? null
-    : await located(declared, findStrandedJobs(requestsOf(client), name, stored, final, {}))
-  if (stranded !== null)
-    throw new DeclarationError(
-      [...path, 'priorities'],
-      `in queue ${name}, ${stranded}. No worker would run them. Keep the priority in the list until they have finished, or cancel them; \`millrace queue jobs\` lists them`,
-    )
   const topics = queueTopics(name, final)
   const priorityPlans = await Promise.all(namesOf(topics, 'priority').map(planPriority))
   const prioritySteps = priorityPlans.flatMap(({ steps }) => steps)
@@ -100,6 +102,7 @@ export async function planQueue(
     name,
     detail,
   }))
+  differences.unshift(...(topicPlan.withQueue ?? []))
   if (lacksDeadLetters)
     differences.push({
       action: 'create',
@@ -124,9 +127,63 @@ export async function planQueue(
   if (differences.length + topicPlan.steps.length + prioritySteps.length === 0) return []
   // `createQueue` sets the configs that it is given on every priority's topic, so omit those that a priority keeps.
   const ownKeys = priorityPlans.flatMap((plan) => plan.ownKeys)
-  const shared = Object.fromEntries(Object.entries(topicConfigs).filter(([key]) => !ownKeys.includes(key)))
-  const run = (): Promise<unknown> => client.admin().createQueue(name, { ...queue, topicConfigs: shared })
+  const shared = Object.fromEntries(
+    Object.entries(topicConfigs).filter(
+      ([key]) => topicPlan.withQueue !== undefined || !ownKeys.includes(key),
+    ),
+  )
+  const run = (): Promise<unknown> =>
+    createQueue(requestsOf(client), name, { ...queue, topicConfigs: shared }, {}, 'apply')
   return [...prioritySteps, { differences, run }]
+}
+
+interface Preview {
+  readonly isNew: boolean
+  /** The settings that the queue would have. */
+  readonly final: Partial<QueueSettings>
+  readonly changes: readonly { readonly setting: string; readonly from: string | null; readonly to: string }[]
+}
+
+/** Finds the settings that would change, and has the cluster validate them. */
+async function preview(client: Client, { name, topic, settings }: DeclaredQueue): Promise<Preview> {
+  const call = {
+    requests: requestsOf(client),
+    groupId: name,
+    attempted: `Cannot create queue '${name}'`,
+    options: {},
+  }
+  const isNew = await client
+    .admin()
+    .describeQueues([name])
+    .then(
+      () => false,
+      (error: unknown) => {
+        if (codeOf(error) !== 'GROUP_ID_NOT_FOUND' || String(error).includes('not a share group')) throw error
+        return true
+      },
+    )
+  const [described] = await client.admin().describeConfigs([{ type: 'group', name }])
+  const own = described!.configs.filter(({ source }) => source === 'group')
+  const given = groupConfigsOf(
+    settings.deadLetterTopic === null ? { ...settings, deadLetterTopic: '' } : settings,
+  )
+  const stored = Object.fromEntries(own.map((config) => [config.name, config.value]))
+  const configs = Object.entries({ ...newQueueConfigs(name), ...stored, ...given }).map(([key, value]) => ({
+    name: key,
+    value,
+  }))
+  const final = settingsOf(configs)
+  const problem = findNamingProblem(name, [topic], final)
+  if (problem !== null) throw new ClientError('CLIENT_BAD_ARGUMENT', `${call.attempted}: ${problem}`)
+  const changed = configs.filter((config) => (stored[config.name] ?? null) !== config.value)
+  const validation = { ...call, options: { validateOnly: true } }
+
+  if (changed.length > 0) await alterQueue(validation, 'configure', { configs: changed }, true)
+  const before = new Map(Object.entries(settingsOf(own)).map(([setting, value]) => [setting, String(value)]))
+  const changes = Object.entries(final)
+    .map(([setting, value]) => ({ setting, from: before.get(setting) ?? null, to: String(value) }))
+    .filter(({ from, to }) => from !== to)
+  return { isNew, final, changes }
 }
 
 /** Finds the topics among `names` that `createQueue` would tier, because the queue's main topic is or will be tiered. */

@@ -3,11 +3,13 @@ import { pushAll, replaceRange } from '../../base/arrays.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { ConfigEntry, NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import {
+  ID_WINDOW,
+  KEY_PLACEMENT,
   OUTCOME_CONFIGS,
-  QUEUE_TOPIC_CONFIGS,
   queueTopicConfigs,
+  RETAINING_GROUPS,
   TIERING_CONFIGS,
-} from '../../client/admin/create-queue.ts'
+} from '../../queue-model/queue-configs.ts'
 import type { Client } from '../../client/client.ts'
 import { toError } from '../../client/client-error.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
@@ -38,11 +40,12 @@ import { wordsOf } from '../../metadata/retention-changes.ts'
 import { RetentionSurvey } from './retention-survey.ts'
 
 const REQUESTS_AT_ONCE = 8
-const RETAINING_GROUPS = 'retention.share.groups'
+
 const POLICY = 'cleanup.policy'
-const WINDOW = 'deduplication.window.ms'
+/** What `createQueue` sets on a queue's topic. */
+const QUEUE_TOPIC_CONFIGS = [...Object.keys(queueTopicConfigs([])), KEY_PLACEMENT]
 /** The configs that must be off while partitions are added. */
-const KEYED_CHECKS = [WINDOW, 'key.condition.enable']
+const KEYED_CHECKS = [ID_WINDOW, 'key.condition.enable']
 
 /** How the declared queues use a topic. */
 interface Role {
@@ -113,10 +116,10 @@ export async function planTopicsAndQueues(
       const followed = offered.filter(
         ([key, { value }]) =>
           !isOwn(key) ||
-          (key === WINDOW && value !== null && Number(value) === 0 && partitions > found.partitions),
+          (key === ID_WINDOW && value !== null && Number(value) === 0 && partitions > found.partitions),
       )
       const inherited = [...followed, ...(own?.configs ?? [])].filter(
-        ([key]) => own === undefined || key === WINDOW,
+        ([key]) => own === undefined || key === ID_WINDOW,
       )
       const declared = {
         path: main.declared.path,
@@ -287,7 +290,10 @@ async function planCreation(
   }
   return {
     declared,
-    steps: [step],
+    // The queue's own topic is created with the queue, in one batch.
+    ...(isOwned && !Object.hasOwn(defaults, 'retention.ms')
+      ? { steps: [], withQueue: step.differences }
+      : { steps: [step] }),
     creation,
     adoptedBy: queues,
     policy: configs[POLICY]?.toString(),

@@ -147,3 +147,57 @@ it('keeps a worker running that may not use an added priority or the outcomes', 
   await worker.close()
   await running
 }, 60_000)
+
+it('uses a queue as it is for a user who may not change it, unless that is unsafe', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  const admin = owner.admin()
+  await admin.setUser('app', { password: 'a password' })
+  const allow = (resourceType, resourceName, operation) =>
+    admin.createAcls([{ principal: 'User:app', operation, resourceType, resourceName }])
+  for (const operation of ['READ', 'WRITE']) await allow('TOPIC', '*', operation)
+  await allow('GROUP', 'mail', 'READ')
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({ logger: silentLogger, sasl })
+  const fail = () => Promise.reject(new Error('down'))
+  const deadLetters = async () => (await admin.describeQueues(['mail']))[0].deadLettered
+  const runOnce = async (settings) => {
+    const jobs = client.jobs('mail', settings)
+    await jobs.add(1)
+    await jobs.run(fail, { onError() {}, onSettled: () => void jobs.close() })
+  }
+
+  await expect(client.queue({ group: 'mail', topics: ['mail'] }).run(fail)).rejects.toThrow('createQueue')
+  expect(await admin.describeQueues(null)).toEqual([])
+  await admin.createQueue('mail')
+  await runOnce({ orderByKey: true, deliveryLimit: 1 })
+  await expect.poll(deadLetters, { timeout: 30_000 }).toBe(1)
+  await allow('GROUP', 'mail', 'DESCRIBE_CONFIGS')
+  await runOnce({ delays: true, deliveryLimit: 1 })
+  await expect.poll(deadLetters, { timeout: 30_000 }).toBe(2)
+  await expect(runOnce({ orderByKey: true })).rejects.toThrow('lacks the setting orderByKey')
+  expect((await admin.describeQueues(null))[0].settings).toMatchObject({
+    orderByKey: false,
+    deliveryLimit: 10,
+  })
+})
+
+it('changes settings and priorities with ALTER_CONFIGS on the group alone', async () => {
+  await using broker = await startBroker({ secure: true })
+  await using owner = broker.client({ logger: silentLogger })
+  const admin = owner.admin()
+  await admin.setUser('app', { password: 'a password' })
+  await admin.createAcls([
+    { principal: 'User:app', operation: 'ALTER_CONFIGS', resourceType: 'GROUP', resourceName: 'mail' },
+  ])
+  await owner.jobs('mail', { priorities: ['high', 'normal'] }).add(1, { priority: 'high' })
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'app', password: 'a password' }
+  await using client = broker.client({ logger: silentLogger, sasl })
+  const configure = (change) => client.admin().configureQueue('mail', change)
+
+  await expect(configure({ priorities: ['normal'] })).rejects.toThrow('unfinished job')
+  await expect(configure({ deadLetterTopic: 'secret' })).rejects.toThrow('Grant WRITE')
+  await configure({ priorities: ['high', 'normal', 'low'], rateLimit: 5 })
+  expect((await admin.describeQueues(['mail']))[0].settings.rateLimit).toBe(5)
+  expect(await admin.listTopics()).toHaveLength(3)
+})

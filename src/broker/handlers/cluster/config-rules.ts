@@ -106,11 +106,12 @@ function withSetter<C extends Change>({ context }: Call, change: C): C {
   const isChoice = configs.some(
     ({ name }) => name === deadLetterTopic.name || name === copiesDeadLetters.name,
   )
-  if (isChoice) {
-    const value = JSON.stringify({ principal: context.principal, clientHost: context.clientHost })
-    configs.push({ name: deadLetterSetter.name, value, configOperation: SET_OPERATION })
-  }
+  if (isChoice) configs.push({ ...setterEntry(context), configOperation: SET_OPERATION })
   return { ...change, configs }
+}
+
+export function setterEntry({ principal, clientHost }: Call['context']): { name: string; value: string } {
+  return { name: shareConfigShape.deadLetterSetter.name, value: JSON.stringify({ principal, clientHost }) }
 }
 
 /** Builds the audit lines of AlterConfigs and IncrementalAlterConfigs. They list config keys, never values. */

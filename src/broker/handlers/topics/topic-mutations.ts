@@ -16,7 +16,7 @@ const THROTTLED = outcomeOf(
 export const STRICT_SINCE_VERSION = { CreateTopics: 6, CreatePartitions: 3, DeleteTopics: 5 } as const
 
 export const handleCreateTopics: Handler<'CreateTopics'> = async (services, request, context) => {
-  const { given, numPartitions } = services.config
+  const { numPartitions } = services.config
   const charges = new Charges(services, context, 'CreateTopics')
   const topics = request.topics.filter(
     (topic) =>
@@ -27,13 +27,10 @@ export const handleCreateTopics: Handler<'CreateTopics'> = async (services, requ
         topic.assignments.length || (topic.numPartitions === -1 ? numPartitions : topic.numPartitions),
       ),
   )
-  const defaults = {
-    defaultPartitions: given.has('num.partitions') ? numPartitions : 0,
-    defaultReplicationFactor: fixedFactorOf(services.config) ?? 0,
-  }
+
   const response = await askControllerToGrow('CreateTopics')(
     services,
-    { ...request, ...defaults, topics },
+    { ...request, ...topicDefaultsOf(services.config), topics },
     context,
   )
   const created = response?.topics.filter(({ errorCode }) => errorCode === 0) ?? []
@@ -44,6 +41,16 @@ export const handleCreateTopics: Handler<'CreateTopics'> = async (services, requ
       { event: 'broker.topic_names_collide', topic },
     )
   return response && { ...response, topics: charges.settle(response.topics) }
+}
+
+/** This broker's defaults for a new topic, which the controller uses unless it has its own. 0 stands for none. */
+export function topicDefaultsOf(
+  config: BrokerServices['config'],
+): Record<'defaultPartitions' | 'defaultReplicationFactor', number> {
+  return {
+    defaultPartitions: config.given.has('num.partitions') ? config.numPartitions : 0,
+    defaultReplicationFactor: fixedFactorOf(config) ?? 0,
+  }
 }
 
 export const handleCreatePartitions: Handler<'CreatePartitions'> = async (services, request, context) => {

@@ -20,7 +20,10 @@ import type { ConsumerGroupRecord } from './consumer/group-state.ts'
 import { PatternResolver } from './consumer/pattern-resolver.ts'
 
 /** A record of a classic or consumer group. */
-export type GroupRecord = Exclude<CoordinatorRecord, { kind: 'OffsetCommit' } | ShareRecord>
+export type GroupRecord = Exclude<
+  CoordinatorRecord,
+  { kind: 'OffsetCommit' } | ShareRecord | { kind: 'ShareEnd' }
+>
 
 /**
  * The most groups in one shard, which makes a million across 50 shards. Even an empty group takes a few kilobytes, so clients

@@ -24,6 +24,7 @@ import type { CoordinatorRecord } from './records/coordinator-record.ts'
 import type { TransactionMarker } from '../../../coordinator/coordinator-log.ts'
 import type { TransactionReplay } from '../../../coordinator/shard-context.ts'
 import { isShareRecord, type ShareGroup } from './share/share-group.ts'
+import { EndedQueues } from './share/ended-queues.ts'
 import { ShareGroups } from './share/share-groups.ts'
 import { ShareStates } from './share/share-states.ts'
 import { mayUpgrade } from '../../../coordinator/group-config.ts'
@@ -99,6 +100,7 @@ export class GroupShard {
     },
     marker: (producerId, isCommit) => this.#offsets.replayMarker(producerId, isCommit),
   }
+  readonly endedQueues = new EndedQueues()
   readonly shareGroups: ShareGroups
   readonly shareStates: ShareStates
   readonly #context: GroupContext
@@ -117,11 +119,16 @@ export class GroupShard {
     this.#groups = new GroupRegistry(context)
     this.#housekeeping = new Housekeeping(context, this.#groups, this.#offsets, this.#time)
     const isOtherType = (id: string): boolean => this.#groups.find(id) !== null || this.#offsets.has(id)
-    this.shareGroups = new ShareGroups(context, isOtherType)
-    this.shareStates = new ShareStates(context, this.shareGroups)
+    this.shareGroups = new ShareGroups(context, isOtherType, this.endedQueues)
+    this.shareStates = new ShareStates(context, this.shareGroups, this.endedQueues)
   }
 
   replay(record: CoordinatorRecord): void {
+    // The ends have a budget of their own, so that deleting a group frees all that its user was charged.
+    if (record.kind === 'ShareEnd') {
+      this.endedQueues.replay(record)
+      return
+    }
     if (record.kind === 'OffsetCommit') this.#offsets.replay(record)
     else if (isShareRecord(record)) this.shareGroups.replay(record)
     else this.#groups.replay(record)

@@ -8,7 +8,7 @@ import type { AppendNote } from '../../../broker/produce/deduplication-port.ts'
 import type { JobNamesPort } from '../../../broker/produce/job-names-port.ts'
 import type { NodeParts } from '../../../broker/service.ts'
 import type { Clock } from '../../../env/index.ts'
-import { overLimitMessage, type NamedRecord } from '../../../records/job-names.ts'
+import { NO_READER, overLimitMessage, type NamedRecord } from '../../../records/job-names.ts'
 import type { Original } from '../../../records/record-ids.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { ShareCoordination } from './share-coordination.ts'
@@ -53,7 +53,7 @@ export class NamedAppends implements JobNamesPort {
       (groupId) => this.#absent.get(records)?.has(groupId) !== true,
     )
     if (queues.length === 0)
-      return refusal('no queue in its retention.share.groups reads the topic. Run millrace queue create')
+      return refusal(`no queue in its retention.share.groups reads the topic. ${NO_READER}`)
     const sources = queues.flatMap((groupId) => this.#findReady(groupId, partition) ?? [])
     // Use NOT_ENOUGH_REPLICAS, because every client retries it.
     if (sources.length < queues.length)

@@ -29,6 +29,7 @@ import { BY_REQUEST, BY_STATE, CALL_BYTES, type RetainedItem } from '../../../br
 import { partitionChanges } from '../../../broker/handlers/change-audit.ts'
 import { groupItems, heartbeatItems, heartbeatFailure } from '../../groups/group-limits.ts'
 import { jobApis, type JobApi } from './job-apis.ts'
+import { alterQueueApi } from './alter-queue.ts'
 import { awaitJobsApi } from './await-jobs.ts'
 import { findOutcomeApi } from './find-outcome.ts'
 
@@ -52,10 +53,14 @@ const SESSION_LOST = shareFailureResponse({
   message: 'Cannot reach the broker that has the share session: acknowledgements may or may not take effect',
 })
 
-export const shareApis: ApiDeclarations<ShareApi | JobApi | 'FindOutcome' | 'AwaitJobs', QueueServices> = {
+export const shareApis: ApiDeclarations<
+  ShareApi | JobApi | 'FindOutcome' | 'AwaitJobs' | 'AlterQueue',
+  QueueServices
+> = {
   ...jobApis,
   FindOutcome: findOutcomeApi,
   AwaitJobs: awaitJobsApi,
+  AlterQueue: alterQueueApi,
   ShareGroupHeartbeat: {
     authorize: shareRules.ShareGroupHeartbeat,
     handle: handleShareGroupHeartbeat,

@@ -22,6 +22,7 @@ import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
 import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
 import { QUEUE_CONTROL_BUGS } from './queue-controls.ts'
+import { QUEUE_SETUP_BUGS } from './queue-setup.ts'
 import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
@@ -71,6 +72,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,
   ...QUEUE_CONTROL_BUGS,
+  ...QUEUE_SETUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
   ...KEY_BUGS,
   ...KEY_CONDITION_BUGS,

@@ -72,6 +72,7 @@ export const coordinatorRecordKinds = {
   ShareMember: { number: 1001, key: share.ShareMemberKey, value: share.ShareMemberValue, version: 0 },
   ShareState: { number: 1002, key: share.ShareStateKey, value: share.ShareStateValue, version: 0 },
   ShareRetries: { number: 1003, key: share.ShareRetriesKey, value: share.ShareRetriesValue, version: 0 },
+  ShareEnd: { number: 1004, key: share.ShareEndKey, value: share.ShareEndValue, version: 0 },
 } as const
 
 type Kinds = typeof coordinatorRecordKinds

@@ -89,3 +89,10 @@ export const ShareRetriesKey = message('ShareRetriesKey', VERSION_0, {
 
 /** A part of the bytes of src/queue-model/packed-retries.ts. It has no effect until a snapshot refers to it. */
 export const ShareRetriesValue = message('ShareRetriesValue', VERSION_0, { bytes: bytes() })
+
+export const ShareEndKey = message('ShareEndKey', VERSION_0, { groupId: string(), topicId: uuid() })
+
+/** Where a deleted queue ended in each partition of a topic; from `millrace.version` 10. The offset is -1 if it had no position. */
+export const ShareEndValue = message('ShareEndValue', VERSION_0, {
+  partitions: array(struct({ offset: int64(), leaderEpoch: int32() })),
+})

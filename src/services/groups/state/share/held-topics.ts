@@ -4,8 +4,7 @@
  */
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import { resolveTopicConfig, topicEntries } from '../../../../metadata/config-resolution.ts'
-
-export const RETAINING_GROUPS = 'retention.share.groups'
+import { RETAINING_GROUPS } from '../../../../queue-model/queue-configs.ts'
 
 /** Whether the topic's `retention.share.groups` lists the queue, as it does after `createQueue`. */
 export function isHeldBy(image: ClusterImage, topic: string, groupId: string): boolean {

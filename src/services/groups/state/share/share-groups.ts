@@ -11,9 +11,11 @@
 import { groupOverridesOf } from '../../../../metadata/config-groups.ts'
 import type { RequestOf, ResponseInputOf } from '../../../../protocol/apis.ts'
 import { errorCode, type ErrorName } from '../../../../protocol/errors.ts'
+import { NO_QUEUE } from '../../../../protocol/messages/share-group-heartbeat.ts'
 import { DeadlineQueue } from '../../../../coordinator/deadline-queue.ts'
 import type { GroupContext } from '../group-context.ts'
 import { CoordinatorFailure, errorOf } from '../../../../coordinator/shard-context.ts'
+import type { EndedQueues, EndRecord } from './ended-queues.ts'
 import { SHARE_ASSIGNOR_NAME } from './share-assignor.ts'
 import { ShareGroup, type ShareRecord } from './share-group.ts'
 import type { StoredState } from './stored-state.ts'
@@ -43,7 +45,12 @@ export class ShareGroups {
   /** The session deadlines of the members, keyed by `sessionKey`. */
   readonly #sessions: DeadlineQueue
 
-  constructor(context: GroupContext, isOtherType: (groupId: string) => boolean) {
+  readonly #ends: EndedQueues
+  /** The groups that are being deleted. */
+  readonly #closed = new Set<string>()
+
+  constructor(context: GroupContext, isOtherType: (groupId: string) => boolean, ends: EndedQueues) {
+    this.#ends = ends
     this.#context = context
     this.#isOtherType = isOtherType
     this.#sessions = new DeadlineQueue(context.clock, (key) => void this.#expire(key))
@@ -73,11 +80,26 @@ export class ShareGroups {
    * @throws {CoordinatorFailure}
    */
   getOrBlank(groupId: string): ShareGroup {
+    if (this.#closed.has(groupId))
+      throw new CoordinatorFailure(
+        'COORDINATOR_LOAD_IN_PROGRESS',
+        'Cannot use the group: it is being deleted',
+      )
     if (this.#groups.has(groupId) || groupId === '' || this.#isOtherType(groupId)) return this.get(groupId)
     if (this.#groups.size < SHARE_GROUPS_MAX) return new ShareGroup(groupId)
     const message = 'Cannot create the group: the coordinator has reached its group limit'
     this.#context.logger.warn(message, { event: 'group.limit_reached', groupId })
     throw new CoordinatorFailure('COORDINATOR_NOT_AVAILABLE', message)
+  }
+
+  /** Runs a deletion. Meanwhile, a join or a change of offsets gets an error that clients retry. */
+  async whileClosed<T>(groupId: string, work: () => Promise<T>): Promise<T> {
+    this.#closed.add(groupId)
+    try {
+      return await work()
+    } finally {
+      this.#closed.delete(groupId)
+    }
   }
 
   replay(record: ShareRecord): void {
@@ -106,6 +128,8 @@ export class ShareGroups {
       const deleted = new Set([...group.topics.keys()].filter((topicId) => !topicsById.has(topicId)))
       if (deleted.size > 0) void errorOf(this.writeEach(group.removeTopicsWrites(deleted)))
     }
+    const ends = this.#ends.removalsOf(({ topicId }) => !topicsById.has(topicId))
+    if (ends.length > 0) void errorOf(this.writeEach(ends.map((record) => [record])))
   }
 
   async heartbeat(
@@ -116,6 +140,7 @@ export class ShareGroups {
     const { config, image, write } = this.#context
     checkHeartbeat(request)
     const group = memberEpoch === JOIN_EPOCH ? this.getOrBlank(groupId) : this.get(groupId)
+    if (request.needsQueue && group.isBlank) throw rejection('GROUP_ID_NOT_FOUND', NO_QUEUE)
     this.#checkMember(group, request)
     if (memberEpoch === LEAVE_EPOCH) {
       await write(group.leaveRecords(memberId))
@@ -176,7 +201,7 @@ export class ShareGroups {
   }
 
   /** Writes each list of records as one atomic batch. All writes start in this turn. */
-  async writeEach(writes: readonly (readonly ShareRecord[])[]): Promise<void> {
+  async writeEach(writes: readonly (readonly (ShareRecord | EndRecord)[])[]): Promise<void> {
     await Promise.all(writes.map((records) => this.#context.write(records)))
   }
 

@@ -22,6 +22,7 @@ import { RecordState, type RecordRange } from '../../../../queue-model/record-ra
 import { ShareGroup, type ShareRecord } from './share-group.ts'
 import type { ShareGroups } from './share-groups.ts'
 import { NO_EPOCH, NO_OFFSET, type StoredState } from './stored-state.ts'
+import type { EndedQueues } from './ended-queues.ts'
 import { isHeldBy } from './held-topics.ts'
 import { largerCounts } from '../../../../queue-model/stored-types.ts'
 
@@ -39,7 +40,10 @@ export class ShareStates {
   readonly #context: GroupContext
   readonly #groups: ShareGroups
 
-  constructor(context: GroupContext, groups: ShareGroups) {
+  readonly #ends: EndedQueues
+
+  constructor(context: GroupContext, groups: ShareGroups, ends: EndedQueues) {
+    this.#ends = ends
     this.#context = context
     this.#groups = groups
   }
@@ -132,6 +136,40 @@ export class ShareStates {
       const topicId = topicsByName.get(topicName)?.id ?? ZERO_UUID
       return { topicName, topicId, states: partitions.map((partition) => group.stateOf(topicId, partition)) }
     })
+  }
+
+  /** The partitions of a topic in which the group has no position. */
+  findUnstarted(groupId: string, topic: TopicImage): number[] {
+    const group = this.#groups.find(groupId) ?? new ShareGroup(groupId)
+    return group
+      .statesIn(topic)
+      .flatMap(({ head, key }) => (head.nextOffset === NO_OFFSET ? key.partition : []))
+  }
+
+  /**
+   * Creates a queue's group, or adds topics to it. A partition that still has no position gets the given one, or the end of a deleted queue
+   * of the same name if that is later.
+   */
+  async start(
+    groupId: string,
+    topics: readonly TopicImage[],
+    positions: readonly { readonly topic: string; readonly partition: number; readonly offset: number }[],
+  ): Promise<void> {
+    const group = this.#groups.getOrBlank(groupId)
+    const byName = new Map(topics.map((topic) => [topic.name, topic]))
+    const states = positions.flatMap(({ topic: name, partition, offset }) => {
+      const topic = byName.get(name)!
+      const state = group.stateOf(topic.id, partition)
+      if (state.head.nextOffset !== NO_OFFSET) return []
+      const end = this.#ends.find(groupId, topic.id, partition)
+      if (end !== null && end.offset >= offset) return state.reset(end.offset, end.leaderEpoch)
+      return state.reset(offset, topic.partitions[partition]!.leaderEpoch)
+    })
+    const used = this.#ends.removalsOf(
+      (key) => key.groupId === groupId && topics.some(({ id }) => id === key.topicId),
+    )
+    const isKnown = !group.isBlank && topics.every(({ id }) => group.topics.has(id))
+    await this.#context.write([...(isKnown ? [] : [group.addTopicsRecord(topics)]), ...states, ...used])
   }
 
   /** Handles AlterShareGroupOffsets, and creates the group if it does not exist. */

@@ -109,11 +109,11 @@ describe('the calls on the whole queue', () => {
     )
   })
 
-  it('store settings without removing a priority or outcomes', async () => {
+  it('store settings without removing a priority', async () => {
     const { run, jobs, open, settingsOf } = await start()
     await run(jobs.counts())
     await run(open({ deliveryLimit: 3, priorities: ['normal'], outcomes: false }).configure())
-    expect(await settingsOf()).toMatchObject({ ...PRIORITIES, deliveryLimit: 3 })
+    expect(await settingsOf()).toMatchObject({ ...PRIORITIES, outcomes: false, deliveryLimit: 3 })
     await run(open({ priorities: ['low', 'normal'] }).configure())
     expect((await settingsOf()).priorities).toEqual(['low', 'high', 'normal'])
   })
@@ -173,14 +173,6 @@ describe('the setup', () => {
     )
     expect((await settingsOf()).priorities.toSorted()).toEqual(['a', 'b', 'c', 'normal'])
     expect(world.nowMs() - startMs).toBeLessThan(500)
-  })
-
-  it('restores a priority that an older client has overwritten, before close resolves', async () => {
-    const { world, run, jobs, settingsOf } = await start()
-    await run(jobs.add(1, { priority: 'high' }))
-    await run(world.admin.configureQueue('mail', { priorities: ['normal'] }))
-    await run(jobs.close())
-    expect(await settingsOf()).toMatchObject(PRIORITIES)
   })
 
   it.each([[['normal']], [['high', 'normal']]])(

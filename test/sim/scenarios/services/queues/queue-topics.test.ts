@@ -123,15 +123,14 @@ describe('a queue with three priorities, outcomes and dead letters', () => {
     expect(await countsOf(world)).toEqual([2, 2, 2])
   })
 
-  it('keeps a priority in apply until its jobs have finished, and warns elsewhere', async () => {
+  it('keeps a priority until its jobs have finished', async () => {
     const { world } = await start()
     const renamed = { priorities: ['high', 'normal', 'low'] }
-    await expect(apply(world, renamed)).rejects.toThrow(
-      'priority urgent has 1 unfinished job, from q-priority-urgent:0:1 on',
-    )
-    const warn = vi.spyOn(world.mirrors.side(world.cluster).requests.cluster.ports.logger, 'warn')
-    await world.run(world.admin.configureQueue('q', renamed))
-    expect(warn.mock.lastCall[1]).toMatchObject({ event: 'client.priority_removed' })
+    for (const removal of [
+      () => apply(world, renamed),
+      () => world.run(world.admin.configureQueue('q', renamed)),
+    ])
+      await expect(removal()).rejects.toThrow('priority urgent has 1 unfinished job')
     await apply(world, { priorities: PRIORITIES.toReversed() })
     await work(world)
     await apply(world, renamed)

@@ -1,0 +1,89 @@
+/** The group and topic configs that make a share group a queue, with their values in a new one. */
+import {
+  namesOf,
+  ownDeadLetterTopic,
+  queueTopics,
+  type QueueTopic,
+  type TopicSettings,
+} from './queue-topics.ts'
+
+/** The group config that stores each setting of a queue. */
+export const QUEUE_CONFIGS = {
+  from: 'share.auto.offset.reset',
+  isolation: 'share.isolation.level',
+  lockDurationMs: 'share.record.lock.duration.ms',
+  deliveryLimit: 'share.delivery.count.limit',
+  inFlightMax: 'share.partition.max.record.locks',
+  retryBackoffMs: 'share.retry.backoff.ms',
+  retryBackoffMaxMs: 'share.retry.backoff.max.ms',
+  retryJitterPercent: 'share.retry.jitter.percent',
+  delays: 'share.not.before.enable',
+  orderByKey: 'share.key.order.enable',
+  adaptivePrefetch: 'share.adaptive.prefetch.enable',
+  paused: 'share.paused',
+  rateLimit: 'share.rate.limit.records',
+  rateLimitIntervalMs: 'share.rate.limit.interval.ms',
+  priorities: 'share.priorities',
+  outcomes: 'share.outcomes.enable',
+  deadLetterTopic: 'errors.deadletterqueue.topic.name',
+} as const
+
+/** The settings that a handle never turns off by itself, because jobs would overlap, run early or be dropped. */
+export const SAFETY_SETTINGS = ['orderByKey', 'delays', 'deadLetterTopic'] as const
+
+export const ID_WINDOW = 'deduplication.window.ms'
+export const RETAINING_GROUPS = 'retention.share.groups'
+export const KEY_PLACEMENT = 'key.placement'
+export const TIERED = 'remote.storage.enable'
+/** The configs that a queue's other topics copy from its tiered main topic, so that they are stored in the bucket too. */
+export const TIERING_CONFIGS: readonly string[] = [TIERED, 'local.retention.ms', 'local.retention.bytes']
+
+/** The ID window of a topic with jobs. It outlasts the default retries of a job that adds the next step of a flow. */
+export const ID_WINDOW_MS = 900_000
+
+/** The configs of the outcome topic. Short segments let retention delete an outcome soon after its one-day retention. */
+export const OUTCOME_CONFIGS = {
+  'cleanup.policy': 'delete',
+  'retention.ms': 86_400_000,
+  'segment.ms': 3_600_000,
+}
+
+const TOPIC_NAME = /^[\w.-]{0,249}$/
+
+/** The group configs of a new queue. Nine retries, after 1, 2, 4 ... 256 s, outlast an outage of eight minutes. */
+export function newQueueConfigs(groupId: string): Record<string, string> {
+  return {
+    [QUEUE_CONFIGS.from]: 'earliest',
+    [QUEUE_CONFIGS.isolation]: 'read_committed',
+    [QUEUE_CONFIGS.deliveryLimit]: '10',
+    [QUEUE_CONFIGS.retryBackoffMs]: '1000',
+    [QUEUE_CONFIGS.delays]: 'true',
+    [QUEUE_CONFIGS.adaptivePrefetch]: 'true',
+    [QUEUE_CONFIGS.deadLetterTopic]: ownDeadLetterTopic(groupId),
+  }
+}
+
+/** The configs of a new topic for the jobs of these queues. */
+export function queueTopicConfigs(groupIds: readonly string[]): Record<string, string | number> {
+  return { [ID_WINDOW]: ID_WINDOW_MS, 'cleanup.policy': 'delete', [RETAINING_GROUPS]: groupIds.join() }
+}
+
+/** @returns Why the queue cannot have these topics, or null. */
+export function findNamingProblem(
+  groupId: string,
+  mainTopics: readonly string[],
+  settings: TopicSettings,
+): string | null {
+  if (groupId.includes(',') || groupId.trim() !== groupId) return 'its name has a comma, or a space at an end'
+  const topics = queueTopics(groupId, settings)
+  const named = (...roles: QueueTopic['role'][]): string[] => namesOf(topics, ...roles)
+  const chosen = [...mainTopics, ...named('dead-letters')]
+  if (named('priority', 'outcomes').some((name) => chosen.includes(name)))
+    return 'its topic or dead-letter topic has the name of the topic of a priority, or of its outcomes'
+  const misnamed = [...chosen, ...named('priority', 'outcomes')].find((name) => !TOPIC_NAME.test(name))
+  if (misnamed !== undefined)
+    return `${JSON.stringify(misnamed.slice(0, 300))} cannot name a topic. Use up to 249 letters, digits, '.', '_' and '-', or give createQueue its topic and dead-letter topic`
+  return named('dead-letters').some((name) => mainTopics.includes(name))
+    ? 'its dead-letter topic is its own topic'
+    : null
+}
