@@ -69,8 +69,7 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'Alternatively, correct the [settings](../applications/queues/settings.md) in the call.',
   'client.queue_setting_unsupported':
     'The queue runs without that [setting](../applications/queues/settings.md). Remove it from the call of `client.jobs`, or use a Millrace cluster.',
-  'client.queue_topic_kept':
-    'The topic keeps its records, and a new queue of the same name runs its jobs again. If nothing needs them, run the logged command.',
+  'client.queue_topic_kept': 'The topic keeps its records. If nothing needs them, run the logged command.',
 
   'client.queue_setup_retry': 'The worker starts once the cluster is available.',
   'client.retry_delay_ignored':

@@ -64,8 +64,7 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
       pushAll(schedules, await client.listSchedules({ ...options, topic }))
   for (const { topic, name } of schedules) await client.removeSchedule(topic, name, options)
   const done = await (isMillrace ? destroy([...users.keys()], false) : destroyOnKafka(call, assumedTopic))
-  if (groups.some((each) => each.groupId === redriveGroupOf(groupId)))
-    await unlessMissing(deleteGroups(requests, [redriveGroupOf(groupId)], options))
+  if (groups.some((each) => each.groupId === redriveGroupOf(groupId))) await deleteProgress(call, isMillrace)
 
   // A repeated request no longer finds all the topics that the first has found.
   const topics = [...new Map([...planned, ...done].map((topic) => [topic.name, topic])).values()]
@@ -85,6 +84,15 @@ export async function destroyQueue(call: Call, assumedTopic = call.groupId): Pro
     return { topic, reason, command }
   })
   return { deletedTopics: deleted.map(({ name }) => name), keptTopics }
+}
+
+/** Keeps the redrive progress of a dead-letter topic that stays, or a new queue would redrive the handled dead letters again. */
+async function deleteProgress({ requests, groupId, options }: Call, mayKeep: boolean): Promise<void> {
+  const id = redriveGroupOf(groupId)
+  const [progress] = (await unlessMissing(listGroupOffsets(requests, [id], options, false))) ?? []
+  const topics = mayKeep ? await listTopics(requests, options) : []
+  if (!topics.some(({ name }) => progress?.offsets.some(({ topic }) => topic === name)))
+    await unlessMissing(deleteGroups(requests, [id], options))
 }
 
 /** Kafka has no mark for a queue's own topics, so they all stay. */

@@ -358,7 +358,7 @@ export class Jobs<V = unknown, R = unknown> {
 
   /**
    * Drains the handle's workers and closes its schedules, and then deletes the queue with its jobs, settings, schedules and redrive
-   * progress. It deletes only the topics that the queue created and that no other queue or group uses. After a failure, call it again.
+   * progress. It deletes only the topics that the queue created and that no other queue or group uses. A new queue skips the old jobs of the others. After a failure, call it again.
    * The handle stays usable: its next call creates a new queue. A job that is added while workers drain is deleted too. Do not await
    * `destroy` in a handler.
    *
